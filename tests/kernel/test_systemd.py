@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import shutil
 import subprocess
@@ -332,6 +333,33 @@ def test_jobs_of_the_master(systemd: Systemd, device: str) -> None:
     finally:
         systemd.systemctl("stop", "pyvrrp", "dbus", *JOBS)
         for name in JOBS:
+            (UNITS / name).unlink()
+
+
+def test_units_that_never_start(systemd: Systemd, device: str) -> None:
+    """Each attempt takes some seconds. One unit is started again by pyvrrpd, the other one by systemd."""
+    service = (
+        "[Unit]\nStartLimitIntervalSec=0\n[Service]\nExecStartPre=/bin/sh -c 'sleep 3; false'\nExecStart=/bin/true\n"
+    )
+    units = {"ours.service": service, "theirs.service": f"{service}Restart=always\nRestartSec=3\n"}
+    for name, text in units.items():
+        (UNITS / name).write_text(text)
+    text = conf(255).replace("eth0", device)
+    CONF.write_text(text.replace("advert_int 20", "advert_int 1\n run_unit ours\n run_unit theirs"))
+    attempts = set()
+
+    def have_started_again() -> bool:
+        shown = json.loads(systemd.run(BIN / "pyvrrp", "show", "--json").stdout)["units"]
+        attempts.update(one["unit"] for one in shown if "starts again" in one["text"] and not one["is_well"])
+        return attempts == units.keys()
+
+    try:
+        assert systemd.systemctl("daemon-reload").returncode == 0
+        assert systemd.systemctl("start", "dbus", "pyvrrp").returncode == 0, systemd.systemctl("status", "dbus").stdout
+        until(have_started_again, "another attempt for both units", describe=lambda: str(attempts), within=120)
+    finally:
+        systemd.systemctl("stop", "pyvrrp", "dbus", *units)
+        for name in units:
             (UNITS / name).unlink()
 
 
