@@ -13,8 +13,9 @@ from typing import Any, get_type_hints
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.observe.events import Event
+from pyvrrp.observe.json_times import SUFFIX, dataclass_in, is_instant
 from pyvrrp.observe.reload_plan import ReloadReport
-from pyvrrp.observe.status import SUFFIX, Status, dataclass_in, is_instant
+from pyvrrp.observe.status import Status
 
 INTRODUCTION = """\
 # JSON

@@ -104,7 +104,7 @@ def _groups(root: Statement, problems: Problems) -> dict[str, Any]:
 def _ipvs(statements: Collection[Statement], problems: Problems) -> IpvsGlobals | None:
     if not any(child.word in IPVS_WORDS for child in statements):
         return None
-    from pyvrrp.config.lvs.build import read_sync_daemon, read_timeouts
+    from pyvrrp.config.lvs.ipvs_settings import read_sync_daemon, read_timeouts
     from pyvrrp.model.globals import IpvsGlobals
 
     return fill(

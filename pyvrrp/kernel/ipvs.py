@@ -10,6 +10,7 @@ from itertools import chain, repeat
 from sys import byteorder
 from typing import Final
 
+from pyvrrp.core.lvs.ipvs_settings import Settings, StopSync
 from pyvrrp.core.lvs.ipvs_table import (
     AddDestination,
     AddService,
@@ -24,8 +25,6 @@ from pyvrrp.core.lvs.ipvs_table import (
     ServiceState,
     SetDestination,
     SetService,
-    Settings,
-    StopSync,
     Table,
     subject,
 )

@@ -17,7 +17,7 @@ from ipaddress import IPv4Address
 from struct import Struct
 from typing import Final
 
-from pyvrrp.core.lvs.ipvs_table import StartSync, StopSync, SyncRole
+from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 from collections.abc import Callable, Iterable, Sequence
 
+from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, Settings, StartSync, StopSync, SyncRole
 from pyvrrp.core.lvs.ipvs_table import (
     AddDestination,
     AddService,
@@ -19,11 +20,6 @@ from pyvrrp.core.lvs.ipvs_table import (
     ServiceState,
     SetDestination,
     SetService,
-    SetTimeouts,
-    Settings,
-    StartSync,
-    StopSync,
-    SyncRole,
     Table,
 )
 from pyvrrp.core.lvs.snapshot import Traffic

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from pyvrrp.cli.daemon_commands import drain_director, undrain
+from pyvrrp.cli.drain import drain_director, undrain
 from tests.kernel.traffic_bed import NAMES, VIP, VIP6, TrafficBed, pool, virtual
 from tests.waiting import until
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from pyvrrp.cli.daemon_commands import drain, undrain
+from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.units import SECOND
 from tests.kernel.traffic_bed import TrafficBed, pool, virtual
 

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.core.lvs.ipvs_settings import StopSync, SyncRole, plan_sync
 from pyvrrp.core.lvs.ipvs_table import (
     AddDestination,
     AddService,
@@ -23,11 +24,8 @@ from pyvrrp.core.lvs.ipvs_table import (
     Service,
     SetDestination,
     SetService,
-    StopSync,
-    SyncRole,
     Table,
     plan,
-    plan_sync,
 )
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.errors import KernelFault

@@ -17,7 +17,8 @@ from typing import IO, Any, Self
 
 from pyvrrp.cli.show import add_routes
 from pyvrrp.observe.control import NoDaemonError, read_status
-from pyvrrp.observe.status import Status, status_with_times
+from pyvrrp.observe.json_times import status_with_times
+from pyvrrp.observe.status import Status
 from tests.topology.net import Host
 from tests.waiting import until
 

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import pytest
 
-from pyvrrp.cli.daemon_commands import failover, resume
+from pyvrrp.cli.failover import failover, resume
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 
@@ -125,7 +125,7 @@ def test_a_director_that_is_refused_may_be_master(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     answer = {"outcome": "no master", "master": None, "refused": "192.0.2.2"}
-    monkeypatch.setattr("pyvrrp.cli.daemon_commands.call", lambda *arguments, **options: answer)
+    monkeypatch.setattr("pyvrrp.cli.failover.call", lambda *arguments, **options: answer)
     assert failover("VI_1", force=True, socket=None, netns=None) == 0
     output, errors = capsys.readouterr()
     assert output.startswith("192.0.2.2 may be master of VI_1. This director stays backup")

@@ -7,7 +7,8 @@ from collections.abc import Callable
 
 import pytest
 
-from pyvrrp.cli.daemon_commands import change, drain, drain_director, undrain
+from pyvrrp.cli.drain import drain, drain_director, undrain
+from pyvrrp.cli.server import change
 from tests.topology.daemons import OURS
 from tests.topology.lab import Lab
 from tests.topology.net import inside

@@ -10,18 +10,9 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from pyvrrp.core.lvs.ipvs_table import (
-    AddService,
-    Operation,
-    RemoveService,
-    SetTimeouts,
-    StartSync,
-    StopSync,
-    SyncRole,
-    service_key,
-    service_name,
-    timeouts_of,
-)
+from pyvrrp.core.lvs.drift import service_key, service_name
+from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, StartSync, StopSync, SyncRole, timeouts_of
+from pyvrrp.core.lvs.ipvs_table import AddService, Operation, RemoveService
 from pyvrrp.core.lvs.messages import LeftInIpvs
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import log_refused

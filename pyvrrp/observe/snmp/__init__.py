@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pyvrrp.observe.snmp.mib import Source, Table, View, tables
+from pyvrrp.observe.snmp.global_objects import tables
+from pyvrrp.observe.snmp.mib import Table, View
+from pyvrrp.observe.snmp.source import Source
 
 
 def view(source: Source) -> View:

@@ -24,23 +24,20 @@ from pyvrrp.model.real_server import (
 from pyvrrp.net import AF_INET, Address
 from pyvrrp.observe.layout import Rate, Rates
 from pyvrrp.observe.snmp.mib import (
-    KEEPALIVED,
     Change,
     Column,
-    Source,
     Table,
     address_type,
     counter,
     counter64,
     gauge,
     integer,
-    per_entry,
-    quoted,
     scalars,
     switch,
     text,
     writable,
 )
+from pyvrrp.observe.snmp.source import KEEPALIVED, Source, per_entry, quoted
 from pyvrrp.units import SECOND, Micros
 from pyvrrp.wire.agentx import Oid
 

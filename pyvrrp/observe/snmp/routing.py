@@ -8,18 +8,8 @@ from typing import Any, Final
 from pyvrrp.core.vrrp.snapshot import RoutingSnapshot
 from pyvrrp.model.routing import Encap, Metrics, Route, RouteType, Rule
 from pyvrrp.net import Interface
-from pyvrrp.observe.snmp.mib import (
-    Column,
-    Source,
-    Table,
-    address_type,
-    counter64,
-    gauge,
-    integer,
-    per_entry,
-    switch,
-    text,
-)
+from pyvrrp.observe.snmp.mib import Column, Table, address_type, counter64, gauge, integer, switch, text
+from pyvrrp.observe.snmp.source import Source, per_entry
 from pyvrrp.observe.snmp.vrrp import SCOPES, VRRP
 from pyvrrp.wire.agentx import Oid
 

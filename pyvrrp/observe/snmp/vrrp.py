@@ -11,25 +11,8 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.notify import Notify
 from pyvrrp.model.tracked import Tracked, Tracker, TrackProcess
 from pyvrrp.model.vrrp import State, SyncGroup
-from pyvrrp.observe.snmp.mib import (
-    KEEPALIVED,
-    NOTIFY,
-    STATES,
-    UNKNOWN_STATE,
-    Change,
-    Column,
-    Instance,
-    Source,
-    Table,
-    address_type,
-    gauge,
-    integer,
-    per_entry,
-    quoted,
-    switch,
-    text,
-    writable,
-)
+from pyvrrp.observe.snmp.mib import Change, Column, Table, address_type, gauge, integer, switch, text, writable
+from pyvrrp.observe.snmp.source import KEEPALIVED, NOTIFY, STATES, UNKNOWN_STATE, Instance, Source, per_entry, quoted
 from pyvrrp.units import CENTISECOND, SECOND
 from pyvrrp.wire.agentx import Oid
 

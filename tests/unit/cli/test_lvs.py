@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.cli.daemon_commands import diff, differences
+from pyvrrp.cli.lvs import diff, differences
 from tests.unit.observe.pictures import PICTURE, WORST, serving
 
 

@@ -12,7 +12,8 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.cli.reload import compare_states, reload
+from pyvrrp.cli.new_program import compare_states
+from pyvrrp.cli.reload import reload
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.daemon.commands.reload import compare

@@ -19,8 +19,9 @@ from pyvrrp.cli.entry import main
 from pyvrrp.cli.show import STATUS, needed_part, print_control_error, show
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, named
+from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.selection import AmbiguousError, find_daemon
-from pyvrrp.observe.status import Status, WorkerSnapshot, status_with_times
+from pyvrrp.observe.status import Status, WorkerSnapshot
 from tests.unit.observe.pictures import DAEMON, MASTER, PAIR, PICTURE, WORST, envelope, serving
 
 PYVRRP = [sys.executable, "-c", "from pyvrrp.cli.entry import main; main()"]

@@ -15,7 +15,8 @@ from pyvrrp.daemon.snmp.agent import AddressError, Agent, parse_address
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.globals import Observers
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.observe.snmp.mib import Change, subtrees
+from pyvrrp.observe.snmp.mib import Change
+from pyvrrp.observe.snmp.source import subtrees
 from pyvrrp.units import SECOND
 from tests.unit.daemon.samples import VIRTUAL_SERVER, VRRP_INSTANCE
 from tests.unit.observe.pictures import MASTER

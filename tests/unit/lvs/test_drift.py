@@ -6,7 +6,8 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from pyvrrp.core.lvs.ipvs_table import Destination, Service, destination_text, service_name, service_text
+from pyvrrp.core.lvs.drift import destination_text, service_name, service_text
+from pyvrrp.core.lvs.ipvs_table import Destination, Service
 from pyvrrp.model.lvs import ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelChecksum, TunnelType
 from tests.unit.lvs.samples import RS1, VIP

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pyvrrp.core.lvs.check_schedule import HttpSchedule
+from pyvrrp.core.lvs.http_schedule import HttpSchedule
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.units import SECOND
 from tests.unit.lvs.samples import RS1, TIMING

@@ -10,20 +10,8 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.core.lvs.ipvs_table import (
-    AddDestination,
-    Destination,
-    RemoveDestination,
-    SetDestination,
-    SetService,
-    SetTimeouts,
-    Settings,
-    StartSync,
-    StopSync,
-    SyncRole,
-    Table,
-    plan_sync,
-)
+from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, Settings, StartSync, StopSync, SyncRole, plan_sync
+from pyvrrp.core.lvs.ipvs_table import AddDestination, Destination, RemoveDestination, SetDestination, SetService, Table
 from pyvrrp.core.lvs.messages import (
     ApplyTable,
     IpvsFailed,

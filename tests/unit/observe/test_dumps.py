@@ -11,7 +11,8 @@ from pyvrrp.model.lvs import ServiceFlag
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
 from pyvrrp.model.scripts import Command
 from pyvrrp.observe.dumps.lvs_data import lvs_data_text
-from pyvrrp.observe.dumps.vrrp_data import statistics_text, vrrp_data_text
+from pyvrrp.observe.dumps.statistics import statistics_text
+from pyvrrp.observe.dumps.vrrp_data import vrrp_data_text
 from pyvrrp.observe.dumps.vrrp_json import json_text
 from pyvrrp.terminal import printable_lines
 from tests.unit.lvs.samples import RS1, Driver, config, real_server, virtual_server

@@ -7,7 +7,7 @@ from dataclasses import replace
 
 import pytest
 
-from pyvrrp.cli.show import exit_status_of, takeover_status_of
+from pyvrrp.cli.state_status import exit_status_of, takeover_status_of
 from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherDirector, obstacle, successors

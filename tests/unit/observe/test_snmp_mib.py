@@ -17,19 +17,10 @@ from pyvrrp.net import AF_INET
 from pyvrrp.observe.dumps.lvs_data import lvs_data_text
 from pyvrrp.observe.layout import Rates
 from pyvrrp.observe.snmp.lvs import REAL_SERVER, VIRTUAL_SERVER, Service, servers
-from pyvrrp.observe.snmp.mib import (
-    END_OF_MIB_VIEW,
-    KEEPALIVED,
-    NO_SUCH_INSTANCE,
-    NO_SUCH_OBJECT,
-    Source,
-    Table,
-    View,
-    integer,
-    text,
-)
+from pyvrrp.observe.snmp.mib import END_OF_MIB_VIEW, NO_SUCH_INSTANCE, NO_SUCH_OBJECT, Table, View, integer, text
 from pyvrrp.observe.snmp.notifications import Changes
 from pyvrrp.observe.snmp.rfc import STATISTICS3, protocol_errors
+from pyvrrp.observe.snmp.source import KEEPALIVED, Source
 from pyvrrp.wire.agentx import Oid, SearchRange
 from tests.unit.lvs.samples import RS1, real_server, virtual_server
 from tests.unit.observe.pictures import BACKUP, MASTER, PICTURE

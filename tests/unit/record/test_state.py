@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.deadlines import Deadlines
-from pyvrrp.core.lvs.check_schedule import HttpSchedule, ScriptSchedule
+from pyvrrp.core.lvs.http_schedule import HttpSchedule
+from pyvrrp.core.lvs.script_schedule import ScriptSchedule
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.record import bfd, checkers, vrrp

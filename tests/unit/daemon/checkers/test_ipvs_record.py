@@ -6,7 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.core.lvs.ipvs_table import AddService, Service, SetTimeouts
+from pyvrrp.core.lvs.ipvs_settings import SetTimeouts
+from pyvrrp.core.lvs.ipvs_table import AddService, Service
 from pyvrrp.core.lvs.messages import LeftInIpvs
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.checkers.ipvs_record import SUFFIX, IpvsRecord

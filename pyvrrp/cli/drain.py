@@ -1,0 +1,216 @@
+"""``pyvrrp drain`` and ``pyvrrp undrain``: take a real server or this director out of service."""
+
+from __future__ import annotations
+
+import sys
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import AbstractContextManager, contextmanager, nullcontext
+from shlex import quote
+from typing import TYPE_CHECKING, Final
+
+from pyvrrp.cli.daemon_commands import call, prints_errors
+from pyvrrp.cli.show import REFUSED, print_error, say
+from pyvrrp.core.lvs.snapshot import RealServerSnapshot
+from pyvrrp.model.vrrp import State
+from pyvrrp.observe.control import (
+    DAEMON,
+    OVERVIEW,
+    SERVICES,
+    ControlError,
+    named,
+    read_status,
+)
+from pyvrrp.observe.selection import find_daemon, is_address_of
+from pyvrrp.observe.status import Status
+from pyvrrp.units import Micros, format_age, seconds
+
+if TYPE_CHECKING:
+    from pyvrrp.observe.codec import JSON
+
+
+_EVERY: Final = 1.0
+"""Seconds between two readings of the number of connections."""
+_STATELESS: Final = ("UDP", "FWM")
+"""Protocols of virtual servers for which IPVS may count no active connections."""
+_SILENT: Final = 5
+"""After so many seconds without packets, a UDP client has ended."""
+
+Show = Callable[[int], None]
+"""Shows the number of remaining connections."""
+
+
+@prints_errors
+def drain(
+    server: str, *, virtual_server: str | None, wait: Micros | None, socket: str | None, netns: str | None
+) -> int:
+    """Send no new connections to a real server, and wait until the present ones end. Returns the exit status."""
+    result = call("drain", {"server": server, "from": virtual_server}, socket=socket, netns=netns)
+    assert isinstance(result, dict)
+    name, virtual_servers = str(result["server"]), result["virtual_servers"]
+    assert isinstance(virtual_servers, list)
+    where = f" from {virtual_server}" if virtual_server else ""
+    say(f"{name} gets no new connections{where} until you run: pyvrrp undrain {quote(name)}")
+    if result.get("others"):
+        only = f" --from {quote(virtual_server)}" if virtual_server else ""
+        say(f"Other directors do not know this. Run the same command there: pyvrrp drain {quote(name)}{only}")
+    warn_of_lost_services(result["alone"])
+    if result["persistence"]:
+        print_error(
+            f"clients that used {name} return for up to {result['persistence']} s (persistence_timeout)",
+            0,
+            "To send their new connections to other servers: sysctl -w net.ipv4.vs.expire_quiescent_template=1",
+        )
+    path = find_daemon(path=socket, netns=netns, part=DAEMON).path
+    return _wait(path, name, [str(one) for one in virtual_servers], wait)
+
+
+def warn_of_lost_services(alone: JSON) -> None:
+    """`alone`: names of virtual servers."""
+    assert isinstance(alone, list)
+    for service in dict.fromkeys(map(str, alone)):  # the machine can be several servers of a service
+        print_error(f"{service} has no other server that takes new connections", 0)
+
+
+@prints_errors
+def drain_director(*, wait: Micros | None, socket: str | None, netns: str | None) -> int:
+    """Withdraw the announced addresses, and show how many packets still arrive. Returns the exit status."""
+    result = call("drain", {"director": True}, socket=socket, netns=netns)
+    assert isinstance(result, dict)
+    names = result["virtual_servers"]
+    assert isinstance(names, list)
+    say("This director has withdrawn its addresses until you run: pyvrrp undrain --director")
+    found = find_daemon(path=socket, netns=netns, part=OVERVIEW)
+    for instance in found.status.instances:
+        if instance.state == State.MASTER.name:
+            advice = f"To hand over its addresses: pyvrrp failover {quote(instance.name)}"
+            print_error(f"{instance.name} is still MASTER here", 0, advice)
+    return _wait_for_silence(found.path, [str(one) for one in names], wait)
+
+
+@prints_errors
+def undrain(server: str | None, *, virtual_server: str | None = None, socket: str | None, netns: str | None) -> int:
+    """End a drain of a real server, or of this director (None). Returns the exit status."""
+    arguments: dict[str, JSON] = {"director": True} if server is None else {"server": server, "from": virtual_server}
+    ended = call("undrain", arguments, socket=socket, netns=netns)
+    name = server or "This director"
+    where = f" from {virtual_server}" if virtual_server else ""
+    condition = "" if server else ", if its virtual servers have their quorum"
+    say(f"{name} gets new connections again{where}{condition}" if ended else f"{name} was not drained{where}")
+    if server and ended and _has_instances(socket, netns):
+        say("Other directors do not know this. If it is drained there, run the same command there")
+    return 0
+
+
+def _has_instances(socket: str | None, netns: str | None) -> bool:
+    """Whether other directors can take over from this one."""
+    try:
+        return bool(find_daemon(path=socket, netns=netns, part=OVERVIEW).status.instances)
+    except ControlError:
+        return False
+
+
+def _wait_for_silence(path: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
+    """Wait until no packet arrives for a second, for `limit` at most. None: measure once.
+
+    IPVS keeps the connections that have moved to other directors until they time out. So their number says nothing.
+    """
+    before = _packets(read_status(path, part=SERVICES), virtual_servers)
+    end = time.monotonic() + seconds(limit or 0)
+    while True:
+        time.sleep(_EVERY)
+        now = _packets(read_status(path, part=SERVICES), virtual_servers)
+        left, before = now - before, now
+        if not left or time.monotonic() >= end:
+            break
+    say(f"Packets from clients in the last second: {left}")
+    if not left or limit is None:
+        return 0
+    return print_error(f"packets still arrive after {format_age(limit)}; this director stays drained", REFUSED)
+
+
+def _packets(status: Status, virtual_servers: Collection[str]) -> int:
+    """The number of packets from clients to these virtual servers."""
+    return sum(
+        one.traffic.in_packets
+        for one in status.virtual_servers
+        if one.name in virtual_servers and one.traffic is not None
+    )
+
+
+def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
+    """Wait until no active connection is left, and no UDP packets arrive, for `limit` at most. None: only print how
+    many there are."""
+    left = _active(read_status(path, part=named(server)), server, virtual_servers)
+    end = time.monotonic() + seconds(limit or 0)
+    if left and limit:
+        with _progress(left) as show:
+            while left and (rest := end - time.monotonic()) > 0:
+                time.sleep(min(_EVERY, rest))
+                left = _active(read_status(path, part=named(server)), server, virtual_servers)
+                show(left)
+    say(f"Active connections of {server}: {left}")
+    packets = None if left else _wait_for_stateless(path, server, virtual_servers, end)
+    if packets is not None:
+        say(f"UDP packets from clients to {server} in the last second: {packets}")
+    if not (left or packets) or limit is None:
+        return 0
+    what = "active connections" if left else "UDP clients"
+    return print_error(f"{server} still has {what} after {format_age(limit)}; it stays drained", REFUSED)
+
+
+def _wait_for_stateless(path: str, server: str, virtual_servers: Collection[str], end: float) -> int | None:
+    """Wait until no packets have arrived for some seconds in services without active connections, such as those for
+    UDP. Returns the number in the last second; None if there are no such clients.
+
+    IPVS sends the packets of a client to the same server until none has arrived for minutes.
+    """
+    before, silent = _stateless_packets(read_status(path, part=named(server)), server, virtual_servers), 0
+    if before is None:
+        return None
+    while True:
+        time.sleep(_EVERY)
+        now = _stateless_packets(read_status(path, part=named(server)), server, virtual_servers) or before
+        arrived, before = now - before, now
+        silent = 0 if arrived else silent + 1
+        if silent >= _SILENT or time.monotonic() >= end:
+            return arrived
+
+
+def _stateless_packets(status: Status, server: str, virtual_servers: Collection[str]) -> int | None:
+    found = [each for protocol, each in _drained(status, server, virtual_servers) if protocol in _STATELESS]
+    if not any(each.inactive_connections for each in found):
+        return None
+    return sum(each.traffic.in_packets for each in found if each.traffic is not None)
+
+
+def _active(status: Status, server: str, virtual_servers: Collection[str]) -> int:
+    return sum(each.active_connections for _, each in _drained(status, server, virtual_servers))
+
+
+def _drained(status: Status, server: str, virtual_servers: Collection[str]) -> Iterator[tuple[str, RealServerSnapshot]]:
+    """The real server in each of these virtual servers, with their protocol."""
+    for service in status.virtual_servers:
+        if service.name in virtual_servers:
+            for each in service.real_servers:
+                if is_address_of(server, each.address) and not each.sorry:
+                    yield service.protocol, each
+
+
+def _progress(total: int) -> AbstractContextManager[Show]:
+    """A progress bar on a terminal, otherwise nothing."""
+    if not sys.stdout.isatty():
+        return nullcontext(lambda left: None)
+
+    return bar("active connections left", total)
+
+
+@contextmanager
+def bar(text: str, total: int) -> Iterator[Callable[[int], None]]:
+    """Show how much is left of `total`. The yielded function updates it."""
+    from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
+
+    columns = (BarColumn(), TextColumn("{task.fields[left]} {task.description}"), TimeElapsedColumn())
+    with Progress(*columns, transient=True) as progress:
+        task = progress.add_task(text, total=total, left=total)
+        yield lambda left: progress.update(task, completed=max(0, total - left), left=left)

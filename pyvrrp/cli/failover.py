@@ -1,0 +1,63 @@
+"""``pyvrrp failover`` and ``pyvrrp resume``: hand over mastership, and take part in elections again."""
+
+from __future__ import annotations
+
+from shlex import quote
+
+from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
+from pyvrrp.cli.show import REFUSED, print_error, say
+from pyvrrp.observe.control import (
+    OVERVIEW,
+)
+from pyvrrp.observe.selection import find_daemon
+
+
+def _only_name(socket: str | None, netns: str | None) -> str:
+    """The only sync group, or the only instance. CommandFailedError if there are several that change separately."""
+    from pyvrrp.daemon.commands import describe_known
+
+    instances = find_daemon(path=socket, netns=netns, part=OVERVIEW).status.instances
+    names = dict.fromkeys(one.sync_group or one.name for one in instances)
+    if len(names) == 1:
+        return next(iter(names))
+    text = f"choose an instance or a sync group; {describe_known(names)}"
+    raise CommandFailedError(print_error(text, WRONG_COMMAND_LINE if names else REFUSED))
+
+
+@prints_errors
+def failover(
+    name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
+) -> int:
+    """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
+    name = _only_name(socket, netns) if name is None else name
+    result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
+    assert isinstance(result, dict)
+    until = f"until you run: pyvrrp resume {quote(name)}"
+    if refused := result.get("refused"):
+        print_error(f"advertisements of {refused} were refused: pyvrrp show {quote(name)} has the reason", 0)
+    match result["outcome"]:
+        case "returned":
+            return print_error(
+                f"no other director took over {name}, so this one is master again",
+                REFUSED,
+                "Check the other director with pyvrrp show there. --force gives up mastership nevertheless.",
+            )
+        case "taken over":
+            say(f"{result['master']} is master of {name}. This director stays backup {until}")
+        case "no master" if refused:
+            say(f"{refused} may be master of {name}. This director stays backup {until}")
+        case "no master":
+            say(f"No director is master of {name}: nothing answers at its addresses. This one stays backup {until}")
+        case _:
+            reason = f"see pyvrrp show {quote(name)}"
+            say(f"{name} is not running here: {reason}. When it runs again, it stays backup {until}")
+    return 0
+
+
+@prints_errors
+def resume(name: str | None = None, *, socket: str | None = None, netns: str | None = None) -> int:
+    """End a failover of an instance or a sync group; None: of the only one. Returns the exit status."""
+    name = _only_name(socket, netns) if name is None else name
+    ended = call("resume", {"name": name}, socket=socket, netns=netns)
+    say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
+    return 0

@@ -1,0 +1,114 @@
+"""Has a running daemon replace its program by the installed one, and waits until the new one works."""
+
+from __future__ import annotations
+
+import os
+import time
+from typing import Final
+
+from pyvrrp.cli.show import print_error
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.observe.control import (
+    SOCKET_DIRECTORY,
+    NoDaemonError,
+    RefusedError,
+    SilentError,
+    read_status,
+    run_command,
+)
+from pyvrrp.observe.selection import FoundDaemon, find_daemon
+from pyvrrp.observe.status import Status
+
+TESTING: Final = 60.0
+"""Time limit for the daemon to test the new program and to read the configuration, in seconds."""
+_STARTING: Final = 60.0
+"""Time limit for the start of the new program, in seconds."""
+_RESTART_PAUSE: Final = 0.05
+_GONE: Final = 3.0
+"""Seconds without a socket, after which the daemon counts as stopped. Earlier releases remove it for a moment."""
+_UNKNOWN: Final = "unknown request"
+"""How the answer of the first release begins."""
+_FIRST_RELEASE: Final = (
+    "this daemon is of the first release, which cannot replace its program. Stop it and start it once:"
+    " systemctl restart pyvrrp. The other director takes over meanwhile"
+)
+
+
+def check_release(daemon: FoundDaemon, task: str) -> None:
+    """RefusedError if the daemon is of an earlier release. To replace its program first would load the file."""
+    running = daemon.status.daemon
+    if not running.own_program:
+        raise RefusedError(
+            f"the daemon runs the program from before the upgrade, which cannot {task}."
+            f" pyvrrp restart replaces it, and loads {running.config_file} at once"
+        )
+
+
+def present_daemon(
+    *, socket: str | None, netns: str | None, directory: str = SOCKET_DIRECTORY, part: str = ""
+) -> FoundDaemon:
+    """The daemon for a command, with that part of its status. If it is of an earlier release, the installed program
+    replaces it first.
+
+    Such a daemon needs its own files for most commands, and the upgrade has replaced them. ControlError.
+    """
+    daemon = find_daemon(path=socket, netns=netns, directory=directory, part=part)
+    if daemon.status.daemon.own_program:
+        return daemon
+    daemon = find_daemon(path=daemon.path)
+    print_error(f"the daemon ran the program from before the upgrade. {replace_program(daemon)}", 0)
+    return find_daemon(path=daemon.path)
+
+
+def replace_program(daemon: FoundDaemon) -> str:
+    """Restart the daemon. Returns what to say about it. ControlError."""
+    try:
+        run_command(daemon.path, "restart", {}, TESTING)
+    except RefusedError as error:
+        if str(error).startswith(_UNKNOWN):
+            raise RefusedError(_FIRST_RELEASE) from error
+        raise
+    after = _wait_for_successor(daemon.path, daemon.status)
+    old, new = daemon.status.daemon.version, after.daemon.version
+    version = f"pyvrrpd {new} runs again" if new == old else f"pyvrrpd {new} runs instead of {old}"
+    # The changes were not printed, because the earlier release cannot list them.
+    loaded = "" if daemon.status.daemon.own_program else f", with {after.daemon.config_file} as it is now"
+    return f"{version}, pid {after.daemon.pid}{loaded}. {compare_states(daemon.status, after)}"
+
+
+def _wait_for_successor(path: str, before: Status) -> Status:
+    """Wait until the new program answers, and has all workers."""
+    there_at = time.monotonic()
+    deadline = there_at + _STARTING
+    while True:
+        try:
+            status = read_status(path)
+            is_new = status.daemon.started != before.daemon.started
+            if is_new and all(worker.pid and not worker.problem for worker in status.daemon.workers):
+                return status
+        except (NoDaemonError, SilentError):
+            if os.path.exists(path):
+                there_at = time.monotonic()
+            if time.monotonic() > min(deadline, there_at + _GONE):  # perhaps somebody has stopped the daemon
+                raise
+        if time.monotonic() > deadline:
+            raise SilentError(f"the new program is not ready after {_STARTING:.0f} s: see the log")
+        time.sleep(_RESTART_PAUSE)
+
+
+def compare_states(before: Status, after: Status) -> str:
+    """Whether the VRRP instances are in the same states as before. The new configuration may give them other names."""
+    by_name = {one.name: one.state for one in after.instances}
+    by_router = {_router(one): one.state for one in after.instances}
+    changed = []
+    for one in before.instances:
+        state = by_name.get(one.name) or by_router.get(_router(one), "gone")
+        if state != one.state:
+            changed.append(f"{one.name} was {one.state} and is {state}")
+    return f"States that changed meanwhile: {'; '.join(changed)}" if changed else "No state has changed."
+
+
+def _router(instance: InstanceSnapshot) -> tuple[str, int, bool]:
+    """What identifies a virtual router: its interface, its id, and whether its addresses are of IPv6."""
+    first = next((one.address for one in instance.addresses), "")
+    return instance.interface, instance.virtual_router_id, ":" in first

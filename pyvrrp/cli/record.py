@@ -1,0 +1,43 @@
+"""``pyvrrp record``: starts and stops recordings of a running daemon."""
+
+from __future__ import annotations
+
+import os
+
+from pyvrrp.cli.new_program import present_daemon
+from pyvrrp.cli.show import REFUSED, fail
+from pyvrrp.observe.control import (
+    DAEMON,
+    ControlError,
+    RecordOptions,
+    RecordRequest,
+    request_recording,
+)
+from pyvrrp.observe.selection import find_daemon
+from pyvrrp.units import Micros
+
+
+def start(
+    path: str, *, role: str, megabytes: int, duration: Micros | None, socket: str | None, netns: str | None
+) -> int:
+    """Start a recording. Returns the exit status."""
+    wish = RecordOptions(path=os.path.abspath(path), size=megabytes << 20, duration=duration)
+    return _request(RecordRequest(role=role, wish=wish), socket, netns)
+
+
+def stop(*, role: str, socket: str | None, netns: str | None) -> int:
+    """Stop the recording. Returns the exit status."""
+    return _request(RecordRequest(role=role, wish=None), socket, netns)
+
+
+def _request(request: RecordRequest, socket: str | None, netns: str | None) -> int:
+    try:
+        if request.wish is None:
+            found = find_daemon(path=socket, netns=netns, part=DAEMON)
+        else:
+            found = present_daemon(socket=socket, netns=netns, part=DAEMON)
+        print(request_recording(found.path, request))  # noqa: T201
+    except ControlError as error:
+        fail(error)
+        return REFUSED
+    return 0

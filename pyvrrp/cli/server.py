@@ -1,0 +1,54 @@
+"""``pyvrrp server``: adds real servers, removes them, or changes their weights while the daemon runs."""
+
+from __future__ import annotations
+
+from shlex import quote
+
+from pyvrrp.cli.daemon_commands import call, prints_errors
+from pyvrrp.cli.drain import warn_of_lost_services
+from pyvrrp.cli.show import say
+
+_DONE = {"add": "added to", "remove": "removed from", "weight": "changed in"}
+
+
+@prints_errors
+def change(
+    action: str,
+    server: str,
+    *,
+    virtual_server: str | None,
+    weight: int | None = None,
+    save: bool,
+    socket: str | None,
+    netns: str | None,
+) -> int:
+    """`action`: add, remove or weight. Returns the exit status."""
+    arguments = {
+        "action": action,
+        "server": server,
+        "virtual_server": virtual_server,
+        "weight": weight,
+        "save": save,
+    }
+    result = call("server", arguments, socket=socket, netns=netns)
+    assert isinstance(result, dict)
+    assert isinstance(result["virtual_servers"], list)
+    names = ", ".join(map(str, result["virtual_servers"]))
+    if save:
+        kept = f"Saved in {result['file']}"
+    elif action == "add":  # to add it again with --save would be refused
+        again = f"pyvrrp server weight {quote(server)} {weight} --from {quote(virtual_server or '')} --save"
+        kept = f"A reload undoes it. To keep it: {again}"
+    elif action == "remove":
+        kept = "A reload undoes it. To keep it, delete the server from the configuration file, too"
+    else:
+        kept = "A reload undoes it; --save keeps it"
+    say(f"{server} {_DONE[action]} {names}. {kept}")
+    if result.get("others"):
+        say("Other directors do not know this. Run the same command there")
+    warn_of_lost_services(result.get("alone", []))
+    if result.get("checked_first"):
+        say(f"It gets connections as soon as its health checks succeed: pyvrrp show {quote(server)}")
+    if result.get("drained"):
+        say(f"{server} is drained and gets no new connections until you run: pyvrrp undrain {quote(server)}")
+    return 0
