@@ -28,6 +28,8 @@ SUFFIX: Final = ".before"
 """The end of the names of files by VRRP workers."""
 ANNOUNCED: Final = ".announced"
 """The same for routes and settings for `announce`, by checkers workers."""
+TABLES: Final = "-tables"
+"""The same for tables of nftables, after the role of the worker."""
 _SO_NETNS_COOKIE: Final = 71
 """Socket option for the unique number of the network namespace. Since Linux 5.14; Python has no name for it."""
 

@@ -147,6 +147,35 @@ def test_a_start_that_fails_removes_what_killed_processes_have_left(lab: Lab) ->
     lab.until_logged("d1", f"removed {VIP}/24 from eth0")
 
 
+MARKED = """
+global_defs {
+    nftables_ipvs
+}
+virtual_server_group G {
+    192.0.2.50-51 80
+}
+virtual_server group G {
+    lvs_sched rr
+    lvs_method DR
+    protocol TCP
+    real_server 192.0.2.21 80 {
+    }
+}
+"""
+
+
+@pytest.mark.parametrize("flags", [(), ("--release",)], ids=["start", "release"])
+def test_tables_of_killed_processes_are_removed(lab: Lab, flags) -> None:
+    """The next configuration needs none. Otherwise, packets to the address would still be dropped."""
+    d1 = lab.hosts["d1"]
+    lab.start("d1", OURS, MARKED, instance(more="no_accept"))
+    lab.until_master("d1")
+    lab.until(lambda: d1.run("nft", "list", "tables").count("table") == 2, what="both workers have a table")
+    lab.kill("d1")
+    lab.start("d1", OURS, instance(), flags=flags)
+    lab.until(lambda: not d1.run("nft", "list", "tables"), what="no table is left")
+
+
 def test_a_stop_removes_everything(lab: Lab) -> None:
     elect(lab)
     before = {name: sorted(host.addresses()) for name, host in lab.hosts.items()}

@@ -17,7 +17,7 @@ from pyvrrp.daemon.log import Log, log_refused, report_bug
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.orphaned_addresses import static_resources
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.saved_settings import ANNOUNCED, saved_files
+from pyvrrp.kernel.saved_settings import ANNOUNCED, TABLES, saved_files
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -62,17 +62,11 @@ class KernelCleanup:
         self.remove_resources(everything, "the daemon has no VRRP worker that could remove it")
         self.remove_leftovers("vrrp")
         for config in configs:
-            self.remove_firewall(config)
             self._try(partial(self._stop_synchronisation, config))
-
-    def remove_firewall(self, config: Config) -> None:
-        """Remove the firewall rules that a VRRP worker has made for this configuration."""
-        self._try(partial(self._remove_firewall, config))
 
     def remove_ipvs(self, config: Config) -> None:
         """Remove what a checkers worker has set up. Announced addresses expire."""
         self.remove_leftovers("checkers", _ipvs_namespace(config))
-        self._try(partial(self._remove_marks, config))
 
     def remove_leftovers(self, role: str, namespace: str | None = None) -> None:
         """Remove what dead workers of this role have written down, whatever the configuration is now. `namespace`: the
@@ -83,6 +77,11 @@ class KernelCleanup:
         else:
             self._try(self._remove_left_services)
             self._try(partial(self._remove_left_routes, namespace))
+        self.remove_tables(role)
+
+    def remove_tables(self, role: str) -> None:
+        """Remove the nftables tables of dead workers of this role, unless the running one needs them."""
+        self._try(partial(_remove_left_tables, f".{role}{TABLES}"))
 
     # Addresses, routes and rules
 
@@ -140,24 +139,6 @@ class KernelCleanup:
 
             LocalPackets(self._worker, namespace).close()
 
-    # Settings that few configurations use
-
-    def _remove_firewall(self, config: Config) -> None:
-        if any(not instance.accept or instance.vmacs for instance in config.vrrp_instances):
-            from pyvrrp.core.vrrp.firewall import TABLE
-
-            defined = config.global_defs.firewall
-            _remove_table(None if defined is None else defined.nftables, TABLE)
-
-    def _remove_marks(self, config: Config) -> None:
-        defined = config.global_defs.firewall
-        if defined is not None and defined.nftables_ipvs is not None:
-            from pyvrrp.core.lvs.nftables_marks import TABLE
-            from pyvrrp.kernel.netns import visit
-
-            with visit(_ipvs_namespace(config)):
-                _remove_table(defined.nftables_ipvs, TABLE)
-
     def _stop_synchronisation(self, config: Config) -> None:
         from pyvrrp.daemon.vrrp.ipvs_sync import IpvsSync, sync_daemon_of
         from pyvrrp.kernel.ipvs import LinuxIpvs
@@ -199,12 +180,8 @@ def _ipvs_namespace(config: Config) -> str | None:
     return namespace_path(defined.net_namespace_ipvs if defined else None)
 
 
-def _remove_table(word: str | None, default: str) -> None:
-    """Remove a table of nftables. `word`: its name in the configuration."""
-    from pyvrrp.core.nft import FAMILIES, removal, table_name
-    from pyvrrp.kernel.nftables import LinuxFirewall
+def _remove_left_tables(suffix: str) -> None:
+    if saved_files(suffix=suffix):
+        from pyvrrp.daemon.nft_tables import remove_left
 
-    firewall = LinuxFirewall()
-    for family in FAMILIES:
-        firewall.apply(removal(table_name(word, default), family))
-    firewall.close()
+        remove_left(suffix)

@@ -399,8 +399,11 @@ class Workers:
         if "vrrp" in self._workers:
             self._cleanup.prepare(self.config)
             self._orphans.prepare()
-        for role in {"vrrp", "checkers"} - self._workers.keys():
-            self._cleanup.remove_leftovers(role)
+        for role in ("vrrp", "checkers"):
+            if role in self._workers:
+                self._cleanup.remove_tables(role)
+            else:
+                self._cleanup.remove_leftovers(role)
 
     # Methods that `Succession` calls
 
@@ -411,9 +414,6 @@ class Workers:
         state, previous, times = worker.state, worker.snapshot, dict[str, Micros]()
         if worker.role == "vrrp" and state.configs and not state.is_final:  # the last worker has died
             times = self._orphans.takeover_times
-            if state.configs != (config,):  # there was a reload since
-                for former in state.configs:  # the next worker adds the rules that it needs, and knows no others
-                    self._cleanup.remove_firewall(former)
         if worker.deaths >= FRESH_START and not state.is_final:  # perhaps the workers crash because of the snapshot
             previous = None
         return Start(self._options, self._namespace, config, previous, times, handed_over=state.is_final)
