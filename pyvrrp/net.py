@@ -27,7 +27,6 @@ VRRP_TOS: Final = 0xC0
 
 
 def is_address(text: str) -> bool:
-    """Whether the text is an IP address."""
     try:
         ip_address(text)
     except ValueError:

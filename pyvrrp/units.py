@@ -21,7 +21,6 @@ HANDOVER_LIMIT: Micros = 5 * SECOND
 
 
 def seconds(duration: Micros) -> float:
-    """Convert microseconds to seconds."""
     return duration / SECOND
 
 

@@ -96,7 +96,6 @@ class Socket(socket.socket):
         self.end = self._loop.time() + limit
 
     async def reach(self, address: Any) -> None:
-        """Connect."""
         while (error := self.connect_ex(address)) in (EINPROGRESS, EALREADY):
             await self
         if error:

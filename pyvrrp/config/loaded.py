@@ -50,7 +50,6 @@ class Loaded:
         return tuple(problem for problem in self.problems if problem.severity is Severity.FATAL)
 
     def with_problems(self, found: Iterable[ConfigProblem]) -> Loaded:
-        """A copy with more problems."""
         return replace(self, problems=tuple(join_causes((*self.problems, *found), len(self.problems))))
 
     def without_commands(self, refused: Collection[Command]) -> Loaded:

@@ -217,7 +217,6 @@ class _Renderer:
 
 
 def _is(statement: Statement, server: RealServer, pool: VirtualServer) -> bool:
-    """Whether the statement can be the block of this real server."""
     words = statement.words
     if len(words) < 2 or read_host(words[1])[0] != server.endpoint.address:
         return False

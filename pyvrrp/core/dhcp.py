@@ -289,7 +289,6 @@ class Client:
         self._complain("the provider does not answer", rest)
 
     def _complain(self, problem: str, more: str = "") -> None:
-        """Report a problem once."""
         if problem != self.problem:
             self.problem = problem
             self._tell(Level.WARNING, f"{problem}{more}")

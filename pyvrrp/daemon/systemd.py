@@ -67,7 +67,6 @@ class ServiceManager:
         self._next_line: asyncio.TimerHandle | None = None
 
     def notify(self, *lines: str) -> None:
-        """Send these lines as one message."""
         notify(self.address, *lines)
 
     def extend_timeout(self, duration: Micros) -> None:

@@ -56,7 +56,6 @@ class LoopbackFilter:
         sender.setsockopt(socket.SOL_SOCKET, socket.SO_MARK, _MARK)
 
     def close(self) -> None:
-        """Remove the filter."""
         self._change((_DELETE_FILTER, 0, self._rule(0)))
         if self._is_ours:
             self._change((_DELETE_QDISC, 0, _HEADER.pack(0, 0, _LOOPBACK, _HANDLE, _ROOT, 0)))

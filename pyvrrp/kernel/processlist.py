@@ -169,7 +169,6 @@ def _listen(number: int) -> bytes:
 
 
 def process_ids() -> list[int]:
-    """The IDs of all running processes."""
     return [int(name) for name in os.listdir("/proc") if name.isascii() and name.isdigit()]
 
 

@@ -30,8 +30,6 @@ IDLE: Final = 30.0
 
 
 class MailQueue:
-    """The queue of mails of one daemon."""
-
     def __init__(
         self,
         log: Callable[[Level, str], None],

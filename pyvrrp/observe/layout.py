@@ -80,7 +80,6 @@ class Row:
 
     @property
     def is_urgent(self) -> bool:
-        """Whether it shows a problem."""
         return any(piece.style in _URGENT for pieces in (self.cells, *self.beneath) for piece in pieces)
 
 
@@ -113,7 +112,6 @@ class Table:
         return Table(self.columns, shown, rest, self.problem)
 
     def lines(self, width: int | None) -> list[Line]:
-        """The table for a terminal."""
         lines = table(self.columns, self.rows, width)
         below = (words(self.rest, Style.FAINT), words(self.problem, Style.BAD))
         return [*lines, *(line for pieces in below for line in flow(pieces, width, 0))]

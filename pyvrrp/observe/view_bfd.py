@@ -62,8 +62,6 @@ def sessions(bfd: BfdSnapshot, taken: Micros) -> Table:
 
 
 def detail(session: SessionSnapshot, status: Status, clock: Callable[[Micros], str], width: int | None) -> list[Line]:
-    """Make the detailed view of a session."""
-
     def when(at: Micros) -> str:
         return clock(status.epoch(at))
 

@@ -42,8 +42,6 @@ class Probe:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """The result of a probe."""
-
     result: str
     """`passed` or `failed`, or `not made` if this machine could not run the check."""
     milliseconds: float

@@ -34,8 +34,6 @@ class NoAnswerError(Exception):
 
 @dataclass(frozen=True, slots=True)
 class RoutingDaemon:
-    """A routing daemon that runs."""
-
     name: str
     """`BIRD` or `FRR`."""
     client: tuple[str, ...]

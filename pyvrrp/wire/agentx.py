@@ -157,7 +157,6 @@ _HEADER: Final = Struct("!BBBBIIII")
 
 
 def encode(message: Message) -> bytes:
-    """Encode a message."""
     payload = b"" if message.context is None else _octets(message.context)
     payload += _ENCODERS[message.kind](message) if message.kind in _ENCODERS else b""
     flags = _NETWORK_BYTE_ORDER | (0 if message.context is None else _CONTEXT)

@@ -27,8 +27,6 @@ _MULTIPOINT: Final = 0x01
 
 
 class SessionState(IntEnum):
-    """The state of a session, with its number on the wire."""
-
     ADMIN_DOWN = 0
     DOWN = 1
     INIT = 2

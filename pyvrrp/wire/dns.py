@@ -45,7 +45,6 @@ def encode_name(name: str) -> bytes:
 
 
 def query(identifier: int, name: str, type_: str) -> bytes:
-    """Create a recursive query of class IN."""
     head = [identifier, _RECURSION_DESIRED, 1, 0, 0, 0]
     tail = [TYPES[type_], _IN]
     return _words(head) + encode_name(name) + _words(tail)

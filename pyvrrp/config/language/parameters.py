@@ -29,8 +29,6 @@ RANDOM_MAX: Final = 32767
 
 @dataclass(slots=True)
 class Definition:
-    """A parameter."""
-
     value: str
     lines: list[str] | None
     """The body of a multi-line definition; `value` is then empty."""
@@ -72,7 +70,6 @@ class Parameters:
         self.defined[name] = Definition(value, lines, where)
 
     def replace(self, text: str) -> Replacement:
-        """Replace all parameters in a line."""
         result = Replacement(text)
         position = count = 0
         reference = re.compile(REFERENCE)

@@ -49,8 +49,6 @@ COMMENTS: Final = ("//", ";", "/*", "*", "--", "<!--", "REM", "rem")
 
 
 class UnknownKeywords:
-    """Reports the unknown keywords of one configuration."""
-
     def __init__(self, problems: Problems) -> None:
         self.problems = problems
         self.searches = 0

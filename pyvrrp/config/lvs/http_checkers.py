@@ -26,7 +26,6 @@ DIGEST: Final = re.compile(r"[0-9a-fA-F]{32}")
 
 
 def build_tls(block: Statement) -> TlsFiles:
-    """Read an SSL block."""
     values = scalars(block)
     return TlsFiles(**{word: text(values, word) for word in ("ca", "certificate", "key", "password")})
 

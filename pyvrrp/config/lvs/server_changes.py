@@ -81,7 +81,6 @@ def parse_change(words: list[str]) -> ServerChange:
 
 
 def format_change(change: ServerChange) -> str:
-    """The line for a change."""
     what = "removed" if change.weight is None else f"weight {change.weight}"
     return f"{change.server} {what} {change.virtual_server}"
 

@@ -18,8 +18,6 @@ ULONG: Final = 2**64
 
 
 class NameTable(NamedTuple):
-    """A table of names, with its file."""
-
     file: str
     most: int
     """The largest valid number."""

@@ -72,8 +72,6 @@ Event: TypeAlias = Started | Reconfigured | PacketReceived | SendFailed | TimePa
 
 @dataclass(frozen=True, slots=True)
 class SendPacket:
-    """Send a packet to the neighbor of the session."""
-
     session: str
     message: bytes
     ended: bool = False

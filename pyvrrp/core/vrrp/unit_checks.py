@@ -52,7 +52,6 @@ class UnitChecks:
         """Those that have succeeded since this director became MASTER."""
 
     def forget_except(self, checks: Collection[Check]) -> None:
-        """Forget the failures of all others."""
         for check in self.failures.keys() - set(checks):
             del self.failures[check]
 

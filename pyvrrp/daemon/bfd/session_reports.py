@@ -112,7 +112,6 @@ class ReportReceiver:
         loop.add_reader(self._line, self.read)
 
     def keep(self, names: Collection[str]) -> None:
-        """Forget all other sessions."""
         self.known = {name: state for name, state in self.known.items() if name in names}
 
     def read(self) -> None:

@@ -22,8 +22,6 @@ _LAST_SCRIPTS: Final = 1.0
 
 
 class LvsNotifications:
-    """The notifications of the checkers worker."""
-
     def __init__(self, worker: Worker) -> None:
         self._notifications = Notifications("checkers", worker)
         self._config = Config()
@@ -34,7 +32,6 @@ class LvsNotifications:
         """The options of the real servers, for virtual servers with a report."""
 
     def configure(self, config: Config) -> None:
-        """Apply another configuration."""
         self._removed = {service.key: service for service in self._config.virtual_servers}
         self._config, self._servers = config, {}
         self._services = self._removed | {service.key: service for service in config.virtual_servers}

@@ -26,8 +26,6 @@ class Keys:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DirectorPlace:
-    """The place of this director among the others."""
-
     instance: str
     """The instance with the keyword."""
     is_master: bool

@@ -19,8 +19,6 @@ INTERNET: Final = "internet"
 
 
 class SupervisorReports:
-    """Sends them."""
-
     instance = ""
     """The instance with the keyword."""
 

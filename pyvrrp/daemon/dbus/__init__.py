@@ -85,8 +85,6 @@ def _element(name: str) -> str:
 
 
 class VrrpObject(ServiceInterface):
-    """The daemon."""
-
     def __init__(self, actions: Actions) -> None:
         super().__init__(f"{SERVICE_NAME}.Vrrp")
         self._actions = actions
@@ -121,8 +119,6 @@ class VrrpObject(ServiceInterface):
 
 
 class InstanceObject(ServiceInterface):
-    """A VRRP instance."""
-
     def __init__(self, instance: VrrpInstance, actions: Actions) -> None:
         super().__init__(f"{SERVICE_NAME}.Instance")
         self.instance = instance
@@ -237,7 +233,6 @@ class Exports:
         self._vrrp.stopped()
 
     def _paths(self, config: Config) -> dict[str, VrrpInstance]:
-        """The instances by path."""
         observers = config.global_defs.observers
         no_interface = (observers and observers.dbus_no_interface_name) or "none"
         found: dict[str, VrrpInstance] = {}
@@ -270,8 +265,6 @@ _POLICY: Final = f"{sys.prefix}/share/dbus-1/system.d/org.keepalived.Vrrp1.conf"
 
 
 class DbusService(Part):
-    """The service of one daemon."""
-
     def __init__(
         self,
         log: Callable[[Level, str], None],

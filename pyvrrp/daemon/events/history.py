@@ -81,7 +81,6 @@ class History:
     def note(
         self, kind: Kind, subject: str, text: str, why: str = "", *, state: str | None = None, at: Micros | None = None
     ) -> None:
-        """Add a note of the supervisor."""
         self.add([Note(kind=kind, subject=subject, text=text, why=why, state=state, at=at)])
 
     def begin(self, loop: asyncio.AbstractEventLoop) -> None:

@@ -100,5 +100,4 @@ class EventLimit:
 
 
 def merge(earlier: Event, event: Event) -> Event:
-    """Merge two events into one."""
     return replace(event, times=earlier.times + event.times, since=earlier.since or earlier.at)

@@ -265,7 +265,6 @@ def make_reload(old: Any, new: Any) -> Reload | Task:
 
 
 def apply_reload(reload: Reload, old: Config) -> Config:
-    """Make the new configuration from the order and the old configuration, in the worker."""
     changed = iter(reload.config.virtual_servers)
     return replace(
         reload.config,

@@ -54,8 +54,6 @@ LONGEST_DELAY: Final[Micros] = 60 * SECOND
 
 @dataclass(frozen=True, slots=True)
 class Death:
-    """How a worker ended."""
-
     status: int | None
     """The exit status. None if a signal ended the process."""
     signal: int | None

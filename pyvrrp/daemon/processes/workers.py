@@ -55,8 +55,6 @@ _PAUSE: Final = 0.01
 
 
 class Workers:
-    """The workers of a daemon, by role."""
-
     def __init__(
         self,
         options: Options,
@@ -408,7 +406,6 @@ class Workers:
     # Methods that `Succession` calls
 
     def start_order(self, worker: Succession, config: Any) -> Start | Task:
-        """Make the order for a new process."""
         if isinstance(worker.config, Task):
             return self._left.get(worker.role, worker.config)
         state, previous, times = worker.state, worker.snapshot, dict[str, Micros]()
@@ -439,7 +436,6 @@ class Workers:
             self._orphans.worker_ready()
 
     def worker_ready(self, worker: Succession) -> None:
-        """A worker has begun to work."""
         self._tend(worker)
         if worker.role not in ROLES:
             self._left.pop(worker.role, None)
@@ -449,7 +445,6 @@ class Workers:
             self._jobs.done(worker.role)
 
     def worker_reloaded(self, worker: Succession, problem: str | None) -> None:
-        """A worker uses its new configuration."""
         if problem:
             self._problems.append(f"{worker.role}: {problem}")
         if worker.is_settled and not worker.is_stopping:  # otherwise its end counts
@@ -494,7 +489,6 @@ class Workers:
         return (await ask(self._workers[role], part))[1] if role in self._workers else None
 
     def send(self, order: Order) -> None:
-        """Send an order to all workers."""
         for worker in self._workers.values():
             worker.send(order)
 

@@ -53,6 +53,5 @@ class Jobs:
             self._waiting.popleft()()
 
     def cancel(self) -> None:
-        """Forget all jobs."""
         self._when_done = None
         self._waiting.clear()

@@ -57,8 +57,6 @@ _BEGINS: Final = "reload begins"
 
 
 class RunningConfig:
-    """The running configuration of a daemon."""
-
     def __init__(
         self,
         loaded: Loaded,
@@ -225,7 +223,6 @@ class RunningConfig:
             self._reload_done(Result(False, (reason,)))
 
     def write_init_files(self, config: Config, *, at_start: bool) -> None:
-        """Create the tracked files that have an init_file."""
         if any(file.init_file for file in config.track_files):
             from pyvrrp.trackers.files import write_init_files
 

@@ -72,7 +72,6 @@ class ReloadTimer:
             self._check()
 
     def stop(self) -> None:
-        """Cancel the scheduled reload."""
         if self._next_check is not None:
             self._next_check.cancel()
             self._next_check = None

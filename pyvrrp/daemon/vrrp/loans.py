@@ -41,8 +41,6 @@ _FOR_EACH: Final = 10 * MILLISECOND
 
 
 class Loans:
-    """The loans of this worker."""
-
     def __init__(
         self,
         addresses: Addresses,
@@ -81,7 +79,6 @@ class Loans:
         self._pause = max(self._pause, self._shortest_pause)
 
     def add(self, addresses: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
-        """Add virtual addresses."""
         # From an address with mngtmpaddr, the kernel derives others, which would expire with it.
         lasting = [one for one in addresses if self._without or one.mngtmpaddr]
         refused = self._addresses.add(lasting) if lasting else []
@@ -110,7 +107,6 @@ class Loans:
             self._timer.cancel()
 
     def _seconds(self, shortest: Micros) -> int:
-        """The duration of a loan."""
         return min(LONGEST_LOAN, -(-max(shortest, self._pause + self._silence) // SECOND))
 
     def _begin(self) -> None:

@@ -30,8 +30,6 @@ _LAST_SCRIPTS: Final = 1.0
 
 
 class VrrpNotifier:
-    """Sends all notifications of the vrrp worker."""
-
     def __init__(self, worker: Worker) -> None:
         self._notifications = Notifications("vrrp", worker)
         self._subjects: dict[tuple[str, str], VrrpInstance | SyncGroup] = {}

@@ -9,7 +9,6 @@ from pyvrrp.observe.status import Status
 
 
 def bfd_data_text(config: Config, status: Status) -> str:
-    """The file's text."""
     lines = definitions(config)
     if config.bfd_instances:
         lines.append("------< BFD Topology >------")

@@ -40,7 +40,6 @@ _CHECKSUMS: Final = {
 
 
 def lvs_data_text(config: Config, status: Status) -> str:
-    """The file's text."""
     lines = definitions(config)
     lines.append("------< LVS Topology >------")
     for group in config.virtual_server_groups:

@@ -262,7 +262,6 @@ PROCESS: Final = (
 
 
 def _state_text(row: tuple[object, TrackerSnapshot | None]) -> str:
-    """The state of a tracker, as text."""
     return "" if row[1] is None else row[1].state
 
 

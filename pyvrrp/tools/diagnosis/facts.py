@@ -26,8 +26,6 @@ _WITH_PORTS: Final = frozenset({"bridge", "bond", "team", _OPEN_VSWITCH})
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Device:
-    """A network device."""
-
     name: str
     up: bool = True
     """Switched on (`ip link set … up`)."""
@@ -72,8 +70,6 @@ class Process:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class DhcpClient:
-    """A running DHCP client."""
-
     name: str
     pid: int
     devices: tuple[str, ...]
@@ -82,8 +78,6 @@ class DhcpClient:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Daemon:
-    """A running pyvrrpd."""
-
     pid: int
     config_file: str
     routers: frozenset[tuple[str, int]]

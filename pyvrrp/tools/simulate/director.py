@@ -85,7 +85,6 @@ class Director:
 
     @property
     def virtual(self) -> frozenset[Address]:
-        """All virtual addresses of its configuration."""
         return frozenset(a.address for instance in self.config.vrrp_instances for a in instance.addresses)
 
     def refresh(self) -> None:

@@ -105,7 +105,6 @@ def answer(results: Results) -> Iterator[str]:
 
 
 def describe_violations(results: Results) -> Iterable[str]:
-    """Describe each violation in a sentence."""
     for violation in results.violations:
         until = "the end" if violation.end is None else clock_text(violation.end)
         allowed = length_text(violation.allowed_until - violation.begin)

@@ -76,7 +76,6 @@ class World(Simulation):
             self.put(timed.at, _STEP, self._take_step, timed.step)
 
     def run(self, until: Micros) -> None:
-        """Run the simulation until this time."""
         queue, settle = self.queue, self.monitor.settle
         while queue and queue[0][0] <= until:
             self.now, _, _, call, arguments = heappop(queue)
@@ -85,7 +84,6 @@ class World(Simulation):
         self.now = until
 
     def finish(self) -> Results:
-        """End the simulation and return the results."""
         self.monitor.finish()
         self.results.duration = self.now
         return self.results
@@ -99,7 +97,6 @@ class World(Simulation):
         self.put(at, _PACKET, self._arrive, route, packet, packet.destinations[0])
 
     def take(self, step: Step) -> None:
-        """Execute a step now."""
         self._take_step(step)
         self.monitor.settle()
 
