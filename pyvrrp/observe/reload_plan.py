@@ -1,6 +1,6 @@
 """What a reload changes, as `pyvrrp reload` prints it.
 
-The daemon compares the configurations (`daemon.commands.reload`). `with_effects` adds what that means for the present
+The daemon compares the configurations (`reload_changes`). `with_effects` adds what that means for the present
 masters and connections.
 """
 

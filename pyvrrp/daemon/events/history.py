@@ -17,6 +17,7 @@ from pyvrrp.daemon.events.limit import EventLimit
 from pyvrrp.daemon.log import ErrorLog, Log
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.child import PATIENCE, Call
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.events import (
@@ -71,7 +72,7 @@ class History:
 
     def add(self, notes: Iterable[Note]) -> None:
         """Add notes of a worker or of the supervisor."""
-        notes, now = tuple(notes), _now()
+        notes, now = tuple(notes), monotonic()
         self._notes += [(now if note.at is None else note.at, note) for note in notes]
         self._write_in(_DELAY)
         for note in notes:
@@ -180,15 +181,15 @@ class EventWriter:
         """Write the notes. `names`: the sync groups and the virtual addresses of each instance."""
         self.lines.clear()
         files = self._files or self._open(notes, describe())
-        to_epoch = time.time_ns() // 1000 - _now()  # once, so that the order stays
+        to_epoch = time.time_ns() // 1000 - monotonic()  # once, so that the order stays
         # An instance that follows another one at the same time comes after it.
         notes.sort(key=lambda one: (one[0], one[1].kind in dict(one[1].after)))
         events = ((self._event(note, at, to_epoch, names), at) for at, note in notes)
         written = [one for event, at in events if (one := self._limit.add(event, at)) is not None]
-        files.write(sorted([*written, *self._limit.due(_now(), ending=ending)], key=lambda event: event.at))
+        files.write(sorted([*written, *self._limit.due(monotonic(), ending=ending)], key=lambda event: event.at))
         files.write_merged(self._limit.merged())
         files.close()
-        oldest = _now() - _CAUSAL
+        oldest = monotonic() - _CAUSAL
         self._latest = {key: found for key, found in self._latest.items() if found[0] >= oldest}
 
     def _log(self, level: Level, text: str) -> None:
@@ -197,7 +198,7 @@ class EventWriter:
     def _open(self, notes: list[tuple[Micros, Note]], owner: DaemonSnapshot) -> EventFiles:
         """Open the files. If the last daemon was killed, its end is added to the notes."""
         files = self._files = EventFiles(self._directory, owner, self._log)
-        now, epoch = _now(), time.time_ns() // 1000
+        now, epoch = monotonic(), time.time_ns() // 1000
         former = files.former(_FORMER)
         if was_killed(former):
             at = min((at for at, _ in notes), default=now) - 1
@@ -261,7 +262,3 @@ def _end_of_killed(events: Iterable[Event]) -> Iterator[Note]:
         if state == State.MASTER.name:
             stop = State.STOP.name
             yield Note(kind=Kind.STATE, subject=name, text=f"{state} to {stop}", why="pyvrrpd was killed", state=stop)
-
-
-def _now() -> Micros:
-    return time.monotonic_ns() // 1000

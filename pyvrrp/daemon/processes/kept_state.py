@@ -114,15 +114,9 @@ class KeptState:
 
 def take(path: str) -> KeptState | None:
     """Read and remove the file, at the next start. None if there is none, or if it is too old."""
-    state = read_and_remove(path)
-    return state if state is not None and 0 <= time.monotonic_ns() // 1000 - state.since <= _USABLE else None
-
-
-def read_and_remove(path: str) -> KeptState | None:
-    try:
-        with open(path, "rb") as file:
-            values = json.load(file)
+    with suppress(OSError, ValueError, LookupError), open(path, "rb") as file:
         os.unlink(path)
-        return KeptState(values["since"], {role: text.encode() for role, text in values["snapshots"].items()})
-    except (OSError, ValueError, LookupError):
-        return None
+        values = json.load(file)
+        if 0 <= time.monotonic_ns() // 1000 - values["since"] <= _USABLE:
+            return KeptState(values["since"], {role: text.encode() for role, text in values["snapshots"].items()})
+    return None

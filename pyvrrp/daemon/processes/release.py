@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from pyvrrp.daemon.log import Log
-from pyvrrp.daemon.processes.kept_state import read_and_remove
+from pyvrrp.daemon.processes.kept_state import take
 from pyvrrp.daemon.processes.workers import Workers
 from pyvrrp.daemon.reload.jobs import Jobs
 from pyvrrp.daemon.signals import handle_signal
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 def release_addresses(path: str, options: Options, log: Log) -> None:
     """Remove all that the last daemon has left, because it was killed or should be restarted: no daemon starts that
     could continue from there."""
-    read_and_remove(path)
+    take(path)
     asyncio.run(_release(options, log))
 
 

@@ -16,7 +16,7 @@ from typing import Final, TypeAlias
 
 from pyvrrp.config.language.source import Source
 from pyvrrp.config.loaded import Loaded
-from pyvrrp.daemon.configuration import check_machine, check_outside, read_key_files
+from pyvrrp.daemon.configuration import check_machine, read_key_files
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.tools.diagnosis import addresses, definitions, failover, scripts, virtual_servers
@@ -26,6 +26,7 @@ from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.diagnosis.routes import direct_answers, routes
+from pyvrrp.tools.outside_checks import check_outside
 
 Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
 

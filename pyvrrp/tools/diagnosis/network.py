@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.config.agreement import DRAINED
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
-from pyvrrp.daemon.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address

@@ -16,9 +16,9 @@ from pyvrrp.cli.new_program import compare_states
 from pyvrrp.cli.reload import reload
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
-from pyvrrp.daemon.commands.reload import compare
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line, error_line, status_line
+from pyvrrp.observe.reload_changes import compare
 from pyvrrp.observe.reload_plan import Change, How, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.status import Status
 from tests.unit.config.files import source

@@ -5,8 +5,8 @@ from __future__ import annotations
 import itertools
 
 from pyvrrp.cli.reload import _lines
-from pyvrrp.daemon.commands.reload import compare
 from pyvrrp.observe.codec import from_json, to_json
+from pyvrrp.observe.reload_changes import compare
 from pyvrrp.observe.reload_plan import Kept, ReloadReport
 from tests.unit.config.files import loaded
 

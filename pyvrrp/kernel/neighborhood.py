@@ -1,0 +1,51 @@
+"""Asks the networks which other machines have virtual addresses, and listens for advertisements."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import Final, TypeAlias
+
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.capture import Capture
+from pyvrrp.net import Address
+from pyvrrp.units import Micros
+from pyvrrp.wire import neighbors
+from pyvrrp.wire.frames import Advert, claimed_address, decode, is_virtual_mac
+
+STEADY: Final = 2
+"""Advertisements that make a sender a master. A single one may be its last."""
+_MOST_QUESTIONS: Final = 250
+"""Maximum number of addresses for which the network is asked."""
+
+Place: TypeAlias = tuple[str, Address]
+"""A network device, and a virtual address that its network knows."""
+
+
+class Neighborhood:
+    def __init__(self, places: Collection[Place], *, all_groups: bool = True) -> None:
+        """Raises KernelError if a right is missing. What arrives from now on is kept for `adverts`."""
+        self.answers: dict[Place, bytes] = {}
+        """The MAC addresses of other machines that have an address."""
+        self._places = places
+        self._capture = Capture(None, all_groups=all_groups, own=False)
+        self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
+        for device, address in list(places)[:_MOST_QUESTIONS]:
+            with suppress(KernelError):  # the device is down
+                if (mac := self._capture.mac(device)) is not None:
+                    self._capture.send(device, neighbors.question(mac, address))
+
+    def close(self) -> None:
+        self._capture.close()
+
+    def adverts(self, seconds: float) -> Iterator[tuple[Micros, str, Advert]]:
+        """Yield the advertisements that arrive in this time, with the time of day and the device."""
+        for at, device, frame in self._capture.frames(seconds):
+            if isinstance(seen := decode(frame), Advert):
+                yield at, device, seen
+            elif (answer := claimed_address(frame, answers_only=True)) is not None:
+                address, mac = answer
+                # Another of our interfaces can be in the same network. All masters have the same virtual MAC address.
+                if (device, address) in self._places and (mac not in self._own or is_virtual_mac(mac)):
+                    self.answers.setdefault((device, address), mac)

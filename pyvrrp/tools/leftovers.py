@@ -1,0 +1,43 @@
+"""Finds the virtual addresses that a killed daemon has left, for `pyvrrp show` if no daemon runs."""
+
+from __future__ import annotations
+
+import json
+import os
+from contextlib import closing
+from shlex import quote
+
+from pyvrrp.core.vrrp.own_addresses import has_secondaries, left_addresses, removal, with_own_addresses
+from pyvrrp.daemon.configuration import read
+from pyvrrp.daemon.options import Options
+from pyvrrp.daemon.stray_addresses import added_before
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.netns import namespace_path, visit
+from pyvrrp.observe.control import ControlError
+from pyvrrp.observe.events import OWNER_FILE, find_events
+
+
+def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:
+    """What the last daemon that ran in this or that network namespace has left, with the command that removes it."""
+    try:
+        with open(os.path.join(find_events(socket=socket, netns=netns), OWNER_FILE), "rb") as file:
+            owner = json.load(file)
+        config = read(Options(config_file=owner["config_file"])).config
+        place = netns or owner.get("net_namespace")
+        with visit(namespace_path(place)):
+            links = LinuxLinks()
+        with closing(links):
+            devices = {name: facts.addresses for name, facts in links.dump().items()}
+            config = with_own_addresses(config, devices, added_before)
+    except (ControlError, KernelError, OSError, ValueError, KeyError, TypeError):  # this is only additional advice
+        return []
+    enter = f"ip netns exec {quote(place)} " if place else ""
+    found = []
+    for _, one in left_addresses(config.vrrp_instances, devices):
+        command = removal(one, promote=has_secondaries(one.interface, devices[one.dev]))
+        found.append(
+            f"{one.address} is still on {one.dev}, and another director may have it too."
+            f" Start pyvrrpd, or remove it: {enter}{command.replace('&& ', f'&& {enter}')}"
+        )
+    return found
