@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import atexit
-import socket
+import io
 import tempfile
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
@@ -12,6 +12,7 @@ from functools import cache
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from random import Random
+from types import SimpleNamespace
 
 from pyvrrp.checkers import smtp
 from pyvrrp.checkers.outcome import CheckFailed
@@ -31,6 +32,7 @@ from pyvrrp.wire import (
     dhcp,
     dns,
     frames,
+    group_reports,
     http,
     icmp,
     ip,
@@ -98,14 +100,14 @@ def _event_loop() -> asyncio.AbstractEventLoop:
 
 def _smtp(data: bytes) -> None:
     """Replies until the server closes the connection."""
-    client, server = socket.socketpair()
-    with client, server:
-        client.setblocking(False)
-        server.sendall(data)
-        server.shutdown(socket.SHUT_WR)
-        while True:
-            code = _event_loop().run_until_complete(smtp._reply(client, "greeting"))
-            assert 0 <= code <= 999
+    stream = io.BytesIO(data)
+
+    async def receive(most: int) -> bytes:
+        return stream.read(most)
+
+    while True:
+        code = _event_loop().run_until_complete(smtp._reply(SimpleNamespace(receive=receive), "greeting"))
+        assert 0 <= code <= 999
 
 
 def _copies(data: bytes) -> None:
@@ -228,6 +230,10 @@ DECODERS = {
             ),
         ),
         (WireError,),
+    ),
+    "group reports": Decoder(
+        lambda data: [list(group_reports.decode(data, version, (SOURCE, SOURCE6))) for version in (4, 6)],
+        tuple(bytes((kind, *bytes(6), 1, 4, 0, 0, 0)) + one.packed for kind, one in ((0x22, SOURCE), (143, SOURCE6))),
     ),
     "dns": Decoder(lambda data: dns.rcode(data, 1), (dns.query(1, "example.org", "A"),)),
     "icmp": Decoder(lambda data: (icmp.echo_reply(4, data), icmp.echo_reply(6, data)), (b"\0\0\0\0\0\1\0\1text",)),

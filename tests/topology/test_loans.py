@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from tests.topology.daemons import OURS
+from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host
 
@@ -60,9 +60,9 @@ def test_a_stop_also_removes_the_routes_to_their_subnets(lab: Lab) -> None:
 
 
 def test_addresses_return_at_once_after_a_standstill(lab: Lab) -> None:
-    """Nobody else would have taken over."""
+    """The other director in the configuration does not run."""
     host = lab.hosts["d1"]
-    lab.start("d1", OURS, instance(more=VIPS6, interval=1))
+    lab.start("d1", OURS, instance(more=f"{VIPS6}\n unicast_peer {{\n {lab.address('d2', 0)}\n }}", interval=1))
     lab.until_master("d1")
     host.signal_all(signal.SIGSTOP)
     lab.until(lambda: not lifetimes(host), what="the kernel removes them")
@@ -71,6 +71,41 @@ def test_addresses_return_at_once_after_a_standstill(lab: Lab) -> None:
     lab.until(lambda: len(lifetimes(host)) == 3, what="all are back")
     said = lab.daemons["d1"].log().removeprefix(at)
     assert f"{VIP}/24 was removed from eth0 by the kernel, because the daemon did not run; adding it again" in said
+
+
+@pytest.mark.parametrize(
+    ("other", "vip"),
+    [(OURS, f"{VIP}/24"), (KEEPALIVED, f"{VIP}/24"), (OURS, "2001:db8::100/64")],
+    ids=["4", "keepalived", "6"],
+)
+def test_a_director_without_a_backup_can_stand_still_for_long(lab: Lab, other: str, vip: str) -> None:
+    """A backup sends no advertisements, but its kernel reports when it joins or leaves the multicast group."""
+    host, conf = lab.hosts["d1"], instance(vips=(vip,), interval=1)
+
+    def until_loan(what: str, *, is_long: bool) -> None:
+        longest = []
+
+        def is_renewed() -> bool:
+            longest.append(max(lifetimes(host).values(), default=0))
+            return longest[-1] >= 23 if is_long else max(longest[-3:]) <= 7 and longest[-1] > min(longest[-3:])
+
+        lab.until(is_renewed, what=what)
+
+    lab.start("d1", OURS, instance(vips=(vip,), interval=1, priority=150))
+    until_loan("the loan is long without a backup", is_long=True)
+    lab.start("d2", other, conf)
+    until_loan("it is short with a backup", is_long=False)
+    lab.stop("d2")
+    until_loan("it is long after the backup has stopped", is_long=True)
+
+
+def test_the_last_of_two_directors_can_stand_still_for_long(lab: Lab) -> None:
+    host = lab.hosts["d1"]
+    lab.start("d1", OURS, instance())
+    lab.start("d2", OURS, instance(priority=150))
+    lab.until_master("d2", lasting=1)
+    lab.set_cable("d2", 0, up=False)
+    lab.until(lambda: lifetimes(host).get(VIP, 0) >= 23, what="the new master has a long loan")
 
 
 def test_a_director_that_stood_still_does_not_take_them_back(lab: Lab) -> None:

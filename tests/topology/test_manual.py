@@ -50,8 +50,9 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     for where, commands_there in commands(SECURITY, {"the master": [FIRST], "the backup": [SECOND]}):
         if "stop" not in commands_there:
             machines.play(where, commands_there)
-    until(lambda: "BACKUP" in machines.run(SECOND, "pyvrrp show"), "the second director accepts signed advertisements")
-    assert "would take over" in machines.run(SECOND, "pyvrrp show")
+    until(
+        lambda: "would take over" in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures"
+    )
 
 
 def test_two_directors_by_hand(machines: Machines) -> None:

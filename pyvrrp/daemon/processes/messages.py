@@ -181,7 +181,7 @@ class Mail:
 
 @dataclass(frozen=True, slots=True)
 class Happened:
-    """Report: notes for `daemon.history`."""
+    """Report: notes for `events.history`."""
 
     notes: tuple[Note, ...]
 

@@ -24,7 +24,7 @@ from pyvrrp.units import SECOND, Micros
 # ---- Which rights each process keeps. docs/security.md has the table for users.
 #
 # The supervisor keeps all rights, because it starts the other processes. They give up theirs with `limit`. A process
-# cannot get rights back. So if a worker needs more after a reload, the supervisor replaces it (`Workers.replace`).
+# cannot get rights back. So if a worker needs more after a reload, the supervisor replaces it (`succession`).
 
 Privileges: TypeAlias = frozenset[str]
 """Names of capabilities, and `PROGRAMS`."""

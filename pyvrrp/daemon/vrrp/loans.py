@@ -1,5 +1,8 @@
 """Renews the virtual addresses, which are on loan: the kernel removes them soon after the whole daemon was killed.
 
+The kernel cannot tell a killed daemon from one that stands still. So the loans are short only if another director is
+known that would take over.
+
 The kernel may make a renewal wait for 50 ms while containers come and go. Advertisements must not wait for it, so a few
 addresses are renewed at a time, and if possible long before the next deadline.
 """
@@ -24,6 +27,9 @@ from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros, seconds
 _PAUSE: Final = 3 * SECOND
 """From one renewal to the next. With the default interval, a dead director loses its addresses before the new MASTER
 announces them for the second time, 5 s after its takeover."""
+_ALONE: Final = 27 * SECOND
+"""How long a director may stand still if it knows no other one. If there is one, both have the addresses of a killed
+daemon for about this time."""
 _SHARE: Final = 100
 """Renewals use at most one part in 100 of a processor. The kernel needs 0.2 s for a thousand IPv6 addresses."""
 _FOR_OTHERS: Final = 300 * MILLISECOND
@@ -46,6 +52,7 @@ class Loans:
         addresses: Addresses,
         time_left: Callable[[], Micros],
         read_links: Callable[[], None],
+        is_alone: Callable[[], bool],
         *,
         without: bool = False,
     ) -> None:
@@ -55,6 +62,8 @@ class Loans:
         self._without = without
         self._time_left = time_left
         self._read_links = read_links
+        self._is_alone = is_alone
+        self._standstill: Micros = 0
         self._silence: Micros = 0
         """The time without advertisements after which another director has taken over. A loan lasts longer."""
         self._shortest_pause = self._pause = _PAUSE
@@ -107,7 +116,7 @@ class Loans:
             self._timer.cancel()
 
     def _seconds(self, shortest: Micros) -> int:
-        return min(LONGEST_LOAN, -(-max(shortest, self._pause + self._silence) // SECOND))
+        return min(LONGEST_LOAN, -(-max(shortest, self._pause + max(self._silence, self._standstill)) // SECOND))
 
     def _begin(self) -> None:
         self._began, self._took, self._calls = monotonic(), 0, 0
@@ -119,6 +128,8 @@ class Loans:
             self._timer = loop.call_later(seconds(max(left, 0) + MILLISECOND), self._renew_some)
             return
         began = thread_time()
+        if not self._calls:
+            self._standstill = _ALONE if self._is_alone() else 0
         self._read_links()
         loan, has_more = self._seconds(_HANDOVER if self._is_handing_over else 0), False
         with suppress(KernelError):  # the next round tries again

@@ -28,7 +28,7 @@ class Kernel(FakeAddresses):
         super().__init__(FakeKernel({}))
         self.deadline = monotonic()
         self.left: list[Micros] = []
-        self.loans = Loans(self, self.time_left, lambda: None)
+        self.loans = Loans(self, self.time_left, lambda: None, lambda: False)
         self.loans.configure(Config(vrrp_instances=(ONCE_A_SECOND,)))
 
     def time_left(self) -> Micros:
