@@ -1,6 +1,6 @@
 """The events that daemons keep on disk, and their reader, which needs no daemon.
 
-`daemon.history` writes them: one JSON object a line, in segments ``events-N.jsonl`` with ascending numbers in the
+`daemon.events` writes them: one JSON object a line, in segments ``events-N.jsonl`` with ascending numbers in the
 daemon's state directory. The first line of a segment has the number of the format. That number goes up only with
 changes that `Event` with defaults and ignored members does not cover.
 

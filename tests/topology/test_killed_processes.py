@@ -176,6 +176,16 @@ def test_tables_of_killed_processes_are_removed(lab: Lab, flags) -> None:
     lab.until(lambda: not d1.run("nft", "list", "tables"), what="no table is left")
 
 
+def test_systemd_releases_nothing_that_the_command_line_keeps(lab: Lab) -> None:
+    """It runs the program with --release and the same options after each stop."""
+    lab.start("d1", OURS, instance(), flags=("--dont-release-vrrp",))
+    lab.until_master("d1")
+    lab.stop("d1")
+    lab.start("d1", OURS, instance(), flags=("--release", "--dont-release-vrrp"))
+    assert lab.daemons["d1"].process.wait(60) == 0
+    assert lab.hosts["d1"].holds(VIP)
+
+
 def test_a_stop_removes_everything(lab: Lab) -> None:
     elect(lab)
     before = {name: sorted(host.addresses()) for name, host in lab.hosts.items()}

@@ -1,4 +1,4 @@
-"""Sends the states of BFD sessions from the bfd worker to the other workers, over `spawn.SessionLines`.
+"""Sends the states of BFD sessions from the bfd worker to the other workers, over `SessionLines`.
 
 Each datagram is a JSON array of reports, `[name, up, detail]`. A worker that starts sends a datagram to request the
 reports on all sessions. No side waits for the other. When the program of the supervisor is replaced, its copies of the

@@ -1,7 +1,7 @@
 """Records what a checkers worker has put into IPVS.
 
 The next worker removes what it does not need. It finds the record after a crash, after a restart, and if all processes
-were killed, whatever was changed in the configuration meanwhile. The file is one of `kernel.settings`.
+were killed, whatever was changed in the configuration meanwhile. The file is one of `kernel.saved_settings`.
 """
 
 from __future__ import annotations

@@ -22,6 +22,7 @@ from dbus_fast.validators import is_bus_name_valid
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import ErrorLog
 from pyvrrp.daemon.part import Part
+from pyvrrp.daemon.processes.messages import SendGarps
 from pyvrrp.daemon.processes.workers import Workers
 from pyvrrp.daemon.reload.running_config import RunningConfig
 from pyvrrp.daemon.signals import Request
@@ -276,7 +277,7 @@ class DbusService(Part):
         """`namespace` is the network namespace of the daemon; None if it is the one in which it was started."""
         self._log = log
         self._workers = workers
-        self._actions = Actions(dump, running.request_reload, workers.send_garps)
+        self._actions = Actions(dump, running.request_reload, lambda name: workers.send(SendGarps(name), "vrrp"))
         self._namespace = namespace
         self._observers = Observers()
         self._snapshot: bytes | None = None

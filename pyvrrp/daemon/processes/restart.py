@@ -34,7 +34,7 @@ _SIGNALS: Final = frozenset(
         *(signal.SIGRTMIN + 2, signal.SIGRTMAX - 1),
     }
 )
-"""Signals that are blocked until the new program can handle them: all of `spawn.Request`, and Ctrl-C."""
+"""Signals that are blocked until the new program can handle them: all of `signals.Request`, and Ctrl-C."""
 
 
 def own_command() -> list[str]:

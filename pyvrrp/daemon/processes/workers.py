@@ -20,7 +20,7 @@ from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.files import InUseError, open_worker_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import NO_TASK, NoteCopies, Order, Record, Recorded, SendGarps, Start, Task, Tell
+from pyvrrp.daemon.processes.messages import NO_TASK, Order, Record, Recorded, Start, Task, Tell
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import WORKER, StartedWorker, kill_worker
@@ -85,6 +85,8 @@ class Workers:
         self.spare_descriptors = SpareDescriptors()
         self.session_lines = SessionLines()
         self._options = options
+        self._is_released = {"vrrp": not options.dont_release_vrrp, "checkers": not options.dont_release_ipvs}
+        """Whether the command line allows to remove what a role has left."""
         self._pid_files = pid_files
         self._history = history
         self._jobs = jobs
@@ -255,8 +257,7 @@ class Workers:
 
     def tell(self, role: str, frame: bytes) -> None:
         """Give a helper an answer, or news. They are lost if it does not run."""
-        if role in self._workers:
-            self._workers[role].send(Tell(frame))
+        self.send(Tell(frame), role)
 
     def said(self, role: str, word: str, text: str) -> None:
         """A helper has said something, perhaps for the log."""
@@ -347,9 +348,9 @@ class Workers:
         """Forget a worker whose processes have ended and are not replaced. Remove what they have left."""
         self._tend(worker)
         left = worker.state.configs
-        if left and worker.role == "vrrp" and not self._options.dont_release_vrrp:
+        if left and worker.role == "vrrp" and self._is_released["vrrp"]:
             self._cleanup.remove_vrrp(left)
-        elif worker.role == "checkers" and not self._options.dont_release_ipvs:
+        elif worker.role == "checkers" and self._is_released["checkers"]:
             for config in left:
                 self._cleanup.remove_ipvs(config)
         worker.release()
@@ -397,10 +398,10 @@ class Workers:
         if "vrrp" in self._workers:
             self._cleanup.prepare(self.config)
             self._orphans.prepare()
-        for role in ("vrrp", "checkers"):
+        for role, is_released in self._is_released.items():
             if role in self._workers:
                 self._cleanup.remove_tables(role)
-            else:
+            elif is_released:
                 self._cleanup.remove_leftovers(role)
 
     # Methods that `Succession` calls
@@ -488,19 +489,11 @@ class Workers:
         """The present snapshot of a worker, or a part of it, as JSON; None if it does not run or does not answer."""
         return (await ask(self._workers[role], part))[1] if role in self._workers else None
 
-    def send(self, order: Order) -> None:
+    def send(self, order: Order, role: str | None = None) -> None:
+        """Without a role, all processes get the order. It is lost for one that does not run."""
         for worker in self._workers.values():
-            worker.send(order)
-
-    def send_garps(self, instance: str) -> None:
-        """Announce the virtual addresses of a VRRP instance, if it is MASTER."""
-        if "vrrp" in self._workers:
-            self._workers["vrrp"].send(SendGarps(instance))
-
-    def note_copies(self, instance: str) -> None:
-        """This director has the connections of the master of an instance."""
-        if "vrrp" in self._workers:
-            self._workers["vrrp"].send(NoteCopies(instance))
+            if role in (None, worker.role):
+                worker.send(order)
 
     def signal_vrrp(self, number: int) -> None:
         """Send a signal to the VRRP worker, if it runs."""

@@ -34,7 +34,7 @@ from pyvrrp.units import MINUTE, SECOND, Micros
 _PACKET: Final = 0
 _STEP: Final = 1
 _TIMER: Final = 2
-"""The order of events at the same instant (`network.CHECK`)."""
+"""The order of events at the same instant (`simulation.CHECK`)."""
 _COPYING: Final[Micros] = 2 * SECOND
 """How long a backup copies the connections of the master."""
 USUAL_TTL: Final = 64
