@@ -155,6 +155,7 @@ class Socket(socket.socket):
         if self._wake is not None:
             wake, self._wake, self._error = self._wake, None, error
             self._context.run(wake, self)
+            del wake, error  # since Python 3.12, the traceback of the error can refer to this frame
 
     def check_limit(self, now: float) -> None:
         """Let the task continue if its time limit has passed."""

@@ -12,6 +12,7 @@ import pytest
 
 from tests.packaging.test_conf import BIN, CONF
 from tests.unit.observe.pictures import WORST, serving
+from tests.waiting import until
 
 FILES = CONF / "completions"
 SHELLS = {
@@ -24,10 +25,10 @@ SHELLS = {
 class Terminal:
     """A shell that is typed into."""
 
-    def __init__(self, argv, home):
+    def __init__(self, argv, home, first=BIN):
         self.pid, self.descriptor = pty.fork()
         if not self.pid:
-            os.environ.update(PATH=f"{BIN}:{os.environ['PATH']}", TERM="dumb", HOME=str(home))
+            os.environ.update(PATH=f"{first}:{os.environ['PATH']}", TERM="dumb", HOME=str(home))
             os.chdir(home)  # so that lines stay shorter than the terminal is wide
             os.execvp(argv[0], argv)
         self.text = ""
@@ -65,3 +66,42 @@ def test_names_of_the_running_daemon(shell, tmp_path):
                 terminal.type("\x15")  # delete the line
         finally:
             terminal.close()
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.parametrize("command", ["check", "doctor", "init"])
+def test_names_of_files(shell, command, tmp_path):
+    argv, setup = SHELLS[shell]
+    if shutil.which(argv[0]) is None:
+        pytest.skip(f"{shell} is not installed")
+    (tmp_path / "director.conf").touch()
+    terminal = Terminal(argv, tmp_path)
+    try:
+        terminal.type(f"{setup}; echo rea''dy\n")
+        terminal.until("ready")
+        terminal.type(f"pyvrrp {command} dir\t")
+        terminal.until("ector.conf")
+    finally:
+        terminal.close()
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+def test_what_an_interrupted_program_prints_is_not_shown(shell, tmp_path):
+    """After Ctrl-C, Python prints a traceback."""
+    argv, setup = SHELLS[shell]
+    if shutil.which(argv[0]) is None:
+        pytest.skip(f"{shell} is not installed")
+    program = tmp_path / "pyvrrp"
+    program.write_text(f"#!/bin/sh\necho Traceback >&2\n: >{tmp_path}/asked\n")
+    program.chmod(0o755)
+    terminal = Terminal(argv, tmp_path, first=tmp_path)
+    try:
+        terminal.type(f"{setup}; echo rea''dy\n")
+        terminal.until("ready")
+        terminal.type("pyvrrp sh\t")
+        until((tmp_path / "asked").exists, "the shell asks the program")
+        terminal.type("\x15echo do''ne\n")
+        terminal.until("done")
+        assert "Traceback" not in terminal.text
+    finally:
+        terminal.close()

@@ -156,14 +156,11 @@ def test_the_address_of_a_control_plane(lab: Lab, containers: Containers) -> Non
         for name in lab.hosts:
             stack.callback(servers[name].close)
             containers.start(name)
-        for name in lab.hosts:
-            until(lambda name=name: "Entering FAULT STATE" in containers.log(name), f"{name}: no API server", within=60)
-        assert lab.holders() == []
+        until(lambda: len(lab.holders()) == 1, "one node has the address while no API server answers", within=60)
 
         servers["d1"].serve(lab.hosts["d1"], 6443, api_server, certificate)  # as `kubeadm init` does
         until(lambda: lab.holders() == ["d1"], "the first node has the address", within=60)
         servers["d2"].serve(lab.hosts["d2"], 6443, api_server, certificate)
-        until(lambda: "Entering BACKUP STATE" in containers.log("d2"), "the second node joins", within=60)
         for name, sentence in (("d1", "This machine has 192.0.2.100."), ("d2", "this machine can take over")):
             until(lambda name=name, sentence=sentence: sentence in containers.probe(name).stdout, name, within=60)
             assert containers.probe(name).returncode == 0
@@ -172,7 +169,7 @@ def test_the_address_of_a_control_plane(lab: Lab, containers: Containers) -> Non
         until(lambda: lab.holders() == ["d2"], "the address leaves a node without API server", within=60)
         servers["d1"] = Cloud()
         servers["d1"].serve(lab.hosts["d1"], 6443, api_server, certificate)
-        until(lambda: "would take over" in containers.probe("d1").stdout, "the first node is ready again", within=60)
+        until(lambda: "can take over" in containers.probe("d1").stdout, "the first node is backup", within=60)
         assert containers.stop("d2") == 0
         until(lambda: lab.holders() == ["d1"], "the node that stopped has given up the address", within=60)
 
@@ -180,6 +177,10 @@ def test_the_address_of_a_control_plane(lab: Lab, containers: Containers) -> Non
 def test_the_manifest_fits_the_schema_of_kubernetes() -> None:
     validate = pytest.importorskip("kubernetes_validate")
     validate.validate(POD, validate.latest_version(), strict=True)
+
+
+def test_the_pod_has_a_share_of_a_busy_processor() -> None:
+    assert CONTAINER["resources"]["requests"]["cpu"] == "100m"
 
 
 def test_a_node_can_start_the_container_without_the_registry() -> None:

@@ -75,3 +75,20 @@ def test_programs_that_read_the_version_and_the_signals(link: Path, program: str
     assert re.match(r"Keepalived v(\d+\.\d+\.\d+) .+", first)
     number = subprocess.run([path, "--signum=DATA"], capture_output=True, text=True, check=True).stdout
     assert int(number) == signal.SIGUSR1
+
+
+@pytest.mark.parametrize("program", [OURS, pytest.param(KEEPALIVED, marks=pytest.mark.keepalived)])
+@pytest.mark.parametrize("more", ["", "no_such_keyword"])
+def test_the_line_about_a_long_password(lab: Lab, link: Path, tmp_path: Path, program: str, more: str) -> None:
+    """Programs that write configurations accept only this line."""
+    file = tmp_path / "long.conf"
+    password = "authentication {\n auth_type PASS\n auth_pass longer-than-eight\n }"
+    file.write_text(instance(version=2, interval=1, more=f"{password}\n{more}"))
+    line = file.read_text().splitlines().index(" auth_pass longer-than-eight") + 1
+    path = str(link) if program == OURS else PROGRAMS[KEEPALIVED]
+    command = lab.hosts["d1"].command("unshare", "--pid", "--fork", path, "-t", "-f", str(file))
+    said = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert said.returncode == 5
+    first, *others = said.stderr.splitlines()
+    assert first == f"({file}: Line {line}) Truncating auth_pass to 8 characters"
+    assert bool(others) is bool(more)

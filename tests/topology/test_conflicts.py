@@ -13,11 +13,12 @@ pytestmark = pytest.mark.root
 SIX = "fd00::77"
 
 
-def test_machines_that_have_the_addresses_too(lab: Lab) -> None:
+@pytest.mark.parametrize("device", ["", "use_vmac"])
+def test_machines_that_have_the_addresses_too(lab: Lab, device: str) -> None:
     """One is MASTER behind our firewall, and has two more addresses, for which it runs no VRRP."""
     blocked, other = lab.hosts["d1"], lab.hosts["d2"]
     more = (("V4", 52, f"{VIP_2}/24"), ("V6", 53, f"{SIX}/64"), ("WELL", 54, "192.0.2.99/24"))
-    others = [instance(name, vrid=number, vips=(address,)) for name, number, address in more]
+    others = [instance(name, vrid=number, vips=(address,), more=device) for name, number, address in more]
     blocked.run("nft", NFT)
     for address in (f"{VIP_2}/24", f"{SIX}/64"):
         other.run("ip", "addr", "add", address, "dev", "eth0", "nodad")

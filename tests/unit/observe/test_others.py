@@ -144,3 +144,21 @@ def test_a_backup_is_worse_than_a_master_without_successor() -> None:
 )
 def test_an_instance_says_why_it_would_not_take_over(changes: dict[str, object], text: str) -> None:
     assert obstacle(replace(ALONE, **changes)) == text  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize(
+    ("priority", "address", "who"),
+    [
+        (95, "10.9.0.3", "10.9.0.3"),
+        (85, "10.9.0.30", "this machine"),
+        (90, "10.9.0.10", "10.9.0.10"),
+        (90, "10.9.0.8", "this machine"),
+    ],
+)
+def test_one_of_two_backups_would_take_over(priority, address, who) -> None:
+    """With equal priorities, the higher address wins."""
+    heard = {"master_address": "10.9.0.1", "last_advert": NOW, "source_address": "10.9.0.9"}
+    absent = tuple(replace(one, present=False) for one in ALONE.addresses)
+    backup = replace(ALONE, state="BACKUP", effective_priority=90, addresses=absent, **heard)
+    other = replace(OTHER, address=address, instances=(replace(READY, priority=priority),))
+    assert summarize(of(backup, other_directors=(other,)))[0].text == f"10.9.0.1 has 192.0.2.10; {who} would take over."
