@@ -31,7 +31,7 @@ def life(number: int) -> Life:
     worker: Any = FakeWorker()
     ignore: Any = lambda *_: None  # noqa: E731
     performer = Performer(
-        worker, kernel, Loans(kernel, ignore, ignore, without=True), kernel, {}, reports, ignore, ignore, ignore
+        worker, kernel, Loans(kernel, ignore, ignore, ignore, without=True), kernel, {}, reports, ignore, ignore, ignore
     )
 
     def perform(*actions: Action) -> None:
