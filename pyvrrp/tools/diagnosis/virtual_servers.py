@@ -150,3 +150,11 @@ def calls_of_one_proxy(case: Case) -> Iterator[ConfigProblem]:
             message = "persistence_engine sip without `ops`"
             effect = "all calls that come from one address and port, such as those of a provider, go to one real server"
             yield case.problem(case.line(server, "persistence_engine"), message, effect, "write `ops` in this block")
+    for server in case.config.virtual_servers:
+        if server.persistence_engine is not None and not server.persistence_timeout:
+            message = f"persistence_engine {server.persistence_engine} without persistence_timeout"
+            effect, cure = (
+                "the messages of one call can go to different real servers",
+                "write `persistence_timeout 120`",
+            )
+            yield case.problem(case.line(server, "persistence_engine"), message, effect, cure)

@@ -45,7 +45,7 @@ from pyvrrp.core.lvs.reconciler import RETRY
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.model.config import FlushOnStop
-from pyvrrp.model.lvs import Protocol, ServiceKey
+from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.observe.codec import from_json, to_json
@@ -282,6 +282,14 @@ def test_a_reload_removes_and_adds_real_servers() -> None:
     assert [type(operation) for operation in driver.operations] == [AddDestination, RemoveDestination]
     assert driver.handle(CheckFinished(driver.at, check.id, "refused")) == []
     driver.take_down(RS3)
+
+
+def test_a_reload_that_adds_ops_says_which_clients_stay() -> None:
+    driver = Driver(PAIR, table={})
+    with_ops = config(replace(PAIR.virtual_servers[0], flags=ServiceFlag.ONE_PACKET))
+    for is_logged in (True, False):
+        driver.reload(with_ops)
+        assert any("ops applies to new clients" in line for line in driver.logs) is is_logged
 
 
 def test_a_reload_removes_and_adds_virtual_servers() -> None:
