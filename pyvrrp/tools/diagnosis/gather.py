@@ -272,8 +272,10 @@ def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
 def _dhcp_clients(devices: Collection[str]) -> Iterator[DhcpClient]:
     for pid, _, name in _running(DHCP_CLIENTS):
         with suppress(OSError):  # it has ended
-            words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").split("\0")
-            yield DhcpClient(name=name, pid=pid, devices=tuple(word for word in words if word in devices))
+            words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").replace("\0", " ").split()
+            # A client for IPv6 alone may run beside `dhcp_address`. dhcpcd shows its IP versions in its title.
+            if "[ip4]" in words or {"-6", "--ipv6only", "[ip6]"}.isdisjoint(words):
+                yield DhcpClient(name=name, pid=pid, devices=tuple(word for word in words if word in devices))
 
 
 def _stat(text: str) -> tuple[str, list[str]]:

@@ -74,7 +74,7 @@ def _clients(device: Device, host: Host) -> Iterator[ConfigProblem]:
     for client in host.dhcp_clients:
         if name in client.devices or not client.devices:
             message = f"{client.name} (pid {client.pid}) {'uses' if client.devices else 'may use'} {name}"
-            hint = f"remove {name} from its settings, such as /etc/network/interfaces"
+            hint = f"remove {name} from its settings, such as /etc/network/interfaces{f'; {end}' if end else ''}"
             severity = Severity.WARNING if client.devices else Severity.NOTICE
             yield finding("dhcp-address", message, effect, f"kill {client.pid}", severity, hint)
     if any(one.device == name for one in host.networkd):

@@ -94,9 +94,16 @@ def test_a_hypervisor_must_allow_the_mac_address() -> None:
     assert f"its hypervisor must allow the MAC address {MAC} on eth1" in notice.message
 
 
-def test_the_command_says_that_it_ends_connections() -> None:
-    (one,) = found(network_manager=frozenset({"eth1"}), **port(addresses=(ip_interface("203.0.113.57/24"),)))
-    assert one.suggestion == "this ends its connections until pyvrrpd is master"
+@pytest.mark.parametrize("manager", [{"network_manager": frozenset({"eth1"})}, {"dhcp_clients": (CLIENT,)}])
+def test_the_command_says_that_it_ends_connections(manager) -> None:
+    (one,) = found(**manager, **port(addresses=(ip_interface("203.0.113.57/24"),)))
+    assert one.suggestion.endswith("this ends its connections until pyvrrpd is master")
+
+
+def test_network_manager_gives_up_the_interface() -> None:
+    """`managed=0` has no effect on a device with a connection."""
+    (one,) = found(network_manager=frozenset({"eth1"}))
+    assert "unmanaged-devices+=interface-name:eth1" in one.command
 
 
 @pytest.mark.parametrize(
