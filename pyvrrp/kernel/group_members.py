@@ -49,6 +49,9 @@ class GroupMembers:
                 else:
                     line.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_JOIN_GROUP, _MEMBERSHIP6.pack(group, index))
 
+    def add(self, members: Collection[Address]) -> None:
+        self._members.update(members)
+
     def read(self) -> set[Address]:
         """The addresses of the known members, those of this machine too."""
         for version, line in self._sockets.items():

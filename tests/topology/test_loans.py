@@ -8,7 +8,7 @@ import time
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.daemons import KEEPALIVED, OURS, pyvrrp
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host
 
@@ -95,6 +95,10 @@ def test_a_director_without_a_backup_can_stand_still_for_long(lab: Lab, other: s
     until_loan("the loan is long without a backup", is_long=True)
     lab.start("d2", other, conf)
     until_loan("it is short with a backup", is_long=False)
+    done = pyvrrp("restart", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
+    assert done.returncode == 0, done.stderr
+    lab.holds_for(lambda: lab.holders(vip.partition("/")[0]), seconds=4, what="a director has the address")
+    until_loan("the next worker knows the backup, too", is_long=False)
     lab.stop("d2")
     until_loan("it is long after the backup has stopped", is_long=True)
 
