@@ -191,3 +191,17 @@ def test_an_upgraded_daemon_starts_other_parts(
             lab.until(lambda: is_present(lab), what="the present version runs")
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
     assert "This is a bug" not in lab.daemons["d1"].log()
+
+
+def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """That worker would import the recorder from the new files, which do not fit its own modules."""
+    replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
+    lab.start("d1", OURS, instance())
+    lab.until_master("d1")
+    replace_files(site, ROOT)
+    done = pyvrrp(
+        "record", "start", str(tmp_path / "recording"), "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    )
+    assert done.returncode == 1
+    assert "Stop it and start it once" in done.stderr
+    assert "Traceback" not in lab.daemons["d1"].log()
