@@ -93,8 +93,6 @@ class ReportSender:
 
 
 class ReportReceiver:
-    """Receives reports, and remembers the last one on each session."""
-
     def __init__(self, line: socket.socket, handle: Handle) -> None:
         """`handle` is called for each report that differs from the last one."""
         line.setblocking(False)

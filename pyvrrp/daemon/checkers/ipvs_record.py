@@ -90,7 +90,6 @@ class IpvsRecord:
         self._update(wanted, self._names - wanted.keys() - settings)
 
     def _update(self, entries: Mapping[str, str], gone: Iterable[str] = ()) -> None:
-        """Add these entries, and delete others."""
         new = {name: f"{self._place}{value}" for name, value in entries.items() if name not in self._names}
         gone = set(gone)
         self._names = (self._names | new.keys()) - gone

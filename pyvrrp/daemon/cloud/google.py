@@ -66,8 +66,6 @@ _USUAL_PRIORITY: Final = 1000
 
 @dataclass(frozen=True, slots=True)
 class Interface:
-    """A network interface of this machine in Google Cloud."""
-
     name: str
     """nic0, nic1 …"""
     network: str

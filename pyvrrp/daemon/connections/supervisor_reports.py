@@ -23,7 +23,6 @@ class SupervisorReports:
     """The instance with the keyword."""
 
     def ask(self) -> None:
-        """Ask which director is MASTER."""
         send(ASK)
 
     def event(self, level: Level, text: str) -> None:
@@ -31,7 +30,6 @@ class SupervisorReports:
         tell_event(level, self.instance, f"connections: {text}")
 
     def heard(self, peer: str, topic: str, text: str) -> None:
-        """Pass on a message of another director."""
         send(HEARD, json.dumps((peer, topic, text)))
 
     def state(self, state: ConnectionsSnapshot) -> None:

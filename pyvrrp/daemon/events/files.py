@@ -52,8 +52,6 @@ _BEGINNING: Final = b'{"format":%d' % FORMAT
 
 
 class EventFiles:
-    """Writes the events of a daemon to disk."""
-
     def __init__(self, directory: str, owner: DaemonSnapshot, log: Callable[[Level, str], None]) -> None:
         self._directory = directory
         self._owner = owner

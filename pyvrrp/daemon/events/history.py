@@ -71,7 +71,6 @@ class History:
         """When it is given up."""
 
     def add(self, notes: Iterable[Note]) -> None:
-        """Add notes of a worker or of the supervisor."""
         notes, now = tuple(notes), monotonic()
         self._notes += [(now if note.at is None else note.at, note) for note in notes]
         self._write_in(_DELAY)

@@ -126,7 +126,6 @@ def become_nobody(*capabilities: str) -> None:
 
 
 def log(level: Level, text: str) -> None:
-    """Write to the supervisor's log."""
     for line in text.splitlines():
         send(str(level.value), line)
 

@@ -119,7 +119,6 @@ def command(program: Sequence[str]) -> Sequence[str]:
 
 
 def descriptors() -> tuple[int, ...]:
-    """What a new process must inherit."""
     return (descriptor,) if descriptor else ()
 
 

@@ -38,7 +38,6 @@ _SIGNALS: Final = frozenset(
 
 
 def own_command() -> list[str]:
-    """The command that starts the daemon again."""
     program = os.path.abspath(sys.argv[0])
     return [program, *sys.argv[1:]] if os.access(program, os.X_OK) else [sys.executable, *sys.orig_argv[1:]]
 

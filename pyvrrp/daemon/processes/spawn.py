@@ -51,7 +51,6 @@ def start_worker(role: str, program: Sequence[str] = WORKER) -> StartedWorker:
 
 
 def kill_worker(worker: StartedWorker) -> None:
-    """End a worker that is not needed."""
     worker.line.close()
     os.kill(worker.pid, signal.SIGKILL)  # it may still import its modules, and has not changed anything yet
     os.waitpid(worker.pid, 0)

@@ -163,7 +163,6 @@ class Succession:
 
     @property
     def snapshot(self) -> bytes | None:
-        """Last snapshot of a worker, as JSON."""
         return plain(self.state.snapshot)
 
     @property
@@ -489,8 +488,6 @@ class Succession:
         elif delay:
             self._workers.log(Level.WARNING, f"{self.role} worker: restart delayed {format_seconds(delay)} seconds")
 
-
-# ---- Status.
 
 _ANSWER_TIMEOUT: Final = 1.0
 """Time limit for a snapshot, in seconds."""

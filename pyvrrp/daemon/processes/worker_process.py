@@ -42,8 +42,6 @@ if TYPE_CHECKING:
     from pyvrrp.core.notes import HistogramSnapshot
 
 
-# ---- Decides what to do when a worker ends.
-
 PERMANENT: Final = frozenset({ExitStatus.FATAL, ExitStatus.CONFIG, ExitStatus.PERMISSION})
 """Exit statuses of a worker after which a new one would fail too. The daemon then stops with the same status."""
 
@@ -91,9 +89,6 @@ def early_deaths(before: int, ran: Micros) -> int:
 def respawn_delay(deaths: int) -> Micros:
     """The time until the next start, after this number of early deaths: 0, 1, 2, 4 … 60 s, as in keepalived."""
     return 0 if deaths <= 1 else min(LONGEST_DELAY, SECOND << min(deaths - 2, 6))
-
-
-# ---- A process.
 
 
 class Phase(IntEnum):
@@ -150,8 +145,6 @@ class State:
 
 
 class WorkerProcess:
-    """A process, from its start to its end."""
-
     def __init__(self, started: StartedWorker, former: Config | Task | None = None) -> None:
         """`former`: the configuration of a worker that belongs to the program before this one. It may be of another
         version, and gets only the orders HAND_OVER, LEAVE and Ping."""
@@ -281,7 +274,6 @@ class WorkerProcess:
         return await self.answer(loop, self._last_request)
 
     async def answer(self, loop: asyncio.AbstractEventLoop, number: int) -> Any:
-        """Wait for the answer with this number."""
         self._requests[number] = answer = loop.create_future()
         try:
             return await answer
@@ -315,7 +307,6 @@ class WorkerProcess:
 
     @property
     def _is_watched(self) -> bool:
-        """Whether it must show that it works."""
         return self.phase is not Phase.WAITING and self.phase < Phase.STOPPING
 
     def look(self, now: Micros, late: Micros) -> str | None:

@@ -364,7 +364,6 @@ class Workers:
             self._all_gone.set()
 
     def release_pid_files(self) -> None:
-        """Remove the pid files, at the end of the daemon."""
         for worker in self._workers.values():
             worker.release()
         self._workers.clear()
@@ -496,7 +495,6 @@ class Workers:
                 worker.send(order)
 
     def signal_vrrp(self, number: int) -> None:
-        """Send a signal to the VRRP worker, if it runs."""
         worker = self._workers.get("vrrp")
         if worker is not None and worker.pid is not None:
             with suppress(ProcessLookupError):
@@ -526,7 +524,6 @@ class Workers:
 
 
 def _own_snapshot(state: State) -> bytes | None:
-    """The snapshot, if the last worker has sent it itself."""
     with suppress(MemoryError):  # the deadlines are more important
         return plain(state.snapshot) if state.is_own else None
     return None

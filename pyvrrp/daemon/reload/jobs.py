@@ -48,7 +48,6 @@ class Jobs:
             job()
 
     def run_next(self) -> None:
-        """Begin with the next job, after one is complete."""
         while self._waiting and self._when_done is None and not self.has_ended():
             self._waiting.popleft()()
 

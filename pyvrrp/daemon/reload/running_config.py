@@ -44,8 +44,6 @@ _SAVE_AGAIN: Final = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Result:
-    """The result of a reload, or of a change of the running configuration."""
-
     applied: bool
     """False if it was refused: the running configuration stays active."""
     problems: tuple[str, ...] = ()

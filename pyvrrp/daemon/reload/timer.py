@@ -63,7 +63,6 @@ class ReloadTimer:
         self._task: asyncio.Task[None] | None = None
 
     def use(self, places: Places) -> None:
-        """Use the file that this configuration names."""
         if places.reload_time_file != self._places.reload_time_file:
             self._last_read = self._due = None
         self.stop()

@@ -125,7 +125,6 @@ class VrrpNotifier:
 
     @property
     def wants_states(self) -> bool:
-        """Whether fifo_write_vrrp_states_on_reload is set."""
         fifos = self._config.global_defs.fifos
         return fifos is not None and fifos.fifo_write_vrrp_states_on_reload
 

@@ -110,7 +110,6 @@ class ResourceRecord:
         return f"{kind} {body.hex()}"
 
     def _update(self, entries: dict[str, str | None]) -> None:
-        """Save these entries, and delete those without a description."""
         try:
             self._saved.update(entries)
         except KernelError as error:
