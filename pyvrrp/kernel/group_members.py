@@ -21,6 +21,7 @@ _MEMBERSHIP6: Final = Struct("=16sI")
 _ICMP6_FILTER: Final = 1
 _BLOCKED: Final = Struct("=8I")
 """A bit for each type of ICMPv6."""
+_INTERFACES: Final = 20
 _BUFFER: Final = 1 << 15
 _MOST: Final = 128
 """Maximum number of members, and of reports that one call reads from a socket. Anybody on the network can send them."""
@@ -38,10 +39,10 @@ class GroupMembers:
         self._groups: frozenset[Address] = frozenset()
 
     def watch(self, places: Collection[tuple[int, Address]]) -> None:
-        """Receive the reports on these interfaces, by index, about these groups. What the kernel refuses stays unknown,
-        such as more than 20 interfaces with IPv4."""
+        """Receive the reports on these interfaces, by index, about these groups. One socket can do so for 20
+        interfaces, which is enough to find another director."""
         self._groups = frozenset(group for _, group in places)
-        for index, version in {(index, group.version) for index, group in places}:
+        for index, version in sorted({(index, group.version) for index, group in places})[:_INTERFACES]:
             with suppress(OSError):  # also if the socket is a member already
                 line, group = self._sockets.get(version) or self._open(version), REPORT_GROUPS[version].packed
                 if version == 4:
