@@ -50,9 +50,8 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     for where, commands_there in commands(SECURITY, {"the master": [FIRST], "the backup": [SECOND]}):
         if "stop" not in commands_there:
             machines.play(where, commands_there)
-    until(
-        lambda: "would take over" in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures"
-    )
+    said = "192.0.2.1 has 192.0.2.10; this machine can take over."
+    until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures")
 
 
 def test_two_directors_by_hand(machines: Machines) -> None:

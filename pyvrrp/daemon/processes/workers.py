@@ -348,11 +348,14 @@ class Workers:
         """Forget a worker whose processes have ended and are not replaced. Remove what they have left."""
         self._tend(worker)
         left = worker.state.configs
-        if left and worker.role == "vrrp" and self._is_released["vrrp"]:
-            self._cleanup.remove_vrrp(left)
-        elif worker.role == "checkers" and self._is_released["checkers"]:
-            for config in left:
-                self._cleanup.remove_ipvs(config)
+        if self._is_released.get(worker.role):
+            if left and worker.role == "vrrp":
+                self._cleanup.remove_vrrp(left)
+            elif left:
+                for config in left:
+                    self._cleanup.remove_ipvs(config)
+            elif not self._keeps_state:  # the stop may come before `prepare_cleanup`
+                self._cleanup.remove_tables(worker.role)
         worker.release()
         del self._workers[worker.role]
         self._jobs.done(worker.role)
