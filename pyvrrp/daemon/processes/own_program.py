@@ -15,6 +15,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from struct import pack
 from typing import Final
 
+from pyvrrp.kernel.child import PATIENCE, Call, is_silent, kept
 from pyvrrp.kernel.libc import memfd_create
 
 _PACKAGE: Final = "pyvrrp"
@@ -47,6 +48,7 @@ running daemon (`restart.execute`)."""
 
 descriptor = 0
 """The file descriptor of the copy, in each process of the daemon. 0: there is no copy."""
+_writer: Call[None] | None = None
 
 
 def memory_file(name: str) -> int:
@@ -74,24 +76,43 @@ def use(number: int) -> None:
     global descriptor
     descriptor = number
     if number:
-        from pyvrrp.kernel.child import kept
-
         kept.add(number)
         os.set_inheritable(number, False)
         sys.meta_path.insert(1, _Copy)  # after the hook of the package, which asks it
 
 
+def is_being_saved() -> bool:
+    """Let a child process write the copy, without waiting. Returns whether it is busy with that; then call `save`."""
+    with suppress(OSError):  # `save` tries again
+        _start_writer()
+    return _writer is not None and _writer.is_busy
+
+
 def save() -> None:
     """Write the copy, unless that has been done. TimeoutError if the disk with the files does not answer."""
-    if descriptor and not _is_saved():
-        from pyvrrp.kernel.child import is_silent, wait_for
+    try:
+        _start_writer()
+        if _writer is not None:
+            _writer.wait(PATIENCE)
+    except OSError as error:
+        if is_silent(error):
+            raise
+        # Otherwise there is no memory, or no room for a process: the next call tries again.
+    finally:
+        end_writer()
 
-        try:
-            wait_for(_write)
-        except OSError as error:
-            if is_silent(error):
-                raise
-            # Otherwise there is no memory, or no room for a process: the next call tries again.
+
+def _start_writer() -> None:
+    global _writer
+    if _writer is None and descriptor and not _is_saved():
+        _writer = Call(_write)
+
+
+def end_writer() -> None:
+    global _writer
+    if _writer is not None:
+        _writer.close()
+        _writer = None
 
 
 def _write() -> None:
