@@ -6,6 +6,7 @@ import gzip
 import io
 import os
 import re
+import shlex
 import subprocess
 import tarfile
 import time
@@ -23,7 +24,8 @@ SYSTEMS = ["this machine", *os.environ.get("PYVRRP_SUITES", "").split()]
 
 SCRIPT = r"""
 list() {
-    find /etc /opt /usr /var | grep -vE '^/(etc/gshadow-|var/(log|cache|tmp|lib/dpkg|lib/apt))' | sort
+    find /etc /opt /usr /var | grep -vE '^/(etc/gshadow-|var/(log|cache|tmp|lib/dpkg|lib/apt))' |
+        grep -vF "$checkout/" | sort
 }
 calls() { echo "$1: $(tr '\n' ';' </tmp/calls)"; : >/tmp/calls; }
 
@@ -139,7 +141,8 @@ def clean_system(release: str) -> Path:
 @pytest.mark.parametrize("name", SYSTEMS)
 def test_install_use_upgrade_and_remove(name: str, package: Path, tmp_path: Path) -> None:
     system = Path("/") if name == "this machine" else clean_system(name)
-    said = run_in_copy(SCRIPT, tmp_path / "copy", system=system, files=package)
+    checkout = f"checkout={shlex.quote(str(ROOT))}"  # other tests write files there
+    said = run_in_copy(checkout + SCRIPT, tmp_path / "copy", system=system, files=package)
     lines = said.splitlines()
     assert "installed: daemon-reload;" in lines, "no service is started"
     assert "upgraded: daemon-reload;" in lines, "no service is stopped"
