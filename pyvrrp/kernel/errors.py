@@ -29,7 +29,7 @@ _ROOTLESS: Final = (
     "this container is rootless, and its root may not do that: let the host's root start the container, with the "
     "capabilities NET_ADMIN and NET_RAW"
 )
-_ALL_USERS: Final = ["0", "0", "4294967295"]
+_ALL_USERS: Final = [b"0", b"0", b"4294967295"]
 
 
 def kernel_error(number: int, operation: str, detail: str = "") -> KernelError:
@@ -55,7 +55,7 @@ def sending_error(error: OSError, operation: str) -> KernelError:
 def in_user_namespace() -> bool:
     """Whether root has no privileges on the host, as in a rootless container."""
     try:
-        with open("/proc/self/uid_map", encoding="ascii") as file:
+        with open("/proc/self/uid_map", "rb") as file:  # the user nobody may be unable to import a codec
             return os.geteuid() == 0 and file.read().split() != _ALL_USERS
     except OSError:
         return False

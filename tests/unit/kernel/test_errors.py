@@ -2,6 +2,8 @@ from __future__ import annotations
 
 import errno
 import socket
+import subprocess
+import sys
 
 import pytest
 
@@ -41,3 +43,10 @@ def test_translated() -> None:
         socket.if_nametoindex("no-such-device")
     with pytest.raises(LookupError), translated("open it"):
         raise LookupError
+
+
+def test_a_refusal_is_explained_in_a_process_that_can_import_nothing() -> None:
+    """The user nobody cannot read a Python in the home directory of root."""
+    program = "import sys, pyvrrp.kernel.errors as e; sys.meta_path.clear(); print(e.kernel_error(1, 'add'))"
+    done = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, timeout=100)
+    assert "NET_ADMIN" in done.stdout, done.stderr
