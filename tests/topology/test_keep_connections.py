@@ -170,7 +170,8 @@ def test_gre_connections_continue(lab: Lab, gateways: Gateways) -> None:
     lab.until(lambda: len(gateways.connections("d2")) == 1, what="d2 has the copy")
     lose_power(lab, "d1")
     until_master(lab, "d2")
-    assert all(arrives(server, client, OUTSIDE) for _ in range(4))
+    gateways.lead_to("d2")  # on a busy machine, its gratuitous ARP comes after the first packet
+    assert [arrives(server, client, OUTSIDE) for _ in range(4)] == [True] * 4
     for end in ends:
         end.close()
 
