@@ -321,8 +321,8 @@ class Scenario:
         after = time.monotonic()
         await self.settle()
         names = self.lab.answers(after)
-        # The server must start, too.
-        expected = self.limits(0, self.delay_loop + PROGRAM * self.lab.slowness)
+        # The server must start, too. On a busy machine, that can take much longer than the measured program did.
+        expected = self.limits(0, self.delay_loop + PROGRAM * (3 * self.lab.slowness - 2))
         ok = between(took, expected) and set(names) == set(REAL_SERVERS)
         text = f"{host} is in both pools again after {seconds(took)} and answers"
         if not ok:
