@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pyvrrp.observe.control import (
     SilentError,
 )
 from pyvrrp.observe.status import Status
-
-if TYPE_CHECKING:
-    pass
-
 
 STATES: Final[Mapping[str, int]] = {"MASTER": 0, "BACKUP": 10, "FAULT": 11}
 """The worst state has the highest number."""

@@ -4,14 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.wire.bfd import Diagnostic, SessionState
-
-if TYPE_CHECKING:
-    pass
-
 
 ADMIN_DOWN: Final = SessionState.ADMIN_DOWN
 DOWN: Final = SessionState.DOWN

@@ -11,7 +11,6 @@ import asyncio
 import json
 import os
 import shlex
-import time
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import partial
@@ -24,6 +23,7 @@ from pyvrrp.daemon.processes.restart import TEST_LIMIT, own_command, test_comman
 from pyvrrp.daemon.service_unit import RELEASE, is_restart, is_watched, unit_name
 from pyvrrp.daemon.takeover_time import has_decided, takeover_time
 from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.units import SECOND, Micros, format_seconds
@@ -89,7 +89,7 @@ async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
                 if worker.role != "vrrp" or has_decided(snapshot):
                     snapshots[worker.role] = snapshot.decode()
     try:
-        write_file(path, json.dumps({"since": time.monotonic_ns() // 1000, "snapshots": snapshots}).encode())
+        write_file(path, json.dumps({"since": monotonic(), "snapshots": snapshots}).encode())
     except OSError as error:
         log(Level.ERROR, f"{path} cannot be written: {error.strerror}. The next start does not keep the masters")
         return
@@ -117,6 +117,6 @@ def take(path: str) -> KeptState | None:
     with suppress(OSError, ValueError, LookupError), open(path, "rb") as file:
         os.unlink(path)
         values = json.load(file)
-        if 0 <= time.monotonic_ns() // 1000 - values["since"] <= _USABLE:
+        if 0 <= monotonic() - values["since"] <= _USABLE:
             return KeptState(values["since"], {role: text.encode() for role, text in values["snapshots"].items()})
     return None

@@ -5,11 +5,11 @@ After an upgrade, a running daemon of a released version imports this module and
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Collection, Iterable
 from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.daemon.takeover_time import has_decided, takeover_time
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import Micros, seconds
@@ -93,7 +93,7 @@ class OrphanedAddresses:
         from pyvrrp.core.vrrp.resources import wanted_resources
 
         self._timer = loop.call_later(_AGAIN, self._expire, loop, since)  # first: there may be no memory for the rest
-        now = time.monotonic_ns() // 1000
+        now = monotonic()
         due = [instance for instance in self._instances if takeover_time(instance, since) <= now]
         rest = [instance for instance in self._instances if takeover_time(instance, since) > now]
         kept = {*self._static, *(one for instance in rest for one in wanted_resources(instance))}

@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
-
-if TYPE_CHECKING:
-    pass
 
 
 def needs_trackers(config: Config) -> bool:
