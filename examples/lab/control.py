@@ -306,6 +306,10 @@ class LabControl:
             await director.refresh()
         return [d.host for d in self.directors.values() if d.has_vip]
 
+    async def tcp_sockets(self, host: str) -> str:
+        """The host's /proc/net/tcp."""
+        return topology.table(host, "tcp")
+
     async def until(self, condition: Callable[[], Awaitable[bool]], limit: float, since: float) -> float | None:
         """Wait until the condition is true, and return the seconds since `since`. None after `limit` seconds, or after
         longer if the machine is slow."""

@@ -19,7 +19,10 @@ import topology
 DIRECTORY = Path(sys.prefix, "lab")
 """This directory exists as long as a lab is kept in the guest. It is in the virtual environment, which all users of the
 lab can write."""
-TIMEOUT = 60.0
+TIMEOUT = 55.0
+"""Seconds that a command may take on a machine that is not slow."""
+LIMIT = "limit"
+"""The file in which the guest writes how long a command may take on this machine."""
 INTERVAL = 0.1
 
 
@@ -40,9 +43,10 @@ def ask(host: str, argv: list[str]) -> int:
     name = f"{os.getpid()}-{time.time_ns()}"
     answer = DIRECTORY / f"{name}.answer"
     _put(DIRECTORY / f"{name}.ask", {"host": host, "argv": argv})
-    deadline = time.monotonic() + TIMEOUT
+    limit = json.loads((DIRECTORY / LIMIT).read_text()) if (DIRECTORY / LIMIT).exists() else TIMEOUT
+    deadline = time.monotonic() + 1.1 * limit
     while not answer.exists():
-        if time.monotonic() > deadline:
+        if time.monotonic() > deadline or not DIRECTORY.exists():
             print("The lab in the guest does not answer.", file=sys.stderr)
             return 1
         time.sleep(INTERVAL)
@@ -53,23 +57,25 @@ def ask(host: str, argv: list[str]) -> int:
     return int(said["status"])
 
 
-async def serve(directory: Path) -> None:
+async def serve(directory: Path, slowness: float) -> None:
     """Answer requests in the guest, until cancelled."""
+    limit = TIMEOUT * min(slowness, 5)
+    _put(directory / LIMIT, limit)
     while True:
-        await asyncio.to_thread(_answer_all, directory)
+        await asyncio.to_thread(_answer_all, directory, limit)
         await asyncio.sleep(INTERVAL)
 
 
-def _answer_all(directory: Path) -> None:
+def _answer_all(directory: Path, limit: float) -> None:
     for question in sorted(directory.glob("*.ask")):
         asked = json.loads(question.read_text())
         question.unlink()
-        _put(question.with_suffix(".answer"), _run(command(asked["host"], asked["argv"])))
+        _put(question.with_suffix(".answer"), _run(command(asked["host"], asked["argv"]), limit))
 
 
-def _run(argv: list[str]) -> dict[str, object]:
+def _run(argv: list[str], limit: float) -> dict[str, object]:
     try:
-        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TIMEOUT - 5)
+        done = subprocess.run(argv, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=limit)
     except subprocess.TimeoutExpired as expired:
         late = expired.stdout or b""
         return {"status": 124, "stdout": late.decode(), "stderr": "The command was stopped after the time limit.\n"}

@@ -194,6 +194,9 @@ class RemoteControl(LabControl):
         if log := self.machines.verb("log"):
             await follow(f"{log}\n", lambda line: self.emit("log", host=host, line=line.decode().rstrip()))
 
+    async def tcp_sockets(self, host: str) -> str:
+        return (await self.script(host, "cat /proc/net/tcp\n"))[1]
+
     def runs_pyvrrpd(self) -> bool:
         return all(d.reported for d in self.directors.values())
 

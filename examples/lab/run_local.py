@@ -37,7 +37,7 @@ async def run_acts(lab: LabControl, scenario: Scenario, stay: Path | None) -> bo
         )
         if stay is not None:
             lab.emit("kept")
-            await asyncio.gather(watch, guest_commands.serve(stay))
+            await asyncio.gather(watch, guest_commands.serve(stay, lab.slowness))
     finally:
         acting.cancel()
         watch.cancel()

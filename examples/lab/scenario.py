@@ -14,8 +14,8 @@ from dataclasses import asdict, dataclass, replace
 
 import acts
 from acts import Act
-from control import PROGRAM, RATE, LabControl
-from topology import DIRECTORS, REAL_SERVERS
+from control import RATE, LabControl
+from topology import DIRECTORS, PORT, REAL_SERVERS
 
 PRIORITY = {"director1": 100, "director2": 90}
 ADVERT_INT = 1.0
@@ -314,15 +314,21 @@ class Scenario:
         return Result(ok=only and in_time, text=text, took=took, expected=expected, lost=lost)
 
     async def server_up(self) -> Result:
+        """The time counts from when the server listens: its start says nothing about the directors."""
         host = next(iter(REAL_SERVERS))
-        since = time.monotonic()
+
+        async def listens() -> bool:
+            return f":{PORT:04X} 00000000:0000 0A" in await self.lab.tcp_sockets(host)
+
         self.lab.start_server(host)
+        if await self.lab.until(listens, START, time.monotonic()) is None:
+            return Result(ok=False, text=f"the server on {host} does not start")
+        since = time.monotonic()
         took = await self.pools(lambda pool: pool == BOTH, 20, since)
         after = time.monotonic()
         await self.settle()
         names = self.lab.answers(after)
-        # The server must start, too. On a busy machine, that can take much longer than the measured program did.
-        expected = self.limits(0, self.delay_loop + PROGRAM * (3 * self.lab.slowness - 2))
+        expected = self.limits(0, self.delay_loop)
         ok = between(took, expected) and set(names) == set(REAL_SERVERS)
         text = f"{host} is in both pools again after {seconds(took)} and answers"
         if not ok:

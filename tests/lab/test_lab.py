@@ -62,8 +62,15 @@ def kept_lab() -> Iterator[subprocess.Popen[str]]:
 
 
 def pyvrrp(host: str, *arguments: str, status: int | tuple[int, ...] = 0) -> str:
-    """The output of a command on a host of the lab."""
-    done = subprocess.run([RUN, "--exec", host, "pyvrrp", *arguments], capture_output=True, text=True)
+    """The output of a command on a host of the lab. On a slow machine, a daemon that has just started answers late."""
+    attempts: list[subprocess.CompletedProcess[str]] = []
+
+    def is_answered() -> bool:
+        attempts.append(subprocess.run([RUN, "--exec", host, "pyvrrp", *arguments], capture_output=True, text=True))
+        return "did not answer within" not in attempts[-1].stdout + attempts[-1].stderr
+
+    until(is_answered, f"{host} answers", within=120, describe=lambda: str(attempts[-1]))
+    done = attempts[-1]
     allowed = status if isinstance(status, tuple) else (status,)
     assert done.returncode in allowed, f"{arguments}: {done.returncode}, not {status}\n{done.stdout}{done.stderr}"
     return done.stdout
@@ -98,9 +105,11 @@ def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
         lab.send_signal(signal.SIGINT)
         output, errors = lab.communicate(timeout=60)
 
-    assert lab.returncode == 0, output + "".join(progress) + errors
+    assert output, "".join(progress) + errors
     report: dict[str, Any] = json.loads(output)
     acts = {act["key"]: act for act in report["acts"]}
+    failed = {key: (act["text"], act["expected"]) for key, act in acts.items() if not act["ok"]}
+    assert lab.returncode == 0, f"{failed}, slowness {report['slowness']}\n{errors}"
     assert report["ok"]
     assert list(acts) == [
         *("election", "pool", "traffic", "kill", "return"),
