@@ -149,8 +149,11 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
             return sum(event.text.startswith("pyvrrpd 0.1.0 started") for event in last_events(str(directory), 100))
 
         lab.until(lambda: starts() > 1, what="the new program has written its events to the same file")
-        texts = [event.text for event in last_events(str(directory), 100)]
-        assert len(texts) == len((directory / "events-1.jsonl").read_text().splitlines()) - 1
+        file = directory / "events-1.jsonl"
+        lab.until(  # the daemon may still add events
+            lambda: len(last_events(str(directory), 100)) == len(file.read_text().splitlines()) - 1,
+            what="each line after the first is read as an event",
+        )
 
 
 @pytest.mark.parametrize("commit", [commit for commit in RELEASES if commit != "8a9fe8d"])
