@@ -33,7 +33,8 @@ def run(servers: Servers, command: list[str]) -> tuple[int, str]:
 
 
 def both(servers: Servers, *arguments: str) -> tuple[tuple[int, str], tuple[int, str]]:
-    return run(servers, ["genhash", *arguments]), run(servers, [str(BIN / "genhash"), *arguments])
+    """The results of keepalived's program and of ours, which may come first in PATH."""
+    return run(servers, ["/usr/bin/genhash", *arguments]), run(servers, [str(BIN / "genhash"), *arguments])
 
 
 @pytest.mark.parametrize(
