@@ -5,7 +5,7 @@ from __future__ import annotations
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final
+from typing import Final, Protocol
 
 from pyvrrp.observe.control import OVERVIEW, SERVICES, SOCKET_DIRECTORY
 from pyvrrp.observe.selection import PARTS, find_daemon, names
@@ -15,6 +15,12 @@ _ANSWER_TIMEOUT: Final = 0.4
 """Time limit for the answer of each daemon, in seconds."""
 _LIMIT: Final = 1.0
 """Time limit for everything, in seconds."""
+
+
+class Completer(Protocol):
+    """One of the functions below."""
+
+    def __call__(self, incomplete: str, *, socket: str | None, netns: str | None) -> list[str]: ...
 
 
 def complete_names(
