@@ -10,18 +10,33 @@ from pyvrrp.observe.control import (
     OVERVIEW,
 )
 from pyvrrp.observe.selection import find_daemon
+from pyvrrp.observe.status import Status
 
 
-def _only_name(socket: str | None, netns: str | None) -> str:
+def _status(socket: str | None, netns: str | None) -> Status:
+    return find_daemon(path=socket, netns=netns, part=OVERVIEW).status
+
+
+def _only_name(status: Status) -> str:
     """The only sync group, or the only instance. CommandFailedError if there are several that change separately."""
     from pyvrrp.daemon.commands import describe_known
 
-    instances = find_daemon(path=socket, netns=netns, part=OVERVIEW).status.instances
-    names = dict.fromkeys(one.sync_group or one.name for one in instances)
+    names = dict.fromkeys(one.sync_group or one.name for one in status.instances)
     if len(names) == 1:
         return next(iter(names))
     text = f"choose an instance or a sync group; {describe_known(names)}"
     raise CommandFailedError(print_error(text, WRONG_COMMAND_LINE if names else REFUSED))
+
+
+def _refuse_failing_successor(status: Status, name: str) -> None:
+    """CommandFailedError if the other director fails a check that succeeds here."""
+    failures = status.other_failures
+    for one in status.instances:
+        there = failures.get(one.name) if one.state == "MASTER" and name == (one.sync_group or one.name) else None
+        if there is not None and there.fail_only_there(one):
+            text = f"{name} stays master here. {status.successors[one.name].text}"
+            advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."
+            raise CommandFailedError(print_error(text, REFUSED, advice))
 
 
 @prints_errors
@@ -29,7 +44,11 @@ def failover(
     name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
-    name = _only_name(socket, netns) if name is None else name
+    if name is None or not force:
+        status = _status(socket, netns)
+        name = _only_name(status) if name is None else name
+        if not force:
+            _refuse_failing_successor(status, name)
     result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
@@ -57,7 +76,7 @@ def failover(
 @prints_errors
 def resume(name: str | None = None, *, socket: str | None = None, netns: str | None = None) -> int:
     """End a failover of an instance or a sync group; None: of the only one. Returns the exit status."""
-    name = _only_name(socket, netns) if name is None else name
+    name = _only_name(_status(socket, netns)) if name is None else name
     ended = call("resume", {"name": name}, socket=socket, netns=netns)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
     return 0

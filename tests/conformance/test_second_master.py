@@ -90,7 +90,7 @@ def test_another_cluster_does_not_take_the_addresses_away() -> None:
     d = master()
     meet(d, priority=200, addresses=("192.0.2.7",))
     assert d.view().state == "MASTER"
-    assert "no virtual address in common: it has 192.0.2.7; another cluster needs another" in named(d)[0]
+    assert "no virtual address in common: it has 192.0.2.7; correct virtual_ipaddress, or" in named(d)[0]
 
 
 def test_a_master_without_one_of_our_addresses() -> None:

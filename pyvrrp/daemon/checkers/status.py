@@ -40,7 +40,11 @@ _SHOWN: Final = 20
 
 
 def pieces(
-    balancer: Balancer, read: ReadCounters, part: str = "", unanswered: Collection[ServiceKey] = ()
+    balancer: Balancer,
+    read: ReadCounters,
+    part: str = "",
+    unanswered: Collection[ServiceKey] = (),
+    disabled_forwarding: tuple[str, ...] = (),
 ) -> Iterator[str]:
     """The `LvsSnapshot`, or this part of it (`observe.control`), as `codec.to_json_chunks` returns it.
 
@@ -49,6 +53,7 @@ def pieces(
     summary, chosen = balancer.summary(), None
     if part == OVERVIEW and _size(balancer) > MANY:
         summary, chosen = yield from _overview(balancer, unanswered)
+    summary = replace(summary, disabled_forwarding=disabled_forwarding)
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
     if part == HEALTH:

@@ -122,6 +122,7 @@ class Sender:
 class Heard:
     """What arrived from the networks of this machine."""
 
+    has_listened: bool = False
     used: set[int] = field(default_factory=set)
     """All virtual router ids."""
     senders: dict[str, dict[Address, Sender]] = field(default_factory=dict)

@@ -18,6 +18,8 @@ _OF_NAMESPACES: Final = frozenset({"ethtool", "ip", "ip6tables", "iptables", "nf
 """Programs that read or change one network namespace."""
 MODULE_HINT: Final = "if it fails, install the distribution's full kernel package and reboot"
 _EDITOR: Final = "${EDITOR:-vi} "
+_INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ")
+"""How commands begin that correct nothing."""
 _COMMANDS: Final = ("chgrp ", "chmod ", "chown ", "modprobe ", "pyvrrp install ", "sed ", "sysctl ", "useradd ")
 """How suggestions begin that are commands."""
 _LOST: Final = {
@@ -114,10 +116,10 @@ def unchecked(facts: Iterable[Unread], again: str) -> Iterator[ConfigProblem]:
 
 
 def merged(findings: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
-    """Yield each finding once: two with the same command and check are one."""
+    """Yield each finding once: two with the same cure and check are one."""
     seen = set()
     for one in findings:
-        is_same = one.command and not one.command.startswith(_EDITOR)
+        is_same = one.command and not one.command.startswith((_EDITOR, *_INSPECTING))
         key = (one.check, one.command if is_same else one.message)
         if key not in seen:
             seen.add(key)

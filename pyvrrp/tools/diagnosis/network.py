@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
 from shlex import join, quote
@@ -31,6 +32,8 @@ if TYPE_CHECKING:
 LONGEST: Final = 10.0
 """Seconds to listen, unless chosen by the user."""
 _BOTH: Final = "clients reach one or the other"
+_ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
+"""Words in the name or command of a script that asks for the role of a database."""
 
 
 def ask(case: Case) -> Neighborhood:
@@ -42,7 +45,7 @@ def ask(case: Case) -> Neighborhood:
 
 def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
     """Collect what the network says in this time: longer if an address has an answer, but no master was heard."""
-    heard, validator = Heard(answers=neighborhood.answers), Validator(case.loaded.config)
+    heard, validator = Heard(has_listened=True, answers=neighborhood.answers), Validator(case.loaded.config)
     interval = 1.5 * max(one.advert_int for one in case.instances) / SECOND  # in this time, each master advertises
     with closing(neighborhood):
         for time in (seconds, min(LONGEST, interval) - seconds):
@@ -70,7 +73,7 @@ def other_masters(case: Case) -> Iterator[ConfigProblem]:
         masters = []
         for source, sender in case.host.heard.senders.get(instance.name, {}).items():
             if sender.addresses and not {one.address for one in instance.virtual_ipaddress} & set(sender.addresses):
-                yield _other_cluster(case, instance, source)
+                yield _no_common_address(case, instance, source, sender.addresses)
             elif sender.refusal is not None:
                 yield _refused(case, instance, source, sender.refusal)
             elif sender.adverts >= STEADY:
@@ -182,6 +185,43 @@ def _has_direct_servers(case: Case, address: Address) -> bool:
     )
 
 
+def _no_common_address(
+    case: Case, instance: VrrpInstance, source: Address, theirs: Collection[Address]
+) -> ConfigProblem:
+    """The sender is the other director with a wrong address here or there, or it belongs to another cluster."""
+    own, number = [one.address for one in instance.virtual_ipaddress], instance.virtual_router_id
+    is_partner = _is_partner(case, source)
+    if not is_partner and not any(_is_typo(str(one), str(other)) for one in own for other in theirs):
+        return _other_cluster(case, instance, source)
+    message = f"virtual_ipaddress of {instance.name} differs from that of {source}"
+    message += f": {listed(map(str, own))} here, {listed(map(str, theirs))} there"
+    hint = "correct the address on the director where it is wrong, and run pyvrrp reload there"
+    if not is_partner:
+        hint += (
+            f". If {source} belongs to another cluster, replace virtual_router_id {number} on both directors instead"
+        )
+    command = edit(case.file, case.span(case.line(instance, "virtual_ipaddress")).line)
+    return finding("other-master", message, "both directors become master", command, hint=hint)
+
+
+def _is_partner(case: Case, source: Address) -> bool:
+    """Whether the sender is a unicast peer, is connected, or is the accepted master of another instance."""
+    connected = () if case.status is None else case.status.other_directors or ()
+    senders = (found[source] for found in case.host.heard.senders.values() if source in found)
+    return (
+        any(source in one.unicast_peer for one in case.instances)
+        or any(one.is_there and one.address == str(source) for one in connected)
+        or any(one.refusal is None for one in senders)
+    )
+
+
+def _is_typo(one: str, other: str) -> bool:
+    """Whether the texts differ in one character, or in the order of two adjacent ones."""
+    while one and one[:1] == other[:1]:
+        one, other = one[1:], other[1:]
+    return one[1:] in (other, other[1:]) or one == other[1:] or one == other[1::-1] + other[2:]
+
+
 def _other_cluster(case: Case, instance: VrrpInstance, source: Address) -> ConfigProblem:
     number = instance.virtual_router_id
     message = f"another cluster uses virtual router id {number} on {instance.interface}: {source}"
@@ -200,7 +240,23 @@ def _other_cluster(case: Case, instance: VrrpInstance, source: Address) -> Confi
     return finding("other-master", message, effect, f"sed -i {quote(script)} {quote(case.file)}", hint=hint)
 
 
-NETWORK: Final[tuple[Examination, ...]] = (other_masters, silent_machines)
+def role_checks(case: Case) -> set[str]:
+    """The scripts that seem to ask a database whether it is the primary, so that they fail on each replica."""
+    return {one.name for one in case.config.vrrp_scripts if re.search(_ROLE, f"{one.name} {one.script}")}
+
+
+def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
+    """A replica in FAULT is healthy only if another director is master."""
+    roles, heard = role_checks(case), case.host.heard
+    for one in case.status.instances if case.status is not None and heard.has_listened else ():
+        failed = [tracker.name for tracker in one.failed_trackers if tracker.name in roles]
+        if one.state == "FAULT" and failed and not heard.senders.get(one.name):
+            message = f"no director is master of {one.name}: {failed[0]} fails here, and no other one advertises"
+            command, hint = f"pyvrrp show {quote(failed[0])}", "run this on the other director too"
+            yield finding("no-master", message, "clients are not served", command, hint=hint)
+
+
+NETWORK: Final[tuple[Examination, ...]] = (other_masters, silent_machines, missing_primaries)
 """The examinations that need `Host.heard`."""
 
 

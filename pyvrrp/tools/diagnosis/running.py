@@ -13,7 +13,7 @@ from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.network import differing_settings
+from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination
@@ -63,9 +63,13 @@ def differing_directors(case: Case) -> Iterator[ConfigProblem]:
 
 def shown(case: Case) -> Iterator[ConfigProblem]:
     """What the first lines of `pyvrrp show` call bad, if its cause is known there."""
+    roles = role_checks(case)
     for one in () if case.status is None else summarize(case.status):
         if one.command:
-            yield finding(one.check, one.text.removesuffix("."), "", one.command, hint=one.hint, machine=one.machine)
+            is_replica = bool(one.backup_checks) and roles.issuperset(one.backup_checks)
+            severity = Severity.NOTICE if one.can_be_meant or is_replica else Severity.WARNING
+            hint = "this is right on a replica: the address follows the primary" if is_replica else one.hint
+            yield finding(one.check, one.text.removesuffix("."), "", one.command, severity, hint, machine=one.machine)
 
 
 def unexplained(status: Status) -> Iterator[ConfigProblem]:
