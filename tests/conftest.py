@@ -13,6 +13,8 @@ from typing import TYPE_CHECKING, Protocol, runtime_checkable
 import pytest
 from hypothesis import HealthCheck, settings
 
+from tests.logs import new_tracebacks
+
 if TYPE_CHECKING:
     from tests.topology.lab import Lab
 
@@ -118,6 +120,18 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
             if isinstance(stage, Stage):
                 report.sections.append(("What happened", stage.describe()))
     return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
+    """Fail the test if a daemon has logged a traceback (tests/logs.py), also while a fixture stopped it."""
+    try:
+        yield
+    finally:
+        found = new_tracebacks()
+    expected = [text for marker in item.iter_markers("traceback") for text in marker.args]
+    if unexpected := [one for one in found if not any(text in one for text in expected)]:
+        pytest.fail("A daemon has logged a traceback in " + "\n\n".join(unexpected), pytrace=False)
 
 
 @pytest.fixture

@@ -181,6 +181,7 @@ class LabControl:
     async def demolish(self) -> list[str]:
         """Remove the lab. Returns what could not be removed."""
         for director in self.directors.values():
+            self._read_log(director)
             await director.probe.close()
         left = topology.demolish()
         for daemon in [*self.servers.values(), *(d.daemon for d in self.directors.values() if d.daemon)]:

@@ -24,6 +24,7 @@ import topology
 import view
 from options import arguments
 from rich.console import Console
+from tracebacks import find_tracebacks
 
 HERE = Path(__file__).resolve().parent
 REPOSITORY = HERE.parent.parent
@@ -210,10 +211,19 @@ class LabRun:
     def held(self) -> bool:
         return bool(self.acts) and len(self.acts) == self.start["acts"] and all(act["ok"] for act in self.acts)
 
+    @property
+    def tracebacks(self) -> dict[str, list[str]]:
+        """The tracebacks of each host that has logged some."""
+        return {host: found for host, lines in self.logs.items() if (found := find_tracebacks("\n".join(lines)))}
+
+    @property
+    def succeeded(self) -> bool:
+        return self.held and not self.left and not self.tracebacks
+
     def report(self) -> None:
         if self.options.json:
             facts = {
-                "ok": self.held and not self.left,
+                "ok": self.succeeded,
                 "kernel": self.where,
                 "daemon": self.daemon,
                 "bonded": self.start.get("bonded"),
@@ -222,6 +232,7 @@ class LabRun:
                 "acts": self.acts,
                 "client": self.client,
                 "left": self.left or [],
+                "tracebacks": self.tracebacks,
             }
             print(json.dumps(facts, indent=2))
         elif self.client is not None:
@@ -231,6 +242,8 @@ class LabRun:
             for host, lines in self.logs.items():
                 if lines:
                     print(f"The end of {host}'s log:", *lines[-15:], sep="\n    ", file=sys.stderr)
+        for host, found in self.tracebacks.items():
+            print(f"The lab failed, because {host} logged a traceback:", found[0], sep="\n", file=sys.stderr)
 
 
 def run_lab(options: argparse.Namespace) -> int:
@@ -272,14 +285,14 @@ def run_lab(options: argparse.Namespace) -> int:
         return simulate(options)
     if lab.left:
         print(f"Could not be removed: {', '.join(lab.left)}", file=sys.stderr)
-    if not lab.kept and lab.client is not None and not options.json:
+    if not lab.kept and lab.client is not None and not lab.tracebacks and not options.json:
         print(NEXT)
     if lab.kept and where == "host":
         print("", "The lab is still running. You can use:", *lab.hints, CLEAN, sep="\n", file=sys.stderr)
     if lab.client is None:
         print("The lab ended before all acts were complete.", file=sys.stderr)
         return 130 if lab.interrupts else 1
-    return 0 if lab.held and not lab.left else 1
+    return 0 if lab.succeeded else 1
 
 
 def simulate(options: argparse.Namespace) -> int:

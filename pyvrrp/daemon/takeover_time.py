@@ -80,6 +80,6 @@ def has_decided(snapshot: bytes | None) -> bool:
 def read_snapshot(text: bytes | None) -> VrrpSnapshot | None:
     """Read the snapshot of a VRRP worker. None if there is none, or if it is damaged."""
     try:
-        return None if text is None else from_json(VrrpSnapshot, json.loads(text))
+        return None if text is None else from_json(VrrpSnapshot, json.loads(text), lenient=True)
     except ValueError:
         return None

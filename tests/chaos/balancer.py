@@ -21,9 +21,10 @@ from random import Random
 from types import SimpleNamespace
 from typing import Any
 
+from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import ControlError
 from tests.chaos.director import LIMIT, Director
-from tests.chaos.directors import BUGS, CALM
+from tests.chaos.directors import CALM
 from tests.topology.net import Net, inside
 from tests.waiting import stretched
 
@@ -347,7 +348,7 @@ class Balancer:
         self._apply("reload")
         self.is_known = True
         text = "" if self.machine.daemon is None else self.machine.daemon.whole_log()
-        return self._settle() or [line for line in text.splitlines() if BUGS.search(line)]
+        return self._settle() or find_tracebacks(text)
 
     def _join(self) -> None:
         for job in self.machine.jobs:

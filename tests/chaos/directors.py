@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import resource
 import shutil
 import signal
@@ -19,6 +18,7 @@ from itertools import count
 from pathlib import Path
 from random import Random
 
+from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import find_events
 from tests.chaos.director import LIMIT, Director
@@ -31,7 +31,6 @@ CALM = 2
 """So many times in a row it must be so."""
 UNUSABLE = 0x08 | 0x40
 """Flags of an IPv6 address that failed, or awaits, duplicate address detection."""
-BUGS = re.compile(r"Traceback|bug in pyvrrp|never retrieved|Warning: ")
 CHANGES = "reload|reload|signal|restart|midway|bounce"
 """How a director gets a changed file. `midway`: between the last reload of a program and the start of the next one."""
 STEPS = f"""
@@ -50,6 +49,7 @@ STEPS = f"""
 1 set V rule 0|1 {CHANGES}
 2 set V vmac 0|1 {CHANGES}
 1 set V unicast 0|1 {CHANGES}
+2 set V keep_connections 0|1|1 {CHANGES}
 1 set V track nothing|script|weight|file|interface {CHANGES}
 3 set V grouped 0|1 {CHANGES}
 3 exchange V V vrid|vrid|number|device|interface {CHANGES}
@@ -326,8 +326,7 @@ class Cluster:
             f"{director.name}: {line}"
             for director in self.directors.values()
             if director.daemon is not None
-            for line in director.daemon.whole_log().splitlines()
-            if BUGS.search(line)
+            for line in find_tracebacks(director.daemon.whole_log())
         ]
 
     def repair(self) -> None:

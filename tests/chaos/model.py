@@ -31,6 +31,7 @@ class VirtualRouter:
     rule: int = 0
     vmac: int = 0
     unicast: int = 0
+    keep_connections: int = 0
     track: str = "nothing"
     grouped: int = 0
 
@@ -182,6 +183,7 @@ class Model:
         mode = {"preempt": "", "nopreempt": "nopreempt", "delay": "preempt_delay 2"}[
             self.routers[self.leader(name)].mode
         ]
+        keeper = next((each for each, router in self.routers.items() if router.keep_connections), None)  # only one may
         peers = "\n".join(self.own_address(each, one.interface, one.family) for each in DIRECTORS)
         other = SEGMENTS[one.interface == SEGMENTS[0]]
         track = {
@@ -198,6 +200,7 @@ class Model:
             mode,
             f"use_vmac {one.vmac_name}" if one.has_vmac else "",
             f"unicast_peer {{\n {peers}\n }}" if one.unicast else "",
+            "keep_connections" if name == keeper else "",
             track,
             "virtual_ipaddress {",
             *(f"{vip}/{one.prefix}" for vip in one.vips),

@@ -38,6 +38,9 @@ FOUND = {
     "failover of an instance that has another name at the next start": (
         f"{START}; judge; failover d1 v0; wait 3; rename d1 v0 a bounce; judge"
     ),
+    "a master stops while others copy its connections": (
+        f"set v0 keep_connections 1 file; set v0 mode nopreempt file; {START}; judge; wait 2; stop d1; judge"
+    ),
     "a reload while the disk of a script does not answer": (
         f"{START}; judge; silence d1 scripts; set v0 rule 1 restart; judge"
     ),

@@ -37,7 +37,7 @@ VERBS: Final = {
     # Suspend all of them first, so that no worker notices the end of another and sends priority 0.
     "kill": "p=$(cat /run/keepalived.pid /run/vrrp.pid /run/checkers.pid); kill -STOP $p; kill -KILL $p",
     "status": "[ ! -e /run/keepalived.pid ] && echo 0",
-    "log": "",  # of a syslog that is not stored
+    "log": "tail -q -n +1 -F /run/lab.log /run/lab_vrrp.log /run/lab_healthcheckers.log & cat >/dev/null; kill $!",
     # A second one finds the port taken and ends.
     "start-server": (
         "setsid python3 -I -S /usr/local/lib/pyvrrp-lab/traffic.py server {name} {port} </dev/null >/dev/null 2>&1 &"

@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 
+from examples.lab.tracebacks import find_tracebacks
 from tests.cluster.kernels import ROOT, Kernels
 from tests.topology.daemons import BIN, OURS
 
@@ -25,7 +26,7 @@ import run_local  # type: ignore[import-not-found]
 
 pytestmark = pytest.mark.root
 
-PYVRRPD = str(BIN / OURS)
+PYVRRPD = f"{BIN / OURS} --log-file=/run/lab.log"
 KEEPALIVED = "keepalived -G"
 PAIRS = {"ours with keepalived": {"director1": PYVRRPD, "director2": KEEPALIVED}}
 if os.environ.get("PYVRRP_CONTROL"):
@@ -68,3 +69,6 @@ def test_all_acts_succeed(kernels: Kernels) -> None:
     assert [key for key, act in acts.items() if not act["ok"]] == [], report
     assert list(acts) == ACTS, report
     assert status == 0
+    log = "\n".join(event["line"] for event in events if event["event"] == "log")
+    assert "Entering MASTER STATE" in log
+    assert not find_tracebacks(log), log

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from examples.lab.tracebacks import find_tracebacks
+
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 45
 LAB = Path(__file__).resolve().parents[2] / "examples" / "lab"
@@ -26,3 +28,4 @@ def test_connections_survive_when_directors_leave_and_return() -> None:
     for result in results.values():
         assert (result["ok"], result["lost"] or 0, result["cut"] or 0) == (True, 0, 0), (result["text"], log)
     assert (done.returncode, events[-1]["left"]) == (0, [])
+    assert not find_tracebacks("\n".join(log))

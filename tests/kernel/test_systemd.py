@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.logs import log_file_option
 from tests.topology.daemons import BIN, OURS, Daemon
 from tests.topology.net import Host, Net
 from tests.waiting import until
@@ -104,9 +105,12 @@ def manager(net: Net) -> Iterator[Systemd]:
 
 
 @pytest.fixture
-def systemd(manager: Systemd) -> Iterator[Systemd]:
+def systemd(manager: Systemd, tmp_path: Path) -> Iterator[Systemd]:
+    arguments = Path("/etc/default/pyvrrp")
+    arguments.write_text(f"DAEMON_ARGS='--log-detail {log_file_option(Path(f'/run/{tmp_path.name}.log'))}'\n")
     yield manager
     manager.systemctl("stop", "pyvrrp", "keepalived")  # after a failed test
+    arguments.unlink()
 
 
 @pytest.fixture
@@ -188,7 +192,7 @@ def test_scripts_can_do_what_they_can_under_keepalived(systemd: Systemd, device:
     assert found["pyvrrp"].splitlines() == found["keepalived"].splitlines()
 
 
-def test_the_hardened_service(systemd: Systemd, device: str) -> None:
+def test_the_hardened_service(systemd: Systemd, device: str, tmp_path: Path) -> None:
     """With conf/pyvrrp.service.d/hardened.conf."""
     drop_in = UNITS / "pyvrrp.service.d/hardened.conf"
     drop_in.parent.mkdir(exist_ok=True)
@@ -197,10 +201,9 @@ def test_the_hardened_service(systemd: Systemd, device: str) -> None:
     if str(BIN).startswith(("/tmp/", "/var/tmp/")):
         limits = limits.replace("PrivateTmp=yes", "PrivateTmp=no")
     drop_in.write_text(limits)
-    script, log = Path("/etc/keepalived/notify"), Path("/run/pyvrrp.log")
+    script, log = Path("/etc/keepalived/notify"), Path(f"/run/{tmp_path.name}.log")
     script.write_text("#!/bin/sh\ntouch /run/notified /etc/not-notified\n")
     script.chmod(0o755)
-    Path("/etc/default/pyvrrp").write_text(f"DAEMON_ARGS='--log-detail --log-file={log}'\n")
     try:
         text = conf(255, "global_defs {\n script_user root\n}").replace("eth0", device)
         CONF.write_text(text.replace("advert_int 20", f"advert_int 1\n use_vmac\n notify_master {script}"))
@@ -215,7 +218,6 @@ def test_the_hardened_service(systemd: Systemd, device: str) -> None:
         assert "not permitted" not in log.read_text()
     finally:
         shutil.rmtree(drop_in.parent)
-        Path("/etc/default/pyvrrp").unlink()
 
 
 def test_a_unit_runs_on_the_master_only(systemd: Systemd, device: str) -> None:

@@ -62,15 +62,8 @@ def kept_lab() -> Iterator[subprocess.Popen[str]]:
 
 
 def pyvrrp(host: str, *arguments: str, status: int | tuple[int, ...] = 0) -> str:
-    """The output of a command on a host of the lab. On a slow machine, a daemon that has just started answers late."""
-    attempts: list[subprocess.CompletedProcess[str]] = []
-
-    def is_answered() -> bool:
-        attempts.append(subprocess.run([RUN, "--exec", host, "pyvrrp", *arguments], capture_output=True, text=True))
-        return "did not answer within" not in attempts[-1].stdout + attempts[-1].stderr
-
-    until(is_answered, f"{host} answers", within=120, describe=lambda: str(attempts[-1]))
-    done = attempts[-1]
+    """The output of a command on a host of the lab."""
+    done = subprocess.run([RUN, "--exec", host, "pyvrrp", *arguments], capture_output=True, text=True)
     allowed = status if isinstance(status, tuple) else (status,)
     assert done.returncode in allowed, f"{arguments}: {done.returncode}, not {status}\n{done.stdout}{done.stderr}"
     return done.stdout

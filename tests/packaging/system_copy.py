@@ -11,6 +11,8 @@ from pathlib import Path
 
 import pytest
 
+from examples.lab.tracebacks import find_tracebacks
+
 _ENTER = """
 set -e
 mount -t tmpfs copy "$1"
@@ -50,4 +52,5 @@ def run_in_copy(script: str, directory: Path, *, system: Path = Path("/"), files
     if done.returncode == 125:
         pytest.skip(f"no overlay of {system}: {done.stdout}")
     assert done.returncode == 0, done.stdout
+    assert not find_tracebacks(done.stdout), done.stdout
     return done.stdout

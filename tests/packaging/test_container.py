@@ -21,6 +21,7 @@ import pytest
 import yaml
 from werkzeug.wrappers import Request, Response
 
+from tests.logs import watch
 from tests.topology.clouds import Cloud
 from tests.topology.lab import Lab
 from tests.topology.servers import NAMES, certificates
@@ -92,6 +93,7 @@ class Containers:
             self._processes[name] = subprocess.Popen(
                 self._lab.hosts[name].command(*command), stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
+        watch(Path(log.name))
 
     @staticmethod
     def _rights() -> str:

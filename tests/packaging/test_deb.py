@@ -73,7 +73,7 @@ vrrp_instance web {
     }
 }
 END
-pyvrrpd -f /tmp/web.conf
+pyvrrpd -f /tmp/web.conf --log-file=/tmp/daemon.log
 until pyvrrp show web | grep MASTER; do sleep 0.1; done
 grep 192.0.2.10 /proc/net/fib_trie
 
@@ -100,6 +100,7 @@ dpkg -r pyvrrp
 calls removed
 dpkg -P pyvrrp
 list | diff /tmp/before -
+cat /tmp/daemon*.log # for tracebacks
 ! getent group pyvrrp
 """
 

@@ -19,6 +19,7 @@ from pyvrrp.cli.show import add_routes
 from pyvrrp.observe.control import NoDaemonError, read_status
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.status import Status
+from tests.logs import watch
 from tests.topology.net import Host
 from tests.waiting import until
 
@@ -93,7 +94,9 @@ class Daemon:
 
     @staticmethod
     def _start(command: list[str], log: IO[str]) -> subprocess.Popen[bytes]:
-        return subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+        watch(Path(log.name), process)
+        return process
 
     @property
     def pid(self) -> int:

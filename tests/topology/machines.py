@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
+from tests.logs import log_file_option
 from tests.topology.daemons import BIN
 
 PROGRAMS = {
@@ -25,7 +26,7 @@ done
 cp -p "$file" "$DIRECTORY/director2/${target:-${file##*/}}"
 """,
     "systemctl": """
-[ "$1" = stop ] || exec "$BIN/pyvrrpd"  # it returns when the daemon runs
+[ "$1" = stop ] || exec "$BIN/pyvrrpd" "$LOG"  # it returns when the daemon runs
 kill $(cat /run/keepalived.pid)
 while [ -e /run/keepalived.pid ]; do sleep 0.05; done
 """,
@@ -47,8 +48,9 @@ class Machines:
         self._pids: dict[str, int] = {}
         programs = directory / "programs"
         programs.mkdir()
+        log = log_file_option(directory / "daemons.log")
         for name, text in PROGRAMS.items():
-            (programs / name).write_text(f"#!/bin/sh\nDIRECTORY={directory} BIN={BIN}\n{text}")
+            (programs / name).write_text(f"#!/bin/sh\nDIRECTORY={directory} BIN={BIN} LOG={log}\n{text}")
             (programs / name).chmod(0o755)
         self._path = f"PATH={programs}:{BIN}:/usr/sbin:/usr/bin:/sbin:/bin"
         self._add("switches", stack)

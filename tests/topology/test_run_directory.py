@@ -6,6 +6,7 @@ import subprocess
 
 import pytest
 
+from tests.logs import watch
 from tests.topology.daemons import KEEPALIVED, OURS, PROGRAMS
 from tests.topology.lab import VIP, Lab, instance
 
@@ -32,6 +33,7 @@ class Daemon:
                 stdout=log,
                 stderr=log,
             )
+        watch(self.log)
 
 
 def elsewhere(lab: Lab) -> list[str]:
@@ -52,7 +54,6 @@ def test_the_daemon_starts(lab: Lab, program: str, place: str) -> None:
             else "cannot create the control socket in /run"
         )
         lab.until(lambda: said in daemon.log.read_text(), what=said)
-        assert "Traceback" not in daemon.log.read_text()
     daemon.process.terminate()
     assert daemon.process.wait(60) == 0
     assert not lab.hosts["d1"].holds(VIP)

@@ -24,7 +24,8 @@ from tests.topology.lab import VIP_2, Lab, instance
 from tests.topology.test_metrics import ADDRESS, serves
 from tests.topology.test_restart import install_program, restart, watched_address
 
-pytestmark = pytest.mark.root
+# On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced.
+pytestmark = [pytest.mark.root, pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'")]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
 
@@ -174,12 +175,6 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     assert lab.holders() == ["d1"]
 
 
-def has_no_bugs(lab: Lab) -> bool:
-    """On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced."""
-    log = lab.daemons["d1"].log()
-    return log.count("Traceback") == log.count("No module named 'pyvrrp.daemon.standing'")
-
-
 @pytest.mark.parametrize("commit", RELEASES)
 def test_an_upgraded_daemon_starts_other_parts(
     commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
@@ -199,7 +194,6 @@ def test_an_upgraded_daemon_starts_other_parts(
             restart(lab)
             lab.until(lambda: is_present(lab), what="the present version runs")
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
-    lab.until(lambda: has_no_bugs(lab), what="the log has no traceback")
 
 
 def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_path: Path, site: Path) -> None:
@@ -213,4 +207,3 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     )
     assert done.returncode == 1
     assert "Stop it and start it once" in done.stderr
-    lab.until(lambda: has_no_bugs(lab), what="the log has no traceback")

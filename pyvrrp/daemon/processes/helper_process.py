@@ -19,7 +19,7 @@ from typing import Any, Final
 from pyvrrp import old_names
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.daemon.log import report_bug
+from pyvrrp.daemon.log import ErrorLog, report_bug
 from pyvrrp.daemon.processes import own_program
 from pyvrrp.daemon.processes.channel import Channel
 from pyvrrp.daemon.processes.messages import (
@@ -88,7 +88,10 @@ def run(work: Coroutine[Any, Any, None]) -> None:
     _channel = Channel(socket.socket(fileno=WORKER_FD))
     _channel.send(report_frame(AwaitsState()))
     try:
-        asyncio.run(work)
+        with asyncio.Runner() as runner:
+            report = ErrorLog(log).report
+            runner.get_loop().set_exception_handler(lambda _, error: report(error.get("exception") or error["message"]))
+            runner.run(work)
     except Exception as error:
         report_bug(log, error)
         os._exit(ExitStatus.INTERNAL)

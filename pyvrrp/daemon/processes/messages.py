@@ -79,7 +79,8 @@ class Ping:
 
 
 FORMER_PING: Final = b"cpyvrrp.daemon.channel\nPing\n)\x81."
-"""The same order for workers of all releases, pickled with the name that it had in the first ones."""
+"""The same order for workers of all releases, pickled with the name that it had in the first ones. Helpers of all
+releases know the present name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,6 +231,8 @@ def order_frame(order: Order) -> bytes:
 
 
 def read_order(frame: bytes) -> Order:
+    if frame == FORMER_PING:  # pickle would import the former names, and a helper may not be allowed to read files
+        return Ping()
     order = pickle.loads(frame)
     assert isinstance(order, Order)
     return order

@@ -53,6 +53,7 @@ from pyvrrp.daemon.processes.worker_process import (
     respawn_delay,
 )
 from pyvrrp.daemon.role import ROLES
+from pyvrrp.kernel.child import is_runnable
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -409,7 +410,11 @@ class Succession:
             case Recorded(answers):
                 process.answered(answers, report)
             case Said(word, text):
-                self._workers.said(self.role, word, text)
+                try:
+                    self._workers.said(self.role, word, text)
+                except (ValueError, LookupError, TypeError):
+                    if not process.is_former:  # another release may use another format; its successor reports again
+                        raise
         self.advance()
 
     def _ready(self, process: WorkerProcess) -> None:
@@ -494,6 +499,9 @@ _ANSWER_TIMEOUT: Final = 1.0
 _RATE: Final = 1_000_000
 """The time limit is extended by one second for this number of bytes, because a worker with many instances needs
 longer."""
+_BUSY_TIMEOUT: Final = 5.0
+"""Additional seconds for a worker that computes or waits for the CPU, as on a slow machine after a start."""
+_BUSY_POLL_SECONDS: Final = 0.1
 
 
 async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes | None]:
@@ -501,11 +509,19 @@ async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes
     is_large = worker.role == "checkers"
     # It may have tens of thousands of checks to make meanwhile. If it is stuck, it is replaced.
     timeout = None if is_large else _ANSWER_TIMEOUT + len(worker.snapshot or b"") / _RATE
+    request = asyncio.ensure_future(worker.request(lambda number: SendSnapshot(number, part if is_large else "")))
+    request.add_done_callback(lambda done: done.cancelled() or done.exception())  # this task may be cancelled first
     try:
-        async with asyncio.timeout(timeout):
-            text = await worker.request(lambda number: SendSnapshot(number, part if is_large else ""))
-    except TimeoutError:
-        return worker.describe(f"did not answer within {timeout or 0:.0f} s"), None
+        await asyncio.wait([request], timeout=timeout)
+        extra, is_busy = 0.0, True
+        while not request.done() and is_busy and extra < _BUSY_TIMEOUT:
+            is_busy = worker.pid is not None and is_runnable(worker.pid)
+            await asyncio.wait([request], timeout=_BUSY_POLL_SECONDS)  # the answer may have arrived meanwhile
+            extra += _BUSY_POLL_SECONDS
+        if not request.done():
+            return worker.describe(f"did not answer within {(timeout or 0) + extra:.0f} s"), None
+        return worker.describe(), request.result()
     except EOFError:
         return worker.describe(), None
-    return worker.describe(), text
+    finally:
+        request.cancel()

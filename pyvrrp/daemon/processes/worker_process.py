@@ -329,7 +329,7 @@ class WorkerProcess:
             self._ping_at = now + _FREEZE_AGAIN
             self._channel.send(HAND_OVER)
         elif self.phase >= Phase.STARTING:
-            self._channel.send(FORMER_PING if self.is_former else order_frame(Ping()))
+            self._channel.send(FORMER_PING if self.is_former and self.role in ROLES else order_frame(Ping()))
         return None
 
     # Death

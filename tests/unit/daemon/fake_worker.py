@@ -97,6 +97,9 @@ class FakeWorker:
                 self.receive(f"reload {config.global_defs.router_id}")
                 self.when_released("hold", Reloaded(self.does.get("refused")))
             case SendSnapshot(number):
+                end = time.monotonic() + 1.5
+                while "busy" in self.does and time.monotonic() < end:
+                    pass
                 if "silent" not in self.does:
                     self.channel.send(report_frame(SnapshotReport(number), written(self.snapshot(" for a client"))))
             case Ping():
