@@ -11,8 +11,8 @@ server is asked later. While no server answers, the address remains in use until
                               └── known lease, or the line works again
 
 Providers want different things. Without an answer, the client asks for one by broadcast, and then changes between
-messages with and without its identifier. While an address is in use, the identifier remains as it was: for some
-servers, another one is another customer.
+messages with and without the usual identifier. While an address is offered or in use, the identifier remains as it
+was: for some servers, another one is another customer. An identifier of the configuration is in every message.
 """
 
 from __future__ import annotations
@@ -59,7 +59,7 @@ class _Way(IntFlag):
     TO_ALL = 1
     """The answer had to be a broadcast."""
     NAMELESS = 2
-    """Without an identifier."""
+    """Without the usual identifier."""
 
 
 class State(Enum):
@@ -141,7 +141,7 @@ class Client:
         """`tell` reports what people must know. `identifier`: of the customer, if it is not the usual one. `refused`:
         networks whose addresses are not used."""
         self._mac = mac
-        self._identifier = identifier or dhcp.usual_identifier(mac)
+        self._identifier = identifier
         self._refused_networks = refused
         self._tell = tell
         self._random = random
@@ -212,12 +212,16 @@ class Client:
                 self._offer = answer.lease
                 self._state, self._attempts, self.deadline = State.REQUESTING, 0, now
             return False
-        if self._state is State.REQUESTING and (self._offer is None or answer.server != self._offer.server):
+        if self._state is State.REQUESTING and not self._is_from_offering_server(answer):
             return False
         if answer.kind is Kind.ACK and answer.lease is not None:
             self._accept(now, Grant(lease=answer.lease, at=self._sent, answer=message + bytes((self._way,))))
             return True
         return answer.kind is Kind.NAK and self._refused(now, answer)
+
+    def _is_from_offering_server(self, answer: Answer) -> bool:
+        """Some servers name themselves only in the offer, or only in the answer to the request."""
+        return self._offer is not None and len({answer.server, self._offer.server} - {NOBODY}) <= 1
 
     def _accept(self, now: float, grant: Grant) -> None:
         before, address = self.grant, grant.lease.address.ip
@@ -261,6 +265,8 @@ class Client:
         if self._state is State.RENEWING:
             return
         self._way |= _Way.TO_ALL
+        if self._identifier or self._state is State.REQUESTING:
+            return
         grant = self.grant
         if self._attempts >= (2 if grant is None else _ATTEMPTS) and (grant is None or not grant.answer):
             self._way ^= _Way.NAMELESS
@@ -302,7 +308,7 @@ class Client:
             wanted, server = self._offer.address.ip, self._offer.server
         kind = Kind.DISCOVER if self._state is State.SELECTING else Kind.REQUEST
         seconds = int(now - self._began)
-        identifier = b"" if self._way & _Way.NAMELESS else self._identifier
+        identifier = self._identifier or (b"" if self._way & _Way.NAMELESS else dhcp.usual_identifier(self._mac))
         message = dhcp.encode(
             kind, self._number, self._mac, seconds=seconds, own=own, wanted=wanted, server=server,
             identifier=identifier, to_all=bool(self._way & _Way.TO_ALL) and own is NOBODY,

@@ -315,3 +315,29 @@ def test_another_director_continues_with_the_lease() -> None:
     for wrong in ("", "30", "-30 00", f"{'9' * 400} 00", "x 00", "30 xx", f"30 {answer(Kind.NAK, 1).hex()}"):
         with pytest.raises(ValueError, match=r"."):
             read_grant(wrong, 0, MAC)
+
+
+@pytest.mark.parametrize("lease", [None, replace(known(), answer=b""), replace(known(), answer=known().answer + b"\3")])
+def test_a_configured_identifier_is_in_every_message(lease: Grant | None) -> None:
+    """Also with a lease that another director got without it."""
+    provider = Provider(lease, identifier=b"\0home")
+    assert all(b"\x3d\x05\0home" in provider.wait().message for _ in range(9))
+
+
+def test_the_request_for_an_offer_keeps_the_identifier() -> None:
+    provider = Provider()
+    provider.answer(provider.wait(), Kind.OFFER)
+    asked = [provider.wait() for _ in range(3)]
+    assert [(kind(one), has_identifier(one)) for one in asked] == [(Kind.REQUEST, True)] * 3
+
+
+@pytest.mark.parametrize("unnamed", [Kind.OFFER, Kind.ACK, Kind.NAK])
+def test_a_server_that_does_not_always_name_itself(unnamed: Kind) -> None:
+    provider = Provider()
+    for one in (Kind.OFFER, Kind.NAK if unnamed is Kind.NAK else Kind.ACK):
+        message = answer(one, int.from_bytes(provider.wait().message[4:8], "big"))
+        if one is unnamed:
+            message = message.replace(b"\x36\x04" + SERVER.packed, b"")
+        provider.client.receive(provider.now, message)
+    refused = f"the provider offers {ADDRESS}, but then refuses it"
+    assert provider.said == [refused if unnamed is Kind.NAK else f"the provider gives {ADDRESS}"]
