@@ -225,7 +225,12 @@ class Netlink(_Socket):
             start = end
         return refused
 
-    def _exchange(self, messages: Sequence[Message]) -> list[tuple[int, int, str]]:
+    def commit(self, messages: Sequence[Message], operation: str) -> list[KernelError]:
+        """Send a transaction of nftables, with its begin and end. Returns the errors."""
+        refused = self._exchange(messages, is_transaction=True)
+        return [kernel_error(number, operation, detail) for _, number, detail in refused]
+
+    def _exchange(self, messages: Sequence[Message], *, is_transaction: bool = False) -> list[tuple[int, int, str]]:
         """Send one batch. Returns index, errno and text for each message that was refused."""
         first = self._sequence + 1
         self._sequence = last = first + len(messages)
@@ -236,6 +241,9 @@ class Netlink(_Socket):
         parts.append(HEADER.pack(16, NLMSG_NOOP, NLM_F_REQUEST | NLM_F_ACK, last & 0xFFFFFFFF, 0))
         refused: list[tuple[int, int, str]] = []
         with translated("send netlink messages"):
+            if is_transaction:  # the kernel ignores what follows its end
+                self._socket.send(b"".join(parts[:-1]))
+                del parts[:-1]
             self._socket.send(b"".join(parts))
             while True:
                 for answer, answer_flags, sequence, data in _messages(self._receive()):

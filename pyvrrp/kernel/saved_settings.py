@@ -30,6 +30,8 @@ ANNOUNCED: Final = ".announced"
 """The same for routes and settings for `announce`, by checkers workers."""
 TABLES: Final = "-tables"
 """The same for tables of nftables, after the role of the worker."""
+UPLINK: Final = ".uplink"
+"""The same for the interface of `dhcp_address`."""
 _SO_NETNS_COOKIE: Final = 71
 """Socket option for the unique number of the network namespace. Since Linux 5.14; Python has no name for it."""
 
@@ -66,6 +68,14 @@ def read_saved(suffix: str, directory: str = DIRECTORY) -> dict[str, str]:
     return found
 
 
+def remove_empty(suffix: str, directory: str = DIRECTORY) -> None:
+    """Remove the files without entries that ended processes could not remove (`SavedSettings.keep_open`)."""
+    for path in saved_files(directory, suffix):
+        with suppress(OSError), open(path, "rb") as file:
+            if _lock(file.fileno()) and not _read(file.fileno()):
+                os.unlink(path)
+
+
 class SavedSettings:
     """The original values of changed settings, and the names of created devices.
 
@@ -81,8 +91,20 @@ class SavedSettings:
         self._entries: dict[str, str] = {}
         self._is_complete = True
         """Whether the file has all entries. Otherwise there was no room for them."""
+        self._keeps_file = False
         self.has_others = False
         """Whether `adopt` has found files of processes that still run."""
+
+    @property
+    def entries(self) -> Mapping[str, str]:
+        return self._entries
+
+    def keep_open(self) -> None:
+        """Open the file now, for a process that gives up root. `remove_empty` removes it later."""
+        self._keeps_file = True
+        if self._fd is None:
+            with translated("save the kernel settings that the daemon changes"):
+                self._open()
 
     def adopt(self) -> dict[str, str]:
         """Take over the entries of daemons in this network namespace that do not run any more. Returns them."""
@@ -147,7 +169,7 @@ class SavedSettings:
             if os.write(self._fd, data) < len(data):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
             self._is_complete = True
-        if not self._entries:
+        if not self._entries and not self._keeps_file:
             with suppress(FileNotFoundError):
                 os.unlink(self._path)
             os.close(self._fd)

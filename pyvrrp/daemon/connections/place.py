@@ -62,7 +62,9 @@ def find_place(
     state = next((one for one in states if one["name"] == instance.name), None)
     if state is None:
         return None
-    is_master, hmac, peers = state["state"] == "MASTER", instance.auth_hmac, tuple(map(str, instance.unicast_peer))
+    # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
+    is_master = state["state"] == "MASTER" or any(address.get("present") for address in state["addresses"])
+    hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
     addresses = (address["address"].partition("/")[0] for one in states for address in one["addresses"])
     own_address = state["source_address"]
     if is_master:

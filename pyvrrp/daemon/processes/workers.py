@@ -30,7 +30,7 @@ from pyvrrp.daemon.reload.jobs import Jobs
 from pyvrrp.daemon.role import HOLDERS, ROLES, config_for, is_needed, stop_limit
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import reap
-from pyvrrp.kernel.saved_settings import SavedSettings
+from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -320,6 +320,7 @@ class Workers:
 
     def _helper_ended(self, worker: Succession) -> None:
         """Have another one remove what it has left, if it was killed."""
+        remove_empty(UPLINK)
         left = worker.state.configs
         if undo := next((one.undo for one in left if one.undo is not None), None):
             self._left[worker.role] = Task(undo)
