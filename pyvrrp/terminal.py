@@ -5,6 +5,7 @@ Control characters, direction marks and undecodable bytes are written as in Pyth
 
 from __future__ import annotations
 
+import os
 import re
 from functools import partial
 from typing import Final, TextIO
@@ -12,6 +13,8 @@ from typing import Final, TextIO
 _LAYOUT: Final = r"\r?\n|\t"
 _COLOURS: Final = r"\x1b\[(?:[0-2]|3[1-6]|[0-2];3[1-6])m"
 """The colours that pyvrrp itself uses. They can neither hide text nor move it."""
+_WORD: Final = r"(?:^|(?<=: ))(?:pyvrrpd?|systemctl|ip|sudo) (?:(?!: ).)*$|\S+"
+"""A word, or a command at the end of a line, which must stay in one piece so that it can be pasted."""
 
 
 def printable(text: str) -> str:
@@ -28,6 +31,40 @@ def printable_lines(text: str, kept: str = _LAYOUT) -> str:
     parts = re.split(f"({kept})", text)
     parts[::2] = map(printable, parts[::2])
     return "".join(parts)
+
+
+def wrap_for(stream: TextIO, text: str) -> str:
+    """Escape a text. On a terminal, also break its long lines between words, and indent the rest of each."""
+    lines = [printable(line) for line in text.split("\n")]
+    if stream.isatty():
+        from shutil import get_terminal_size
+
+        width = get_terminal_size().columns
+        lines = [part for line in lines for part in _wrapped(line, width)]
+    return "\n".join(lines)
+
+
+def _wrapped(line: str, width: int) -> list[str]:
+    if text_width(line) <= width:
+        return [line]
+    text = line.lstrip()
+    margin, (first, *others) = line.removesuffix(text), re.findall(_WORD, text) or [""]
+    lines = [margin + first]
+    for word in others:
+        if text_width(f"{lines[-1]} {word}") <= width:
+            lines[-1] += f" {word}"
+        else:
+            lines.append(f"{margin}    {word}")
+    return lines
+
+
+def has_colors(stream: TextIO) -> bool:
+    """Whether the stream is a terminal whose user accepts colours."""
+    return stream.isatty() and "NO_COLOR" not in os.environ
+
+
+def without_colors(text: str) -> str:
+    return re.sub(_COLOURS, "", text)
 
 
 def protect(*streams: TextIO | None) -> None:

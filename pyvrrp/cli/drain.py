@@ -23,6 +23,7 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.selection import find_daemon, is_address_of
 from pyvrrp.observe.status import Status
+from pyvrrp.terminal import unprotect
 from pyvrrp.units import Micros, format_age, seconds
 
 if TYPE_CHECKING:
@@ -210,6 +211,7 @@ def bar(text: str, total: int) -> Iterator[Callable[[int], None]]:
     """Show how much is left of `total`. The yielded function updates it."""
     from rich.progress import BarColumn, Progress, TextColumn, TimeElapsedColumn
 
+    unprotect(sys.stdout)  # the bar moves the cursor; `say` escapes names itself
     columns = (BarColumn(), TextColumn("{task.fields[left]} {task.description}"), TimeElapsedColumn())
     with Progress(*columns, transient=True) as progress:
         task = progress.add_task(text, total=total, left=total)

@@ -16,7 +16,7 @@ from contextlib import suppress
 from typing import Final
 
 from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.terminal import printable_lines
+from pyvrrp.terminal import printable_lines, without_colors
 
 
 class Launch:
@@ -36,7 +36,10 @@ class Launch:
         """Write a line to the terminal of the launching process. After `release` it does nothing."""
         if self._stderr is not None:
             try:
-                os.write(self._stderr, (printable_lines(text).rstrip("\n") + "\n").encode(errors="backslashreplace"))
+                os.write(
+                    self._stderr,
+                    (printable_lines(without_colors(text)).rstrip("\n") + "\n").encode(errors="backslashreplace"),
+                )
             except OSError:  # the terminal or pipe is closed; the text is in the log too
                 return
 

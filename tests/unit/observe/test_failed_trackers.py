@@ -1,0 +1,169 @@
+"""Failed trackers of this director and of the other one: in the first lines, the exit status, doctor and failover."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from pyvrrp.cli import failover
+from pyvrrp.cli.state_status import takeover_status_of
+from pyvrrp.config.load import load
+from pyvrrp.core.vrrp.conditions import TrackerResult, tracker_snapshots
+from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
+from pyvrrp.errors import Severity
+from pyvrrp.model.tracked import Tracker
+from pyvrrp.observe.layout import Style
+from pyvrrp.observe.others import infer_failures
+from pyvrrp.observe.page.page import status_page
+from pyvrrp.observe.status import Status
+from pyvrrp.observe.summary import summarize
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Heard, Host
+from pyvrrp.tools.diagnosis.network import missing_primaries
+from pyvrrp.tools.diagnosis.running import shown
+from pyvrrp.units import MINUTE, SECOND
+from tests.unit.config.files import source
+from tests.unit.observe.pictures import NOW, OTHER, PICTURE, READY
+from tests.unit.observe.test_summary import ALONE, HEARD, of
+
+GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
+BAD = replace(GOOD, failure="fails", detail="exit status 1")
+MASTER = replace(ALONE, trackers=(GOOD,))
+BACKUP = replace(MASTER, **HEARD)
+FELL = SeenPriority(address="192.0.2.1", highest=103, last=101, at=NOW - SECOND)
+INSTANCE = "vrrp_instance web {\n interface eth0\n virtual_router_id 5\n virtual_ipaddress {\n 192.0.2.10\n }\n %s\n}\n"
+
+
+def with_other(own: Any, **changes: Any) -> Status:
+    return of(own, other_directors=(replace(OTHER, address="192.0.2.1", instances=(replace(READY, **changes),)),))
+
+
+def first(status: Status) -> tuple[str, Style]:
+    return summarize(status)[0][:2]
+
+
+def case_of(status: Status, script: str = "/bin/check", **facts: Any) -> Case:
+    conf = f'vrrp_script chk {{\n script "{script}"\n}}\n' + INSTANCE % "track_script {\n chk\n }"
+    return Case("k.conf", load(source(conf)), Host(**facts), status=status)
+
+
+def severities(status: Status, script: str = "/bin/check") -> list[Severity]:
+    return [one.severity for one in shown(case_of(status, script))]
+
+
+@pytest.mark.parametrize(
+    ("kind", "options", "value", "failure"),
+    [
+        *((Tracker.SCRIPT, f"weight {weight}", False, "fails") for weight in (0, 2, -20)),
+        *((Tracker.SCRIPT, f"weight {weight}", True, "") for weight in (0, 2, -20)),
+        *((Tracker.SCRIPT, f"weight {weight} reverse", True, "succeeds") for weight in (0, 2, -20)),
+        *((Tracker.SCRIPT, f"weight {weight} reverse", False, "") for weight in (0, 2, -20)),
+        (Tracker.PROCESS, "weight 5", False, "does not run"),
+        (Tracker.UNIT, "weight -5", False, "is not active"),
+        (Tracker.BFD, "weight 5", False, "is down"),
+        (Tracker.INTERFACE, "weight -5", False, "is down"),
+        (Tracker.FILE, "weight -5", 1, "is 1"),
+        (Tracker.FILE, "weight 5", 1, ""),
+        (Tracker.FILE, "weight 5", 0, ""),
+        (Tracker.FILE, "weight 0", 3, "is 3"),
+    ],
+)
+def test_which_result_is_a_failure(kind: Tracker, options: str, value: bool | int, failure: str) -> None:
+    """The tracker belongs to the sync group."""
+    conf = "vrrp_script x {\n script /bin/true\n}\nvrrp_track_process x {\n process x\n}\ntrack_file x {\n file /x\n}\n"
+    conf += "vrrp_track_unit x {\n unit x\n}\nbfd_instance x {\n neighbor_ip 192.0.2.7\n}\n" + INSTANCE % ""
+    conf += f"vrrp_sync_group all {{\n group {{\n web\n }}\n {kind} {{\n x {options}\n }}\n}}\n"
+    (config,) = load(source(conf)).config.vrrp_instances
+    (found,) = tracker_snapshots(config, {}, {(kind, "x"): TrackerResult(value)})
+    assert (found.title, found.failure) == (f"{kind} x", failure)
+
+
+def test_on_a_master_it_is_a_problem() -> None:
+    status = of(replace(MASTER, trackers=(BAD,)))
+    text = "This machine has 192.0.2.10, but track_script chk fails (exit status 1)."
+    assert first(status) == (text, Style.BAD)
+    assert severities(status) == severities(status, "/bin/is-primary") == [Severity.WARNING]
+    assert text.encode() in status_page(status, (), 2)
+
+
+def test_on_a_backup_it_is_a_problem_only_if_the_master_fails_too() -> None:
+    failing = replace(BACKUP, trackers=(BAD,))
+    text, style = first(of(failing))
+    assert text.endswith("track_script chk fails (exit status 1): it would still take over, with priority 100.")
+    assert (style, severities(of(failing))) == (Style.WARN, [Severity.NOTICE])
+    for both in (of(replace(failing, seen_priority=FELL)), with_other(failing, state="MASTER", failed_trackers=(BAD,))):
+        assert (first(both)[1], severities(both)) == (Style.BAD, [Severity.WARNING])
+
+
+def test_a_backup_names_the_failure_of_its_master() -> None:
+    text = "192.0.2.1 has 192.0.2.10, but track_script chk fails there (exit status 1)."
+    assert first(with_other(BACKUP, state="MASTER", failed_trackers=(BAD,))) == (text, Style.BAD)
+
+
+def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
+    status = of(replace(BACKUP, state="FAULT", faults=("tracked script failed: chk",), trackers=(BAD,)))
+    script = "/bin/curl -f localhost:8008/primary"
+    assert (severities(status), severities(status, script)) == ([Severity.WARNING], [Severity.NOTICE])
+    heard = (Heard(), Heard(has_listened=True, senders={"web": {Mock(): Mock()}}), Heard(has_listened=True))
+    assert [len(list(missing_primaries(case_of(status, script, heard=one)))) for one in heard] == [0, 0, 1]
+
+
+@pytest.mark.parametrize(
+    ("status", "text", "is_refused"),
+    [
+        (with_other(MASTER, failed_trackers=(BAD,)), "192.0.2.1 would take over, but track_script chk fails", True),
+        (with_other(MASTER, failed_trackers=(BAD,), state="FAULT", problem="it fails"), "would not take over", True),
+        (with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=(BAD,)), "chk fails there", False),
+        (with_other(MASTER, seen_priority=FELL), "would take over, but track_script chk probably failed", True),
+        (of(replace(MASTER, seen_priority=FELL)), "chk probably failed there: its priority fell from 103 to 101", True),
+        (of(replace(MASTER, seen_priority=replace(FELL, at=NOW - 11 * MINUTE))), "has 192.0.2.10.", False),
+    ],
+)
+def test_the_other_director_fails(
+    status: Status, text: str, is_refused: bool, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert text in first(status)[0]
+    assert takeover_status_of(status) == 13
+    call = Mock(return_value={"outcome": "taken over", "master": "192.0.2.1"})
+    monkeypatch.setattr(failover, "call", call)
+    monkeypatch.setattr(failover, "find_daemon", Mock(return_value=Mock(status=status)))
+    assert (failover.failover(), call.called) == (int(is_refused), not is_refused)
+    assert ("add --force" in capsys.readouterr().err) is is_refused
+    assert failover.failover(force=True) == 0
+
+
+def test_a_report_overrules_old_advertisements() -> None:
+    assert takeover_status_of(with_other(replace(MASTER, seen_priority=FELL), failed_trackers=())) == 0
+
+
+@pytest.mark.parametrize(
+    ("highest", "last", "names"),
+    [(150, 148, "a"), (150, 128, "ab"), (150, 100, ""), (150, 150, ""), (2, 0, ""), (15, 1, "b"), (254, 240, "b")],
+)
+def test_only_weights_explain_a_lower_priority(highest: int, last: int, names: str) -> None:
+    own = replace(MASTER, trackers=(replace(GOOD, name="a"), replace(GOOD, name="b", weight=20)))
+    found = infer_failures(replace(FELL, highest=highest, last=last), own, NOW)
+    assert "".join(one.name for one in (found.trackers if found else ())) == names
+
+
+def test_a_member_of_a_sync_group_that_hears_no_master() -> None:
+    outer = replace(BACKUP, sync_group="both")
+    addresses = (replace(outer.addresses[0], address="198.51.100.10/24"),)
+    inner = replace(outer, name="inner", interface="eth1", addresses=addresses, last_advert=NOW - 9 * SECOND)
+    deaf, hearing = summarize(of(outer, inner))
+    assert deaf.text.startswith("192.0.2.1 is master of both, but no advertisement for 198.51.100.10 arrives on eth1")
+    assert (deaf.style, deaf.command, hearing.text) == (Style.BAD, "pyvrrp sniff eth1", "192.0.2.1 has 192.0.2.10.")
+    assert first(of(replace(outer, last_advert=NOW - 8 * SECOND), inner))[0].startswith("Nobody has")
+
+
+def test_nat_without_forwarding() -> None:
+    lvs = replace(PICTURE.lvs, disabled_forwarding=("net.ipv4.ip_forward",))
+    text, style = first(replace(of(MASTER), lvs=lvs))
+    assert text.startswith("Clients get no answer from real servers behind NAT: net.ipv4.ip_forward is 0.")
+    assert style is Style.BAD
+    backup = [one.text for one in summarize(replace(of(BACKUP), lvs=lvs))]
+    assert backup[0].startswith("After a takeover, clients would get no answer")
+    assert backup[1] == "192.0.2.1 has 192.0.2.10."

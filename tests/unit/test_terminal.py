@@ -1,0 +1,28 @@
+"""Text on a terminal: where lines break, and which control characters pass."""
+
+from __future__ import annotations
+
+import io
+
+import pytest
+
+from pyvrrp.terminal import wrap_for
+
+
+class Terminal(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
+def test_lines_break_between_words_and_not_in_a_command(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("COLUMNS", "20")
+    text = "  because of /a/very/long/file-name\x1b[31m it stays backup until you run: pyvrrp resume a-long-name"
+    assert wrap_for(Terminal(), text).splitlines() == [
+        "  because of",
+        "      /a/very/long/file-name\\x1b[31m",
+        "      it stays",
+        "      backup until",
+        "      you run:",
+        "      pyvrrp resume a-long-name",
+    ]
+    assert wrap_for(io.StringIO(), text) == text.replace("\x1b", "\\x1b")
