@@ -18,6 +18,7 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
+from pyvrrp.version import describe
 
 TESTING: Final = 60.0
 """Time limit for the daemon to test the new program and to read the configuration, in seconds."""
@@ -69,7 +70,7 @@ def replace_program(daemon: FoundDaemon) -> str:
             raise RefusedError(_FIRST_RELEASE) from error
         raise
     after = _wait_for_successor(daemon.path, daemon.status)
-    old, new = daemon.status.daemon.version, after.daemon.version
+    old, new = (describe(status.daemon.version, status.daemon.commit) for status in (daemon.status, after))
     version = f"pyvrrpd {new} runs again" if new == old else f"pyvrrpd {new} runs instead of {old}"
     # The changes were not printed, because the earlier release cannot list them.
     loaded = "" if daemon.status.daemon.own_program else f", with {after.daemon.config_file} as it is now"

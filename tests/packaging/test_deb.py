@@ -9,13 +9,13 @@ import re
 import shlex
 import subprocess
 import tarfile
-import time
 from functools import partial
 from pathlib import Path
-from runpy import run_path
 
 import pytest
 
+from pyvrrp import __version__
+from pyvrrp.version import find_commit
 from tests.packaging.system_copy import run_in_copy
 from tests.unit.docs.test_pages import CODE, LINK, prose
 
@@ -118,18 +118,15 @@ def test_maintainer_changelog_and_manual(package: Path) -> None:
     assert pages == {"man1", "pyvrrp.1.gz", "man8", "pyvrrpd.8.gz"}
 
 
-def test_each_package_is_newer_than_those_before_it(package: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Otherwise apt installs nothing. Whether there is git, and who owns the checkout, does not matter."""
+def test_the_package_and_its_program_name_the_commit(package: Path, tmp_path: Path) -> None:
+    """tests/unit/test_version.py has the order of the versions."""
     (file,) = package.iterdir()
     version = subprocess.check_output(["dpkg-deb", "--field", file, "Version"], text=True).strip()
-    assert re.fullmatch(r".+\+\d{8}\.\d{6}", version)
-    build_time = run_path(str(ROOT / "conf/deb/build"))["build_time"]
-    monkeypatch.delenv("SOURCE_DATE_EPOCH", raising=False)
-    later = time.strftime("%Y%m%d.%H%M%S", time.gmtime(build_time()))
-    assert later > version.partition("+")[2]
-    monkeypatch.setattr(time, "time", lambda: 1e9)  # the clock of this machine is wrong
-    with pytest.raises(SystemExit, match="is from the future"):
-        build_time()
+    subprocess.run(["dpkg-deb", "--extract", file, tmp_path], check=True)
+    commit = find_commit(tmp_path / "usr/lib/pyvrrp/lib/python3/site-packages/pyvrrp")
+    assert commit == find_commit()
+    assert version.startswith(f"{__version__}+")
+    assert commit is None or f".g{commit.hash}" in version
 
 
 def clean_system(release: str) -> Path:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -17,6 +18,7 @@ from pyvrrp import __version__
 from pyvrrp.observe.events import last_events
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
+from pyvrrp.version import describe, own_commit
 from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
 from tests.topology.daemons import BIN, OURS, pyvrrp
@@ -128,7 +130,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
             done = subprocess.run(command, capture_output=True, text=True, timeout=100)
         assert done.returncode == 0, done.stderr
         if not has_own_program:  # that daemon cannot load the command from new files
-            assert f"pyvrrpd {__version__} runs again" in done.stderr, "the new program runs the command"
+            assert f"pyvrrpd {describe(__version__, own_commit())} runs instead of 0.1.0" in done.stderr
         assert {advert.priority for advert in lab.adverts("d1", vrid=51)} == {150}, "no advertisement of priority 0"
         assert restart(lab).endswith("No state has changed.\n")
     else:
@@ -147,7 +149,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
         (directory,) = state_directory.iterdir()
 
         def starts() -> int:
-            return sum(event.text.startswith("pyvrrpd 0.1.0 started") for event in last_events(str(directory), 100))
+            return sum(bool(re.match(r"pyvrrpd \S+ started", event.text)) for event in last_events(str(directory), 100))
 
         lab.until(lambda: starts() > 1, what="the new program has written its events to the same file")
         file = directory / "events-1.jsonl"
@@ -170,7 +172,7 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        assert "runs again" in restart(lab)
+        assert "pyvrrpd 0.1.0 runs instead of" in restart(lab)
     assert not is_present(lab)
     assert lab.holders() == ["d1"]
 

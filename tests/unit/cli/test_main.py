@@ -1,11 +1,13 @@
 from __future__ import annotations
 
 import json
+import shutil
 from pathlib import Path
 
 import pytest
 
 from pyvrrp import __version__
+from tests.releases import ROOT, git
 from tests.unit.cli.test_show import run
 
 CONFIG = """\
@@ -18,7 +20,8 @@ global_defs {
 
 def test_version() -> None:
     done = run("--version")
-    assert (done.returncode, done.stdout) == (0, f"pyvrrp {__version__}\n")
+    commit = git("rev-parse", "HEAD").stdout.decode()[:8] if (ROOT / ".git").exists() and shutil.which("git") else ""
+    assert (done.returncode, done.stdout) == (0, f"pyvrrp {__version__}{commit and f' (commit {commit})'}\n")
 
 
 @pytest.mark.parametrize("arguments", [["--help"], ["-h"]])
