@@ -32,7 +32,6 @@ from pyvrrp.wire import (
     dhcp,
     dns,
     frames,
-    group_reports,
     http,
     icmp,
     ip,
@@ -230,10 +229,6 @@ DECODERS = {
             ),
         ),
         (WireError,),
-    ),
-    "group reports": Decoder(
-        lambda data: [list(group_reports.decode(data, version, (SOURCE, SOURCE6))) for version in (4, 6)],
-        tuple(bytes((kind, *bytes(6), 1, 4, 0, 0, 0)) + one.packed for kind, one in ((0x22, SOURCE), (143, SOURCE6))),
     ),
     "dns": Decoder(lambda data: dns.rcode(data, 1), (dns.query(1, "example.org", "A"),)),
     "icmp": Decoder(lambda data: (icmp.echo_reply(4, data), icmp.echo_reply(6, data)), (b"\0\0\0\0\0\1\0\1text",)),

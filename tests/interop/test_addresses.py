@@ -67,11 +67,10 @@ STATIC = (
     "2001:db8:3::1/64 dev eth1 home",
     "2001:db8:3::2 dev eth0",
 )
-LIFE = ("valid_life_time", "preferred_life_time")
 
 
 def found(lab: Lab, name: str) -> dict[str, dict[str, Any]]:
-    """The output of `ip` for each address, without the seconds that are left of a lifetime: ours are on loan."""
+    """The output of `ip` for each address, without the seconds that are left of a preferred_lft."""
     before = {"127.0.0.1", "::1", lab.address(name, 0), lab.address(name, 1), f"fe80::ff:fe00:{name[1:]}"}
     before.add(f"fe80::ff:fe00:10{name[1:]}")
     addresses: dict[str, dict[str, Any]] = {}
@@ -79,10 +78,9 @@ def found(lab: Lab, name: str) -> dict[str, dict[str, Any]]:
         for info in device.get("addr_info", []):
             text = info["local"]
             if text not in before:
-                lives = {key: info[key] > 0 for key in LIFE}
+                lives = {"preferred_life_time": 1} if 0 < info["preferred_life_time"] < 2**32 - 1 else {}
                 addresses[text] = info | lives | {"dev": device["ifname"]}
                 addresses[text].pop("tentative", None)  # of -nodad, for a second
-                addresses[text].pop("dynamic", None)
     return addresses
 
 

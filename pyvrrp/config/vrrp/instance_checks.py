@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -9,11 +10,17 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import Severity
+from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.units import SECOND
 
 TUTORIAL_VRID: Final = 51
 TUTORIAL_PASSWORD: Final = b"1111"
+_SHORTEST_LIFETIME: Final = 3
+"""Seconds. A busy machine can delay a renewal by more than a second."""
+_RENEWALS_PER_SECOND: Final = 200
+"""A rate that a slow machine reaches with thousands of IPv6 addresses on one device."""
 
 
 def check_instances(instances: Iterable[VrrpInstance], lines: Mapping[str, Line], problems: Problems) -> None:
@@ -60,6 +67,24 @@ def check_instances(instances: Iterable[VrrpInstance], lines: Mapping[str, Line]
                 message = f"{address.address} is an address of {holder} and of {instance.name}"
                 effect = "if they are MASTER on different directors, both directors have the address"
                 problems.notice(line, message, effect)
+
+
+def limit_lifetimes(
+    instances: Mapping[str, VrrpInstance], blocks: Mapping[str, tuple[int, Statement]], problems: Problems
+) -> dict[str, VrrpInstance]:
+    """Report and raise each vip_lifetime that can expire before a backup takes over. Returns the changed instances."""
+    expiring = [instance for instance in instances.values() if instance.vip_lifetime is not None]
+    renewal = 1 + sum(len(instance.addresses) for instance in expiring) // _RENEWALS_PER_SECOND
+    changed = {}
+    for instance in expiring:
+        least = max(_SHORTEST_LIFETIME, renewal + math.ceil(instance.longest_takeover / SECOND))
+        if (instance.vip_lifetime or 0) < least:
+            children = blocks[instance.name][1].children
+            line = [child.line for child in children if child.word == "vip_lifetime" and child.value is not None][-1]
+            message = f"vip_lifetime must be at least {least}, or the addresses can expire in normal operation"
+            problems.error(line, message, f"{least} is used", word=1)
+            changed[instance.name] = replace(instance, vip_lifetime=least)
+    return changed
 
 
 def check_virtual_router_ids(

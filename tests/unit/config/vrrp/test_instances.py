@@ -347,3 +347,24 @@ def test_a_wrong_cloud_is_ignored(words: str) -> None:
 def test_the_successor_of_an_old_keyword_has_its_place(line: str, suggestion: str) -> None:
     problems = loaded(f"vrrp_instance V {{\n{line}\ninterface eth0\nvirtual_router_id 5\n}}\n").problems
     assert [problem.suggestion for problem in problems if problem.severity is Severity.DEPRECATED] == [suggestion]
+
+
+@pytest.mark.parametrize(
+    ("body", "count", "least"),
+    [
+        ("", 1, 5),
+        ("advert_int 10", 1, 32),
+        ("version 3\nadvert_int 10", 1, 41),
+        ("version 3\nadvert_int 0.1", 1, 3),
+        ("down_timer_adverts 10", 1, 12),
+        ("", 250, 6),
+    ],
+)
+def test_vip_lifetime_must_outlast_a_takeover(body: str, count: int, least: int) -> None:
+    rest = "virtual_ipaddress {\n" + "".join(f"10.0.0.{number + 1}\n" for number in range(count)) + "}\n"
+    assert instance(f"vip_lifetime {least}\n{body}", rest).vip_lifetime == least
+    for value in (0, least - 1):
+        made, ((line, severity, message),) = problems(f"vip_lifetime {value}\n{body}", rest)
+        assert made is not None
+        assert (made.vip_lifetime, line, severity) == (least, 4, Severity.ERROR)
+        assert f"vip_lifetime must be at least {least}," in message

@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from typing import Any
 
 from pyvrrp.core.vrrp.messages import Action, AddAddresses, RemoveAddresses, SendGratuitousArps
-from pyvrrp.daemon.vrrp.loans import Loans
+from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
 from pyvrrp.daemon.vrrp.performer import Performer
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.model.addresses import VirtualAddress
@@ -31,7 +31,7 @@ def life(number: int) -> Life:
     worker: Any = FakeWorker()
     ignore: Any = lambda *_: None  # noqa: E731
     performer = Performer(
-        worker, kernel, Loans(kernel, ignore, ignore, ignore, without=True), kernel, {}, reports, ignore, ignore, ignore
+        worker, kernel, Lifetimes(kernel, ignore, ignore, ignore), kernel, {}, reports, ignore, ignore, ignore
     )
 
     def perform(*actions: Action) -> None:
