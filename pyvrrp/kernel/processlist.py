@@ -183,6 +183,11 @@ def process_command(pid: int) -> bytes | None:
     return _read(pid, "cmdline")
 
 
+def is_zombie(pid: int) -> bool:
+    """Whether a process has ended, and stays in /proc until its parent collects it."""
+    return (_read(pid, "stat") or b"").rpartition(b") ")[2].startswith(b"Z")
+
+
 def _read(pid: int, name: str) -> bytes | None:
     try:
         descriptor = os.open(f"/proc/{pid}/{name}", os.O_RDONLY | os.O_CLOEXEC)

@@ -1,0 +1,127 @@
+"""Plays docs/haproxy.md with the real HAProxy and the real nginx."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.topology.machines import Machines, commands
+from tests.waiting import until
+
+pytestmark = pytest.mark.root
+PAGE = (Path(__file__).parents[2] / "docs/haproxy.md").read_text()
+FIRST, SECOND, CLIENT = "director1", "director2", "client"
+ANSWER = "from the web server"
+
+SYSTEMCTL = """#!/bin/sh
+case "$*" in
+"enable haproxy" | "enable nginx") ;;
+*"start haproxy") mkdir -p /run/haproxy /var/lib/haproxy; haproxy -W -f /etc/haproxy/haproxy.cfg -p /run/haproxy.pid ;;
+*"start nginx") mkdir -p /var/lib/nginx; nginx ;;
+"reload haproxy") kill -USR2 $(cat /run/haproxy.pid) ;;
+"reload nginx") nginx -s reload ;;
+"stop haproxy" | "stop nginx") pid=$(cat /run/$2.pid); kill -KILL $pid $(cat /proc/$pid/task/$pid/children) ;;
+*) exec "$0-pyvrrp" "$@" ;;
+esac >/dev/null
+"""
+"""Does what the units of the two services do, except that `stop` kills them."""
+WEB_SERVER = f"""
+ip addr add 192.0.2.21/24 dev eth0; ip addr add 192.0.2.22/24 dev eth0; mkdir /var/lib/nginx
+echo 'pid /run/web.pid; events {{}} http {{ access_log off; server {{ return 200 "{ANSWER}"; }} }}' >/run/web.conf
+nginx -e /dev/null -c /run/web.conf >/dev/null
+"""
+
+
+@pytest.fixture
+def machines(tmp_path: Path, service: str) -> Iterator[Machines]:
+    """The client is also both web servers."""
+    for program in (service, "nginx", "curl"):
+        if shutil.which(program, path="/usr/sbin:/usr/bin") is None:
+            pytest.skip(f"needs {program}")
+    with ExitStack() as stack:
+        made = Machines(tmp_path, {FIRST: ["192.0.2.1"], SECOND: ["192.0.2.2"], CLIENT: ["192.0.2.50"]}, stack)
+        systemctl = tmp_path / "programs/systemctl"
+        systemctl.rename(f"{systemctl}-pyvrrp")
+        systemctl.write_text(SYSTEMCTL)
+        systemctl.chmod(0o755)
+        for name in (FIRST, SECOND):
+            made.run(name, f"cp -a /etc/{service} /run/etc; mount --bind /run/etc /etc/{service}")
+            made.run(name, "mount -t tmpfs tmpfs /var/log; mkdir /var/log/nginx")
+        made.run(CLIENT, WEB_SERVER)
+        yield made
+
+
+def page_for(service: str) -> str:
+    """The steps of the page, with the changes that its section about nginx asks for."""
+    steps, _, rest = PAGE.partition("## nginx")
+    if service == "nginx":
+        configuration = re.compile(r"^cat >.*?^END$", re.DOTALL | re.MULTILINE)
+        steps = configuration.sub(configuration.findall(rest)[0], steps).replace("haproxy", "nginx")
+    return steps
+
+
+@pytest.mark.parametrize("service", ["haproxy", "nginx"])
+def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
+    page = page_for(service)
+    *steps, (_, request) = commands(page, {"the first": [FIRST], "each": [FIRST, SECOND], "a client": [CLIENT]})
+    reload, stop, start, failover, resume = re.findall(r"^\| `(.*?)`", page, re.MULTILINE)
+
+    def show(name: str) -> str:
+        return machines.run(name, "pyvrrp show main || true")
+
+    def holders() -> list[str]:
+        return [name for name in (FIRST, SECOND) if "192.0.2.10/" in machines.run(name, "ip address")]
+
+    def until_served_by(name: str, lasting: float = 0) -> None:
+        def is_served() -> bool:
+            return holders() == [name] and machines.run(CLIENT, f"{request.strip()} -s -m 2 || true") == ANSWER
+
+        until(is_served, f"{name} serves the client", lasting=lasting, describe=lambda: show(FIRST) + show(SECOND))
+
+    def until_standby(master: str, *, ready: bool = True) -> None:
+        command = machines.command(master, "pyvrrp status --takeover")
+        until(
+            lambda: (subprocess.run(command, capture_output=True, check=False).returncode == 0) is ready,
+            f"{master} knows the state of the other director",
+            describe=lambda: show(master),
+        )
+
+    for where, block in steps:
+        machines.play(where, block)
+    until_standby(FIRST)
+    until_served_by(FIRST)
+
+    workers = f"pid=$(cat /run/{service}.pid); cat /proc/$pid/task/$pid/children"
+    before = set(machines.run(FIRST, workers).split())
+    machines.run(FIRST, reload)
+    until(lambda: before.isdisjoint(machines.run(FIRST, workers).split()), "the old workers end")
+    until_served_by(FIRST, lasting=2)
+    assert "FAULT" not in machines.run(FIRST, "pyvrrp events")
+
+    machines.run(FIRST, stop)
+    until_served_by(SECOND)
+    until_standby(SECOND, ready=False)
+    assert machines.run(SECOND, f"{failover} >&2 || echo refused") == "refused\n"
+
+    machines.run(SECOND, stop)
+    until(lambda: not holders(), "no director has the VIP")
+    machines.run(SECOND, start)
+    until_served_by(SECOND)
+    machines.run(FIRST, start)
+    until_standby(SECOND)
+    until_served_by(SECOND, lasting=1)
+
+    machines.run(SECOND, failover)
+    until_served_by(FIRST)
+    machines.run(SECOND, resume)
+    until_standby(FIRST)
+
+    # A power loss: the switch gets no last packet, and the address is gone.
+    machines.run("switches", f"ip link delete {FIRST}-0")
+    until_served_by(SECOND)
