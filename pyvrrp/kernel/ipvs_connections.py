@@ -21,7 +21,7 @@ from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.loopback_filter import LoopbackFilter
+from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.wire.ipvs_connections import Services, message, uncertain
 
@@ -63,10 +63,11 @@ def services() -> Services:
 
 
 def stop_daemon() -> None:
-    """Stop the kernel's daemon that a former process has left."""
+    """Stop the kernel's daemon that a former process has left, and remove its filter."""
     if os.path.exists(_TABLE):
         with closing(LinuxIpvs()) as ipvs, suppress(KernelError):
             _stop(ipvs)
+            remove_left_filter()
 
 
 def _stop(ipvs: LinuxIpvs) -> None:

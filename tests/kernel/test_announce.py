@@ -73,6 +73,11 @@ def test_the_address_is_announced_while_the_quorum_holds(bed: TrafficBed, capsys
     assert "This director gets new connections again" in said
     bed.until(lambda: director.holds(VIP), what="the address is announced after the drain")
 
+    bed.reload("".join(both).replace(ANNOUNCE, ""))
+    bed.until(lambda: forwards_unknown(bed) == ["0", "0"], what="the settings are restored without the keyword")
+    bed.reload("".join(both))
+    bed.until(lambda: director.holds(VIP) and forwards_unknown(bed) == ["1", "1"], what="they are set again")
+
     daemon.process.terminate()
     bed.until(lambda: not director.holds(VIP), what="the address is withdrawn before the stop")
     assert connection.ask() == name

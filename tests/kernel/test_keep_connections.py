@@ -106,5 +106,15 @@ def test_a_backup_has_the_persistence_and_no_copies_of_other_users(tmp_path: Pat
             port = later._socket.getsockname()[1]
             bed.until(lambda: lines(bed, port), what="d2 has the next connection")
         assert lines(bed, FORGED) == []
-        bed.reload(configuration(100, persistent).replace("keep_connections", ""), "d2")
-        bed.until(lambda: not host.run("ipvsadm", "-L", "--daemon").strip(), what="the daemon of IPVS has ended")
+        without = configuration(100, persistent).replace("keep_connections", "")
+
+        def left() -> list[bool]:
+            return [bool(host.run("ipvsadm", "-L", "--daemon").strip()), "ingress" in host.run("tc", "qdisc")]
+
+        bed.reload(without, "d2")
+        bed.until(lambda: not any(left()), what="the daemon of IPVS and its filter are gone")
+        bed.reload(configuration(100, persistent), "d2")
+        bed.until(lambda: all(left()), what="they are back")
+        bed.daemons["d2"].kill()
+        bed.start(without, "d2")
+        bed.until(lambda: not any(left()), what="the next start removes them")
