@@ -50,6 +50,7 @@ from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.units import SECOND
+from tests.linear import Life, assert_linear
 from tests.unit.lvs.samples import (
     NAME,
     RS1,
@@ -499,18 +500,20 @@ def test_the_snapshot_has_states_and_counters() -> None:
     assert driver.balancer.snapshot(None).virtual_servers[0].in_kernel is None
 
 
-def test_the_deadline_is_fast_with_20000_checkers() -> None:
-    servers = [real_server(endpoint(f"10.{n // 250 // 250}.{n // 250 % 250}.{n % 250 + 1}:80")) for n in range(20_000)]
+def test_checks_and_failures_of_a_large_pool_take_linear_time() -> None:
+    assert_linear(checks_of_a_pool, few=200)
+
+
+def checks_of_a_pool(count: int) -> Life:
+    servers = [real_server(endpoint(f"10.0.{n // 250}.{n % 250 + 1}:80"), timing={"retry": 0}) for n in range(count)]
     balancer = Balancer(1)
     balancer.handle(Started(0, config(virtual_server(*servers))))
-    checks: dict[int, int] = {}
-    while len(checks) < 20_000:
-        deadline = balancer.deadline()
-        assert deadline is not None
-        for action in balancer.handle(TimePassed(deadline)):
-            assert isinstance(action, StartCheck)
-            checks[action.id] = deadline
-    # All servers of a pool fail one after another. With more than linear time, this test would not end.
-    for check in checks:
-        balancer.handle(CheckFinished(6 * SECOND, check, "refused"))
+    checks: set[int] = set()
+
+    def start_all() -> None:
+        while len(checks) < count:
+            checks.update(action.id for action in balancer.handle(TimePassed(balancer.deadline())))
+
+    yield "start the checks", start_all
+    yield "all fail", lambda: [balancer.handle(CheckFinished(6 * SECOND, check, "refused")) for check in checks]
     assert balancer.wanted()[VIP][1] == {}

@@ -169,3 +169,17 @@ def test_the_only_server_with_weight_0_loses_the_quorum() -> None:
     assert f"Lost quorum 1-0=1 > 0 for VS {NAME}" in driver.logs
     driver.reload(config(virtual_server(real_server(RS1, weight=2))))
     assert f"Gained quorum 1+0=1 <= 2 for VS {NAME}" in driver.logs
+
+
+def test_both_thresholds_reach_ipvs() -> None:
+    driver = Driver(config(virtual_server(real_server(RS1, upper_threshold=100, lower_threshold=60))), table={})
+    (added,) = (operation.destination for operation in driver.operations if isinstance(operation, AddDestination))
+    assert (added.upper_threshold, added.lower_threshold) == (100, 60)
+
+
+@pytest.mark.parametrize("is_down", [False, True])
+def test_a_server_that_a_reload_removes_is_reported_down_once(is_down: bool) -> None:
+    driver = Driver(config(virtual_server(*BOTH)), table={})
+    actions = list(driver.take_down(RS1)) if is_down else []
+    actions += driver.reload(config(virtual_server(BOTH[1])))
+    assert actions.count(ReportRealServer(VIP, RS1, False)) == 1
