@@ -56,6 +56,10 @@ class Change:
     """What happens to mastership or connections; null if nothing does."""
 
 
+UNLISTED: Final = Change(what="configuration", name="(not enough memory to list the changes)", how=How.CHANGED)
+"""Replaces a list of changes that is too long for the memory of the daemon."""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Kept:
     """How many blocks of a kind stay as they are."""

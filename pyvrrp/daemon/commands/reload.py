@@ -5,17 +5,22 @@ Arguments: ``plan`` only compares; ``previous`` returns to the configuration bef
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.configuration import lasting_problems
 from pyvrrp.observe.codec import JSON, to_json
-from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.control import BadRequestError, done_line
 from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import ReloadReport
+from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.model.config import Config
+
+_MANY_CHANGES: Final = 1000
 
 
 async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
@@ -31,13 +36,16 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
     else:
         result = await (running.undo_reload() if previous else running.reload())
         applied, problems, after = result.applied, result.problems, running.config
+    report = partial(ReloadReport, file=running.file, applied=applied, problems=problems, messages=messages)
+    with suppress(MemoryError):  # the operator must still be able to go back to a smaller configuration
+        return _with_changes(report, before, after)
+    return to_json(report(changes=() if before == after else (UNLISTED,)))
+
+
+def _with_changes(report: Callable[..., ReloadReport], before: Config, after: Config) -> JSON:
+    """MemoryError if the answer with all changes does not fit into the memory."""
     changes, kept = compare(before, after)
-    report = ReloadReport(
-        file=running.file,
-        applied=applied,
-        problems=problems,
-        messages=messages,
-        changes=changes,
-        kept=kept,
-    )
-    return to_json(report)
+    answer = to_json(report(changes=changes, kept=kept))
+    if len(changes) > _MANY_CHANGES:
+        done_line(answer)  # fail here, not when the control socket encodes the answer
+    return answer

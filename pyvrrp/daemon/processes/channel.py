@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 _LENGTH: Final = 4
 _CHUNK: Final = 1 << 18
 _MOST_DESCRIPTORS: Final = 4
-_PAUSE: Final = 0.2
+_RETRY_SECONDS: Final = 0.2
 """Seconds until the next attempt to read after a lack of memory."""
 
 
@@ -30,6 +30,8 @@ class Channel:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._out = bytearray()
         self._in = bytearray()
+        self._chunk = b""
+        """Received data for which there was no memory in `_in` yet."""
         self._received: Callable[[bytes], None] = lambda frame: None
         self._closed: Callable[[], None] = lambda: None
         self.descriptors: list[int] = []
@@ -41,7 +43,7 @@ class Channel:
     @property
     def is_idle(self) -> bool:
         """Whether it is open, and no part of a frame was sent or received without the rest."""
-        return self._socket.fileno() >= 0 and not self._out and not self._in
+        return self._socket.fileno() >= 0 and not (self._out or self._in or self._chunk)
 
     @property
     def backlog(self) -> int:
@@ -90,8 +92,13 @@ class Channel:
             with suppress(OSError):  # the worker has ended; the supervisor handles this elsewhere
                 socket.send_fds(self._socket, [length], descriptors, socket.MSG_NOSIGNAL)
             length = b""
-        self._out += length
-        self._out += frame  # not in one step, because a snapshot can have tens of megabytes
+        end = len(self._out)
+        try:
+            self._out += length
+            self._out += frame  # not in one step, because a snapshot can have tens of megabytes
+        except MemoryError:
+            del self._out[end:]  # a length without its frame would corrupt all later frames
+            raise
         if not waiting:
             self._flush()
             if self._out and self._loop is not None:
@@ -136,7 +143,7 @@ class Channel:
             # The socket stays readable: without a pause, the event loop would call this again at once.
             assert self._loop is not None
             self._loop.remove_reader(self._socket)
-            self._loop.call_later(_PAUSE, self._listen)
+            self._loop.call_later(_RETRY_SECONDS, self._listen)
             return
         self._deliver()
         if not alive and self._socket.fileno() >= 0:
@@ -151,12 +158,13 @@ class Channel:
     def _read(self) -> bool:
         """Read the data that has arrived. Returns False if the other end is closed."""
         try:
-            data = self._socket.recv(_CHUNK)
+            data = self._chunk = self._chunk or self._socket.recv(_CHUNK)
         except BlockingIOError:
             return True
         except OSError:
             return False
         self._in += data
+        self._chunk = b""
         return bool(data)
 
     def _deliver(self) -> None:

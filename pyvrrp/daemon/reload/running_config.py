@@ -6,6 +6,7 @@ import asyncio
 import gc
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from importlib import import_module
 from typing import Final
@@ -38,6 +39,7 @@ _FILES: Final = "files"
 """The configuration files, among the parts of a reload."""
 _MODULES: Final = ("hmac", "mmap")
 """Modules of Python that the VRRP worker imports at a reload, if the new configuration needs them."""
+_NO_MEMORY: Final = "there is not enough memory for the configuration"
 _SAVE_AGAIN: Final = 30.0
 """Seconds between attempts to save the settings made with commands."""
 
@@ -145,7 +147,7 @@ class RunningConfig:
             pass
         gc.collect()
         return_free_memory()
-        return Loaded(self._loaded.config), "there is not enough memory for the configuration"
+        return Loaded(self._loaded.config), _NO_MEMORY
 
     def _read_new(self) -> tuple[Loaded, str | None]:
         places = self.config.global_defs.places
@@ -213,12 +215,15 @@ class RunningConfig:
             for level, text in log_lines(summarize(new.problems)):
                 self.log(level, text)
         if reason is None:
-            if new.config != self._loaded.config:
-                self._before_reload = self._loaded
             self.write_init_files(new.config, at_start=False)
-            self._use(new, self._reload_done)
+            self._use(new, partial(self._reload_applied, self._loaded))
         else:
             self._reload_done(Result(False, (reason,)))
+
+    def _reload_applied(self, before: Loaded, result: Result) -> None:
+        if self._loaded.config != before.config:
+            self._before_reload = before
+        self._reload_done(result)
 
     def write_init_files(self, config: Config, *, at_start: bool) -> None:
         if any(file.init_file for file in config.track_files):
@@ -252,12 +257,14 @@ class RunningConfig:
             gc.unfreeze()
             gc.collect()
             gc.freeze()
-        self.workers.prepare_cleanup()
-        self._configured(text == "complete")
-        for waiting in self._served:
-            if not waiting.done():  # the client may have disconnected
-                waiting.set_result(result)
-        self._jobs.run_next()
+        try:
+            self.workers.prepare_cleanup()
+            self._configured(text == "complete")
+        finally:  # a lack of memory must not block the client or later reloads
+            for waiting in self._served:
+                if not waiting.done():  # the client may have disconnected
+                    waiting.set_result(result)
+            self._jobs.run_next()
 
     def _report(self, text: str, level: Level) -> None:
         """Log how a reload ended, and show it in the status."""
@@ -282,7 +289,10 @@ class RunningConfig:
         self._before_reload = None
         self._history.note(Kind.RELOAD, "", _BEGINS)
         result = await self._change_when_idle(lambda loaded: previous)
-        self._report("undone by pyvrrp reload --previous", Level.NOTICE)
+        if result.applied:
+            self._report("undone by pyvrrp reload --previous", Level.NOTICE)
+        else:
+            self._before_reload = previous
         return result
 
     # Changes by commands and SNMP
@@ -342,7 +352,15 @@ class RunningConfig:
         self._use(edit(self._loaded), changed)
 
     def _use(self, new: Loaded, done: Callable[[Result], None]) -> None:
+        """Send the workers this configuration. Without enough memory for that, return to the running one."""
+        before = self._loaded
+        with suppress(MemoryError):
+            self._configure(new, lambda problems: done(Result(True, problems)))
+            return
+        self._configure(before, lambda problems: done(Result(False, (_NO_MEMORY,))))
+
+    def _configure(self, new: Loaded, done: Callable[[tuple[str, ...]], None]) -> None:
         self._follow_new_names(new.config)
         self._loaded = new
         self.active = self.with_overrides(new)
-        self.workers.configure(self.config, lambda problems: done(Result(True, problems)))
+        self.workers.configure(self.config, done)

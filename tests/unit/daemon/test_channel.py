@@ -147,7 +147,7 @@ async def test_data_after_the_first_frame_is_not_lost() -> None:
 
 
 async def test_reading_is_repeated_after_a_lack_of_memory(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(channel, "_PAUSE", 0.01)
+    monkeypatch.setattr(channel, "_RETRY_SECONDS", 0.01)
     ours, theirs = ends()
     ours.send(b"first")
     read, attempts = theirs._read, []
