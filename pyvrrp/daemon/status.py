@@ -6,6 +6,7 @@ import asyncio
 import os
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
+from contextlib import suppress
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from pyvrrp import __version__
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import lasting_problems
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.succession import Succession, ask
+from pyvrrp.daemon.processes.succession import TOO_LARGE, Succession, ask
 from pyvrrp.kernel.netns import current_id, name_of
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import (
@@ -96,6 +97,16 @@ class StatusReader:
         else:
             asked = {worker.role: asyncio.ensure_future(ask(worker, part)) for worker in workers}
             answers = {role: await answer for role, answer in asked.items()}
+        with suppress(MemoryError):
+            return self._encode(reading, answers, reports)
+        for worker in workers:
+            if worker.traits.has_large_snapshot:
+                answers[worker.role] = worker.describe(TOO_LARGE), None
+        return self._encode(reading, answers, reports)
+
+    def _encode(
+        self, reading: Loaded, answers: Mapping[str, tuple[WorkerSnapshot, bytes | None]], reports: Mapping[str, Any]
+    ) -> bytes:
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
         status = Status(
             taken=monotonic(),

@@ -14,9 +14,11 @@ machines. All live by one rule:
 
 | question | module |
 |---|---|
+| what each kind of process is, and its timeouts | `traits` |
 | which processes there should be, and what to do after a death | `workers` |
 | which process does the work of a role, and who follows it | `succession` |
 | how far a process has come, and when it must answer | `worker_process` |
+| whether a silent VRRP worker causes a split brain | `stall` |
 | how to start one, and from which files | `spawn`, `own_program` |
 | what they say to each other | `messages`, `channel` |
 | which rights each has | `process_settings` |

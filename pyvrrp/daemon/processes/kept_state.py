@@ -41,10 +41,10 @@ _UNWATCHED: Final = (
 )
 
 
-async def reason_to_release(config: Config, snapshot: bytes | None) -> str | None:
+async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Sequence[str] = ()) -> str | None:
     """Why the daemon must remove everything as usual. None if its next start can continue from the present state.
 
-    `snapshot`: of the VRRP worker.
+    `snapshot`: of the VRRP worker. `keywords`: as for `test_command`.
     """
     try:
         if not await in_child(partial(is_restart, unit_name()), 2 * _LIMIT):
@@ -57,7 +57,7 @@ async def reason_to_release(config: Config, snapshot: bytes | None) -> str | Non
             if instance.name in masters and rest < START:
                 text = f"another director can take over {instance.name} {format_seconds(rest)} s after the stop"
                 return f"{text}: use pyvrrp restart, or a longer advert_int"
-        reason = await in_child(partial(test_command, own_command()), 1.5 * TEST_LIMIT)
+        reason = await in_child(partial(test_command, own_command(), keywords), 1.5 * TEST_LIMIT)
     except OSError as error:
         reason = str(error)
     return None if reason is None else f"the daemon could not start again: {reason}"
@@ -81,12 +81,12 @@ async def warn_if_unwatched(log: Log) -> None:
 async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
     """Write the state of the workers, and have them exit without a change in the kernel."""
     snapshots: dict[str, str] = {}
-    for worker in sorted(workers, key=lambda worker: worker.role == "vrrp"):  # it advertises until the end
+    for worker in sorted(workers, key=lambda worker: worker.traits.advertises):  # it advertises until the end
         with suppress(EOFError, TimeoutError):
             async with asyncio.timeout(_LIMIT):
                 snapshot = await worker.hand_over()
                 # Otherwise it has not advertised yet, and nobody would know how much time is left for the next start.
-                if worker.role != "vrrp" or has_decided(snapshot):
+                if not worker.traits.advertises or has_decided(snapshot):
                     snapshots[worker.role] = snapshot.decode()
     try:
         write_file(path, json.dumps({"since": monotonic(), "snapshots": snapshots}).encode())

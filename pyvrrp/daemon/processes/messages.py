@@ -43,7 +43,7 @@ class Start:
     """Name of the network namespace. None: the one in which the supervisor was started."""
     config: Config
     previous: bytes | None
-    """Last snapshot of the worker that this one replaces, as JSON."""
+    """Last snapshot of the worker that this one replaces, as JSON. It may be compressed (`snapshot_text`)."""
     takeover_times: Mapping[str, Micros] = field(default_factory=dict)
     """For each VRRP instance, the time at which another director can take over its addresses (CLOCK_MONOTONIC)."""
     handed_over: bool = False

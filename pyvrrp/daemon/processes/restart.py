@@ -16,6 +16,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.processes.own_program import VARIABLE, memory_file
@@ -42,12 +43,17 @@ def own_command() -> list[str]:
     return [program, *sys.argv[1:]] if os.access(program, os.X_OK) else [sys.executable, *sys.orig_argv[1:]]
 
 
-def test_command(command: Sequence[str]) -> str | None:
-    """Test the installed program. Returns the reason why it cannot replace the running one, or None."""
+def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | None:  # noqa: PT028  # it is no test
+    """Test the installed program. Returns the reason why it cannot replace the running one, or None.
+
+    `keywords`: those in use that version 0.1.0 cannot continue (`Supervisor.blocks_downgrade`).
+    """
+    run = partial(subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_LIMIT)
     try:
-        done = subprocess.run(
-            [*command, TEST_OPTION], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_LIMIT
-        )
+        if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stdout:
+            problem = f"{command[0]} is the older version 0.1.0, which cannot take over {', '.join(keywords)}"
+            return f"{problem}. Stop the daemon and start it again; the other director takes over meanwhile"
+        done = run([*command, TEST_OPTION])
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
     lines = done.stderr.strip().splitlines()

@@ -1,7 +1,7 @@
 """Collects the JSON of a worker's snapshot.
 
 With thousands of real servers it has megabytes of repeated text, and the supervisor keeps the last one in case the
-worker ends. So a large snapshot that the supervisor has not requested is compressed while it is written.
+worker ends. So a large snapshot is compressed while it is written.
 """
 
 from __future__ import annotations

@@ -43,6 +43,7 @@ from pyvrrp.daemon.processes.messages import (
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import StartedWorker, start_worker
+from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import (
     LONGEST_DELAY,
     Death,
@@ -52,8 +53,7 @@ from pyvrrp.daemon.processes.worker_process import (
     early_deaths,
     respawn_delay,
 )
-from pyvrrp.daemon.role import ROLES
-from pyvrrp.kernel.child import is_runnable
+from pyvrrp.kernel.child import given_up, is_runnable
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -63,14 +63,8 @@ from pyvrrp.units import SECOND, Micros, format_seconds, seconds
 if TYPE_CHECKING:
     from pyvrrp.core.notes import Note
 
-_STAYS: Final = "vrrp"
-"""The role whose old worker stays until the new one works, because it advertises. The others end first, because the new
-ones need their ports."""
-_PREPARED: Final = "bfd"
-"""The role whose successor is started in advance. BFD neighbors notice missing packets within some hundredths of a
-second, and a Python program takes longer to start."""
 _PREPARE_AFTER: Final[Micros] = 2 * SECOND
-"""Time from Ready until such a successor is started."""
+"""Time from Ready until a standby process is started."""
 FRESH_START: Final = 3
 """Number of early deaths in a row after which a worker starts without the state of the dead one, which may be the
 reason."""
@@ -97,6 +91,7 @@ class _Workers(Protocol):
     def start_order(self, role: Succession, config: Any) -> Start | Task: ...
     def worker_ready(self, role: Succession) -> None: ...
     def worker_reloaded(self, role: Succession, problem: str | None) -> None: ...
+    def worker_missing(self, role: Succession, problem: str) -> None: ...
     def worker_died(self, role: Succession, death: Death, error: str | None, fault: str) -> bool: ...
     def unattended(self, role: str, state: State, since: Micros) -> None: ...
     def replace_at(self, role: str, state: State, since: Micros) -> Micros: ...
@@ -118,6 +113,7 @@ class Succession:
         config: Config | Task,
     ) -> None:
         self.role = role
+        self.traits = traits_of(role)
         self.restarts = 0
         self.deaths = 0
         """Number of processes in a row that have ended early."""
@@ -182,7 +178,7 @@ class Succession:
     @property
     def _has_decided(self) -> bool:
         """Whether the VRRP worker advertises for the addresses that it has. After a crash, it listens first."""
-        if self.role != _STAYS or self.worker is None or monotonic() - self.worker.started_at > _DECISION:
+        if not self.traits.advertises or self.worker is None or monotonic() - self.worker.started_at > _DECISION:
             return True
         from pyvrrp.daemon.takeover_time import has_decided
 
@@ -201,12 +197,12 @@ class Succession:
         if not self.is_stopping:
             self._prepare_successor(monotonic())
         self._record(self.pid)
-        times = [time for process in self._processes if (time := process.next_look) is not None]
+        times = [time for process in self._processes if (time := process.next_poll) is not None]
         if self._needs_successor and self.successor is None:
             times.append(self._start_at)
         if self._timer is not None:
             self._timer.cancel()
-        self._timer = self._loop.call_at(seconds(min(times)), self._look, min(times)) if times else None
+        self._timer = self._loop.call_at(seconds(min(times)), self._poll, min(times)) if times else None
 
     def _record(self, pid: int | None) -> None:
         """Write the process id of the worker into the pid file."""
@@ -222,7 +218,7 @@ class Succession:
         worker = self.worker
         if worker is None or worker.must_be_replaced:
             return True
-        return self.role == _PREPARED and worker.phase is Phase.WORKING
+        return self.traits.has_standby and worker.phase is Phase.WORKING
 
     def _prepare_successor(self, now: Micros) -> None:
         """Start a successor if one is needed, otherwise end it. Let it take over as soon as it can."""
@@ -234,12 +230,12 @@ class Succession:
         if not self._needs_successor:
             successor.leave(now + _EXIT)
         elif worker is None:
-            if self.role == _STAYS or len(self._processes) == 1:  # the last one has left its ports
+            if self.traits.advertises or len(self._processes) == 1:  # the last one has left its ports
                 self._begin(successor)
         elif worker.must_be_replaced and successor.phase is Phase.WAITING:
             if worker.phase is Phase.WORKING and self._has_decided:
                 worker.hand_over(now + _ANSWER)
-            elif worker.phase is Phase.FROZEN and self.role == _STAYS:
+            elif worker.phase is Phase.FROZEN and self.traits.advertises:
                 self._begin(successor)
             elif worker.phase is Phase.FROZEN:
                 self._left = worker.state
@@ -249,20 +245,25 @@ class Succession:
         """Start a successor. If that fails, try again until it succeeds or `stop` is called."""
         try:
             with self._workers.spare_descriptors.released():
-                if self.role not in ROLES:
+                if not self.traits.is_worker:
                     own_program.save()  # a helper has fewer rights, and may not read the files later
                 process = WorkerProcess(started or start_worker(self.role, self._program))
         except Exception as error:  # no memory, no free descriptor, too many processes
-            reason = error.strerror if isinstance(error, OSError) and error.strerror else repr(error)
-            problem = f"cannot be started: {reason}"
-            is_missed = self.worker is None or self.worker.must_be_replaced  # otherwise it is started in advance
-            if is_missed and problem != self._problem:
-                again = f"trying again every {format_seconds(_START_AGAIN)} s"
-                self._workers.log(Level.ERROR, f"{self.role} worker {problem}; {again}")
-                self._problem = problem
-            self._start_at = monotonic() + _START_AGAIN
+            self._start_failed(error)
         else:
             self._add(process)
+
+    def _start_failed(self, error: Exception) -> None:
+        self._start_at = monotonic() + _START_AGAIN
+        if self.worker is not None and not self.worker.must_be_replaced:  # it was a standby process
+            return
+        reason = error.strerror if isinstance(error, OSError) and error.strerror else repr(error)
+        problem = f"cannot be started: {'there is not enough memory' if isinstance(error, MemoryError) else reason}"
+        if problem != self._problem:
+            again = f"trying again every {format_seconds(_START_AGAIN)} s"
+            self._workers.log(Level.ERROR, f"{self.role} worker {problem}; {again}")
+            self._problem = problem
+        self._loop.call_soon(self._workers.worker_missing, self, problem)
 
     def _add(self, process: WorkerProcess) -> None:
         self._processes.append(process)
@@ -272,8 +273,14 @@ class Succession:
         """Give the successor its configuration and the state of the worker."""
         state = self.state
         # After a handover, it begins with the configuration of the other one, and gets the new one afterwards.
-        order = self._workers.start_order(self, state.configs[-1] if state.is_final else self.config)
-        process.begin(order, self.config, state, self._workers.session_lines.ends(self.role))
+        config = state.configs[-1] if state.is_final else self.config
+        try:
+            order = self._workers.start_order(self, config)
+            process.begin(order, self.config, state, self._workers.session_lines.ends(self.role))
+        except MemoryError as error:
+            process.leave(monotonic() + _EXIT)
+            self._start_failed(error)
+            return
         self._left, self._problem = State(), None
         self._workers.log(Level.INFO, f"Starting {self.role} worker, pid={process.pid}")
 
@@ -328,7 +335,7 @@ class Succession:
     def prepare_replacement(self) -> dict[str, object] | None:
         """What the program that replaces the daemon needs to know of the worker; nothing of a helper between two
         crashes. None while a message is under way, or while it is being replaced or suspended."""
-        if self.role not in ROLES and not self._processes:
+        if not self.traits.is_worker and not self._processes:
             return {}
         if self.worker is None or not self.is_settled or not self._has_decided:
             return None
@@ -381,7 +388,7 @@ class Succession:
 
     def _received(self, process: WorkerProcess, frame: bytes) -> None:
         report, snapshot = process.read(frame)
-        if self.role not in ROLES and isinstance(report, Failed | Mail | Happened | Recorded):
+        if not self.traits.is_worker and isinstance(report, Failed | Mail | Happened | Recorded):
             return  # it talks to other machines, and may say only what it needs
         match report:
             case AwaitsState():
@@ -400,7 +407,7 @@ class Succession:
             case SnapshotReport(answers, lateness):
                 process.lateness = lateness
                 # Answers of the checkers worker to clients may be parts, or have tens of megabytes.
-                if not answers or self.role != "checkers":
+                if not answers or not self.traits.has_large_snapshot:
                     process.state.snapshot, process.state.is_own = snapshot, True
                 if answers == 0:
                     process.has_handed_over()
@@ -425,21 +432,27 @@ class Succession:
             former.leave(now + _EXIT)
         if process.phase is Phase.STARTING:
             process.phase = Phase.WORKING
-        if self.role == _PREPARED:
+        if self.traits.has_standby:
             self._start_at = now + _PREPARE_AFTER
         self._workers.worker_ready(self)
 
     # Time, signals and death
 
-    def _look(self, planned: Micros) -> None:
+    def _poll(self, planned: Micros) -> None:
         """Kill the processes whose time is over, and ask the others whether they work."""
         self._workers.check()  # this call may be late, and a process may have ended or continued meanwhile
         now = monotonic()
-        for process in self._processes:
-            if (why := process.look(now, late=now - planned)) is not None:
+        for process in list(self._processes):
+            if (why := process.poll(now, late=now - planned)) is None:
+                continue
+            if not process.fault:
                 self._workers.log(Level.ERROR, f"{self.role} worker {why}; killing it")
-                process.fault = f"it {why}"
-                process.signal(signal.SIGKILL)
+                process.kill(why)
+            else:  # it will never run its program again
+                text = f"(pid {process.pid}) is blocked in the kernel and does not end; continuing without it"
+                self._workers.log(Level.ERROR, f"{self.role} worker {text}")
+                given_up.add(process.pid)
+                self._ended(process, Death(None, signal.SIGKILL), now)
         self.advance()
 
     def check(self, since: Micros) -> None:
@@ -494,6 +507,7 @@ class Succession:
             self._workers.log(Level.WARNING, f"{self.role} worker: restart delayed {format_seconds(delay)} seconds")
 
 
+TOO_LARGE: Final = "the daemon does not have enough memory for its status"
 _ANSWER_TIMEOUT: Final = 1.0
 """Time limit for a snapshot, in seconds."""
 _RATE: Final = 1_000_000
@@ -506,7 +520,7 @@ _BUSY_POLL_SECONDS: Final = 0.1
 
 async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes | None]:
     """What is known of a worker, and its present snapshot as JSON; None if it does not answer."""
-    is_large = worker.role == "checkers"
+    is_large = worker.traits.has_large_snapshot
     # It may have tens of thousands of checks to make meanwhile. If it is stuck, it is replaced.
     timeout = None if is_large else _ANSWER_TIMEOUT + len(worker.snapshot or b"") / _RATE
     request = asyncio.ensure_future(worker.request(lambda number: SendSnapshot(number, part if is_large else "")))
@@ -520,7 +534,9 @@ async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes
             extra += _BUSY_POLL_SECONDS
         if not request.done():
             return worker.describe(f"did not answer within {(timeout or 0) + extra:.0f} s"), None
-        return worker.describe(), request.result()
+        return worker.describe(), plain(request.result())
+    except MemoryError:
+        return worker.describe(TOO_LARGE), None
     except EOFError:
         return worker.describe(), None
     finally:

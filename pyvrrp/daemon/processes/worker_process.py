@@ -6,7 +6,7 @@ import asyncio
 import json
 import os
 import signal
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from enum import IntEnum, auto
 from typing import TYPE_CHECKING, Any, Final
@@ -32,7 +32,8 @@ from pyvrrp.daemon.processes.messages import (
 )
 from pyvrrp.daemon.processes.process_settings import Privileges, needed
 from pyvrrp.daemon.processes.spawn import StartedWorker
-from pyvrrp.daemon.role import ROLES
+from pyvrrp.daemon.processes.stall import POLL_INTERVAL, Stall
+from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.config import Config
@@ -111,15 +112,14 @@ class Phase(IntEnum):
     """It must exit without a change in the kernel."""
 
 
-PING_INTERVAL: Final[Micros] = 5 * SECOND
 _FREEZE_AGAIN: Final[Micros] = HANDOVER_LIMIT // 2
 """Time between two orders to hand over, while the successor starts. Otherwise, the worker would continue."""
-SILENCE_LIMIT: Final[Micros] = 30 * SECOND
-"""A worker that has not answered for this time is replaced."""
-_HELPER_LIMIT: Final[Micros] = 10 * SECOND
-"""The same for a helper. What it has added to the kernel expires soon (`expiring_addresses`)."""
-_BUSY_LIMITS: Final[Mapping[str, Micros]] = {"checkers": 300 * SECOND}
-"""The same during the start and a reload, which may take long with many virtual servers."""
+_STALL_AFTER: Final[Micros] = SECOND
+"""Time from an unanswered ping until the supervisor listens for another master (`stall`)."""
+_KILL_TIMEOUT: Final[Micros] = 2 * SECOND
+"""Time in which a process must end after SIGKILL."""
+_WAKE_UP: Final[Micros] = SECOND // 2
+"""Time that a process gets after a stall of the supervisor. It may have stalled too, and continue a moment later."""
 _LATE: Final[Micros] = SECOND
 """If the supervisor itself is delayed by this time, it does not judge the worker."""
 _CHECK_AFTER: Final = 0.1
@@ -127,6 +127,7 @@ _CHECK_AFTER: Final = 0.1
 
 _SUSPENDED: Final = "is suspended by a signal (SIGSTOP)"
 _NO_ANSWER: Final = "has not handed over its state"
+_SPLIT_BRAIN: Final = "hangs, and another director has taken over"
 
 
 class State:
@@ -149,6 +150,7 @@ class WorkerProcess:
         """`former`: the configuration of a worker that belongs to the program before this one. It may be of another
         version, and gets only the orders HAND_OVER, LEAVE and Ping."""
         self.role = started.role
+        self._traits = traits_of(self.role)
         self.pid = started.pid
         self.is_former = former is not None
         self.phase = Phase.LOADING if former is None else Phase.WORKING
@@ -174,8 +176,12 @@ class WorkerProcess:
         """What it has kept (`process_settings`)."""
         self._limits: dict[str, Micros] = {}
         """When it will be killed, and why."""
-        self._silence_limit = SILENCE_LIMIT if self.role in ROLES else _HELPER_LIMIT
-        self._ping_at = self.started_at + PING_INTERVAL
+        self._was_postponed = False
+        """Whether the last poll has postponed a limit."""
+        self._ping_at = self.started_at + self._traits.ping_interval
+        self._stall: Stall | None = None
+        self._stall_poll_at: Micros | None = None
+        """None while no ping is unanswered."""
         self._channel = Channel(started.line)
         self._has_ended = False
 
@@ -261,6 +267,11 @@ class WorkerProcess:
         else:
             self.send(Stop())
 
+    def kill(self, why: str) -> None:
+        """Send SIGKILL. If the process waits in the kernel, it may not end: then `poll` returns the reason again."""
+        self.fault, self._limits = f"it {why}", {why: monotonic() + _KILL_TIMEOUT}
+        self.signal(signal.SIGKILL)
+
     def signal(self, number: int) -> None:
         if not self._has_ended:  # otherwise its id may be that of another process
             os.kill(self.pid, number)
@@ -287,6 +298,7 @@ class WorkerProcess:
     def read(self, frame: bytes) -> tuple[Body | None, bytes]:
         """Read a message. None if another version has sent it, and it is not known here."""
         self._heard_at = monotonic()
+        self._end_stall()
         if not self.is_former:
             return read_report(frame)
         head, _, snapshot = frame.partition(b"\n")
@@ -301,35 +313,68 @@ class WorkerProcess:
     # Time
 
     @property
-    def next_look(self) -> Micros | None:
-        """When `look` must be called."""
-        return min([*self._limits.values(), *([self._ping_at] if self._is_watched else [])], default=None)
+    def next_poll(self) -> Micros | None:
+        """When `poll` must be called."""
+        times = [*self._limits.values(), *((self._ping_at, self._stall_poll_at) if self._is_watched else ())]
+        return min((at for at in times if at is not None), default=None)
 
     @property
     def _is_watched(self) -> bool:
-        return self.phase is not Phase.WAITING and self.phase < Phase.STOPPING
+        return self.phase is not Phase.WAITING and self.phase < Phase.STOPPING and not self.fault
 
-    def look(self, now: Micros, late: Micros) -> str | None:
-        """Ask it whether it works. Returns why it must be killed, if it must. `late`: the delay of this call."""
-        if (why := next((why for why, at in self._limits.items() if at <= now), None)) is not None:
-            self._limits.clear()
-            self.silent_since = self.silent_since or self._heard_at
-            return why
-        if not self._is_watched or now < self._ping_at:
+    @property
+    def _is_busy(self) -> bool:
+        """Whether it starts or reloads."""
+        return self.phase < Phase.WORKING or len(self.state.configs) > 1
+
+    def poll(self, now: Micros, late: Micros) -> str | None:
+        """Check its timeouts, and ping it. Returns the reason to kill it, or None. `late`: the delay of this call."""
+        why = self._expired_limit(now, late)
+        if why is None and self._is_watched:
+            why = self._poll_stall(now) or self._ping(now, late)
+        if why is not None and not self.fault:
+            # Without a backup, the next worker may keep the addresses, as after a crash.
+            has_no_backup = self._stall is not None and self._stall.has_no_backup
+            self.silent_since = now if has_no_backup else self.silent_since or self._heard_at
+        return why
+
+    def _expired_limit(self, now: Micros, late: Micros) -> str | None:
+        why = next((why for why, at in self._limits.items() if at <= now), None)
+        self._was_postponed = why is not None and late > POLL_INTERVAL and not self._was_postponed
+        if why is not None and self._was_postponed:
+            self._limits[why] = now + min(late, _WAKE_UP)
             return None
+        return why
+
+    def _poll_stall(self, now: Micros) -> str | None:
+        if self._stall_poll_at is None or now < self._stall_poll_at:
+            return None
+        self._stall_poll_at = now + POLL_INTERVAL
+        if self._stall is None:
+            self._stall = Stall(self.pid, self.state.configs, self.state.snapshot)
+        return _SPLIT_BRAIN if self._stall.poll(is_reloading=self._is_busy) else None
+
+    def _end_stall(self) -> None:
+        if self._stall is not None:
+            self._stall.close()
+        self._stall = self._stall_poll_at = None
+
+    def _ping(self, now: Micros, late: Micros) -> str | None:
         if late > _LATE:
             self._heard_at = min(now, self._heard_at + late)  # it may have answered meanwhile
-        is_busy = self.phase < Phase.WORKING or len(self.state.configs) > 1
-        limit = _BUSY_LIMITS.get(self.role, SILENCE_LIMIT) if is_busy else self._silence_limit
-        self._ping_at = now + min(PING_INTERVAL, self._silence_limit // 4)
-        if now - self._heard_at >= limit:
-            self.silent_since = self._heard_at
-            return f"has not answered for {format_seconds(limit)} s"
+        if now < self._ping_at:
+            return None
+        self._ping_at = now + self._traits.ping_interval
+        timeout = self._traits.busy_timeout if self._is_busy else self._traits.answer_timeout
+        if now - self._heard_at >= timeout:
+            return f"has not answered for {format_seconds(timeout)} s"
         if self.phase is Phase.FROZEN:
             self._ping_at = now + _FREEZE_AGAIN
             self._channel.send(HAND_OVER)
         elif self.phase >= Phase.STARTING:
-            self._channel.send(FORMER_PING if self.is_former and self.role in ROLES else order_frame(Ping()))
+            self._channel.send(FORMER_PING if self.is_former and self._traits.is_worker else order_frame(Ping()))
+        if self._traits.advertises and self.phase >= Phase.WORKING and self._stall_poll_at is None:
+            self._stall_poll_at = now + _STALL_AFTER
         return None
 
     # Death
@@ -361,6 +406,7 @@ class WorkerProcess:
         try:
             self._channel.drain()
         finally:
+            self._end_stall()
             self._channel.close()
             for request in self._requests.values():
                 if not request.done():

@@ -1,7 +1,7 @@
 """Runs the processes of the daemon: starts and stops them, and replaces those that end.
 
 The configuration says which workers run (`role.ROLES`). The others are helpers, which talk to other programs and
-machines (`helper_process`). They get their tasks from the parts of the supervisor that need them (`employ`).
+machines (`helper_process`). They get their tasks from the parts of the supervisor that need them (`run_helper`).
 """
 
 from __future__ import annotations
@@ -25,9 +25,10 @@ from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import WORKER, StartedWorker, kill_worker
 from pyvrrp.daemon.processes.succession import FRESH_START, Succession, ask
+from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import Death, State
 from pyvrrp.daemon.reload.jobs import Jobs
-from pyvrrp.daemon.role import HOLDERS, ROLES, config_for, is_needed, stop_limit
+from pyvrrp.daemon.role import ROLES, config_for, is_needed, stop_limit
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import reap
 from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
@@ -35,7 +36,7 @@ from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError, RecordRequest
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.processes.former_workers import FormerWorkers
@@ -43,15 +44,9 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.processes.kernel_cleanup import KernelCleanup
     from pyvrrp.daemon.processes.orphaned_addresses import OrphanedAddresses
 
-_SUSPENSION: Final[Micros] = 10 * SECOND
-"""How long a worker without virtual addresses may be suspended before it is replaced."""
-_HELPER_SUSPENSION: Final[Micros] = 2 * SECOND
-"""The same for a helper. What it has added to the kernel expires soon."""
-_PROGRAMS: Final = {"snmp": "agent"}
-"""The modules of helpers whose name is not `program`."""
 _TAKEOVER: Final = 20.0
 """Maximum time in seconds in which new workers take over from former ones."""
-_PAUSE: Final = 0.01
+_POLL_SECONDS: Final = 0.01
 
 
 class Workers:
@@ -103,6 +98,7 @@ class Workers:
         """Time of the first call of `child_changed` since the last `check`."""
         self._problems: list[str] = []
         """Errors of the workers during this reload."""
+        self._was_reloaded = False
         self._is_stopping = self._keeps_state = False
         self._tasks: dict[str, Task] = {}
         """What the helpers have to do."""
@@ -118,7 +114,11 @@ class Workers:
 
     def __iter__(self) -> Iterator[Succession]:
         """The workers, without the helpers."""
-        return iter([one for one in self._workers.values() if one.role in ROLES])
+        return iter([one for one in self._workers.values() if one.traits.is_worker])
+
+    @property
+    def helpers(self) -> list[Succession]:
+        return [helper for helper in self._all if not helper.traits.is_worker]
 
     @property
     def _all(self) -> list[Succession]:
@@ -161,6 +161,7 @@ class Workers:
         done: gets the problems when all workers use it.
         """
         old, self.config, self._problems = self.config, config, []
+        self._was_reloaded = True
         wanted = {role for role in ROLES if is_needed(role, config, self._options)}
         unneeded = [worker for worker in self if worker.role not in wanted]
         pending = {worker.role for worker in unneeded}
@@ -206,11 +207,10 @@ class Workers:
 
         self._keeps_state = True
         self._tasks.clear()
-        for one in self._all:
-            if one.role not in ROLES:
-                one.leave()
-        while not self._workers.keys() <= ROLES.keys():  # noqa: ASYNC110  # the VRRP worker advertises meanwhile
-            await asyncio.sleep(_PAUSE)
+        for helper in self.helpers:
+            helper.leave()
+        while self.helpers:  # noqa: ASYNC110  # the VRRP worker advertises meanwhile
+            await asyncio.sleep(_POLL_SECONDS)
         await leave(path, list(self), self.log)
 
     async def stop(self) -> None:
@@ -218,16 +218,16 @@ class Workers:
         self._is_stopping = True
         self._tasks.clear()
         for role in list(self._left):
-            self._compare(role)
+            self._advance_helper(role)
         self._stop_next()
         if self._workers:
             await self._all_gone.wait()
 
     def _stop_next(self) -> None:
         """Stop what still runs. Helpers that only report what happens do so until the end."""
-        first = [one for one in self._all if one.role in ROLES or one.role in HOLDERS]
+        first = [one for one in self._all if one.traits.holds_resources]
         for worker in first or self._all:
-            if not self._cleans(worker):
+            if not self._is_cleaning_up(worker):
                 self._stop(worker)
 
     async def wait_for_handover(self) -> None:
@@ -236,11 +236,11 @@ class Workers:
         while self._loop.time() < end:
             if all(worker.has_taken_over for worker in self):
                 return
-            await asyncio.sleep(_PAUSE)
+            await asyncio.sleep(_POLL_SECONDS)
 
     # Helpers
 
-    def employ(self, role: str, task: Task, said: Callable[[str, str], None]) -> None:
+    def run_helper(self, role: str, task: Task, said: Callable[[str, str], None]) -> None:
         """Have a helper do this from now on. `said` gets what it says: a word, and the rest of the line."""
         if not self._is_stopping and not self._keeps_state:
             self._tasks[role], self._listeners[role] = task, said
@@ -248,12 +248,12 @@ class Workers:
                 self._left.pop(role, None)
             if task.undo is not None:
                 self._save(role, task.undo.decode())
-            self._compare(role)
+            self._advance_helper(role)
 
-    def dismiss(self, role: str) -> None:
+    def stop_helper(self, role: str) -> None:
         """Have a helper remove what it has added outside, and end."""
         self._tasks.pop(role, None)
-        self._compare(role)
+        self._advance_helper(role)
 
     def tell(self, role: str, frame: bytes) -> None:
         """Give a helper an answer, or news. They are lost if it does not run."""
@@ -270,14 +270,14 @@ class Workers:
         """The task that removes what an earlier helper has left outside. None: nothing."""
         return self._left[role].frame if role in self._left else None
 
-    def end_unemployed(self) -> None:
+    def stop_unused_helpers(self) -> None:
         """End the helpers of the program before this one that have nothing to do now, and remove what killed ones have
-        left. Call this when all that are needed are employed."""
+        left. Call this when all that are needed have their tasks."""
         self._has_predecessor = False
         for role in {*self._left, *self._workers} - {*ROLES, *self._tasks}:
-            self._compare(role)
+            self._advance_helper(role)
 
-    def _compare(self, role: str) -> None:
+    def _advance_helper(self, role: str) -> None:
         """Do the next step towards a helper that has its task, and only it."""
         worker, task = self._workers.get(role), self._tasks.get(role)
         if worker is None:
@@ -287,15 +287,15 @@ class Workers:
             return  # `ended` calls this again
         elif task is not None:
             worker.reload(task)
-        elif not self._cleans(worker):
+        elif not self._is_cleaning_up(worker):
             self._stop(worker)
 
-    def _cleans(self, worker: Succession) -> bool:
+    def _is_cleaning_up(self, worker: Succession) -> bool:
         """Whether a helper removes what another one has left. Then it ends by itself."""
         return worker.config is self._left.get(worker.role)
 
     def _add_helper(self, role: str, task: Task) -> Succession:
-        module = f"pyvrrp.daemon.{role}.{_PROGRAMS.get(role, 'program')}"
+        module = f"pyvrrp.daemon.{role}.{traits_of(role).module}"
         program = (sys.executable, "-P", "-m", module)
         self._all_gone.clear()
         self._workers[role] = worker = Succession(role, self, program, None, self._loop, task)
@@ -324,11 +324,11 @@ class Workers:
         left = worker.state.configs
         if undo := next((one.undo for one in left if one.undo is not None), None):
             self._left[worker.role] = Task(undo)
-        elif not left or self._cleans(worker):
+        elif not left or self._is_cleaning_up(worker):
             self._left.pop(worker.role, None)
         if not left and not self._keeps_state:
             self._save(worker.role, None)
-        self._compare(worker.role)
+        self._advance_helper(worker.role)
 
     def _add(self, role: str) -> Succession:
         with self.spare_descriptors.released():
@@ -347,10 +347,10 @@ class Workers:
 
     def ended(self, worker: Succession) -> None:
         """Forget a worker whose processes have ended and are not replaced. Remove what they have left."""
-        self._tend(worker)
+        self._cancel_removal(worker)
         left = worker.state.configs
         if self._is_released.get(worker.role):
-            if left and worker.role == "vrrp":
+            if left and worker.traits.advertises:
                 self._cleanup.remove_vrrp(left)
             elif left:
                 for config in left:
@@ -360,7 +360,7 @@ class Workers:
         worker.release()
         del self._workers[worker.role]
         self._jobs.done(worker.role)
-        if worker.role not in ROLES:
+        if not worker.traits.is_worker:
             self._helper_ended(worker)
         if self._is_stopping:
             self._stop_next()
@@ -413,7 +413,7 @@ class Workers:
         if isinstance(worker.config, Task):
             return self._left.get(worker.role, worker.config)
         state, previous, times = worker.state, worker.snapshot, dict[str, Micros]()
-        if worker.role == "vrrp" and state.configs and not state.is_final:  # the last worker has died
+        if worker.traits.advertises and state.configs and not state.is_final:  # the last worker has died
             times = self._orphans.takeover_times
         if worker.deaths >= FRESH_START and not state.is_final:  # perhaps the workers crash because of the snapshot
             previous = None
@@ -424,24 +424,25 @@ class Workers:
 
         `state`: what the last worker has left. `since`: when it stopped working.
         """
-        if role == "vrrp" and state.configs:
+        if traits_of(role).advertises and state.configs:
             self._orphans.worker_died(self._loop, since, state.configs, _own_snapshot(state))
             self._has_orphans = True
 
     def replace_at(self, role: str, state: State, since: Micros) -> Micros:
         """When a worker must be replaced that has been suspended since this time: when another director can take
         over."""
-        at = None if role != "vrrp" else self._orphans.next_takeover(state.configs, since, _own_snapshot(state))
-        return since + (_SUSPENSION if role in ROLES else _HELPER_SUSPENSION) if at is None else at
+        traits = traits_of(role)
+        at = self._orphans.next_takeover(state.configs, since, _own_snapshot(state)) if traits.advertises else None
+        return since + traits.suspend_timeout if at is None else at
 
-    def _tend(self, worker: Succession) -> None:
+    def _cancel_removal(self, worker: Succession) -> None:
         """Cancel the removal of addresses."""
-        if worker.role == "vrrp" and self._has_orphans:
+        if worker.traits.advertises and self._has_orphans:
             self._orphans.worker_ready()
 
     def worker_ready(self, worker: Succession) -> None:
-        self._tend(worker)
-        if worker.role not in ROLES:
+        self._cancel_removal(worker)
+        if not worker.traits.is_worker:
             self._left.pop(worker.role, None)
             if worker.role not in self._tasks:  # it has removed what another one had left
                 self._stop(worker)
@@ -452,6 +453,13 @@ class Workers:
         if problem:
             self._problems.append(f"{worker.role}: {problem}")
         if worker.is_settled and not worker.is_stopping:  # otherwise its end counts
+            self._jobs.done(worker.role)
+
+    def worker_missing(self, worker: Succession, problem: str) -> None:
+        """No process can be started. The start of the daemon waits for one. A reload does not, because the next reload
+        may be the cure."""
+        if self._was_reloaded and self._jobs.needs(worker.role) and not worker.is_stopping:
+            self._problems.append(f"the {worker.role} worker {problem}")
             self._jobs.done(worker.role)
 
     def happened(self, notes: Collection[Note]) -> None:
@@ -470,7 +478,7 @@ class Workers:
         if (status := death.permanent) is not None and error is not None:
             self._fail(status, f"{error}. The daemon stops: a restart would fail again")
             return False
-        if self._options.dont_respawn and worker.role in ROLES:
+        if self._options.dont_respawn and worker.traits.is_worker:
             self._fail(ExitStatus.OK, f"{name} {death}. The daemon stops because of --dont-respawn")
             return False
         if error:

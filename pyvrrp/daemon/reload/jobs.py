@@ -35,6 +35,10 @@ class Jobs:
             then, self._when_done = self._when_done, None
             then()
 
+    def needs(self, part: str) -> bool:
+        """Whether the job in progress waits for this part."""
+        return part in self._parts
+
     def is_waiting_for(self, then: Job) -> bool:
         """Whether the job that ends with `then` is in progress."""
         return self._when_done == then
