@@ -27,7 +27,7 @@ WORDS = ["MASTER", "BACKUP", "PASS", "TCP", "UDP", "wlc", "sh", "NAT", "DR", "TU
 @st.composite
 def statement(draw: st.DrawFn, path: str) -> str:
     row = draw(st.sampled_from([row for row in schema()[path].values() if row.opens is None and row.word[0] != "<"]))
-    kind = row.argument.lstrip("?!").partition(" ")[0].rstrip("~")
+    kind = row.argument.partition(" ")[0]
     value = draw(st.sampled_from([*VALUES.get(kind, WORDS), "", "300"]))
     return f"{row.word} {value}".strip()
 

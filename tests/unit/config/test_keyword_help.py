@@ -49,7 +49,7 @@ def test_the_meaning_is_no_mere_reference(row: Keyword) -> None:
 
 @pytest.mark.parametrize("row", ROWS.values(), ids=IDS)
 def test_the_arguments_fit_the_reader(row: Keyword) -> None:
-    kind = row.argument.lstrip("?!").partition(" ")[0].rstrip("=")
+    kind = row.argument.partition(" ")[0]
     written = usage(row).removeprefix(row.word).strip()
     if row.opens is not None:
         assert written.endswith("{ … }")

@@ -17,7 +17,7 @@ GENERAL = ProblemClass.GENERAL
 
 
 def read(argument: str, *words: str, optional: bool = False) -> tuple[object, list[ProblemClass]]:
-    reader = reader_for(argument, optional=optional)
+    reader = reader_for(argument.removeprefix("strict "), optional=optional, strict=argument.startswith("strict "))
     assert reader is not None
     kinds: list[ProblemClass] = []
     return reader(["keyword", *words], lambda message, word, kind: kinds.append(kind)), kinds
@@ -69,8 +69,8 @@ def test_valid_arguments(argument: str, word: str, value: object) -> None:
         ("newsecs 0.001..4294", "x", NUMBER),
         ("uint 1..255", "256", NUMBER),
         ("uint 1..255", "-5", NUMBER),
-        ("uint= 1..255", "0x64", NUMBER),
-        ("uint= 1..255", "100x", NUMBER),
+        ("strict uint 1..255", "0x64", NUMBER),
+        ("strict uint 1..255", "100x", NUMBER),
         ("uint 1..255", "٣", NUMBER),
         ("uint 1..255", "9" * 5000, NUMBER),
         ("secs 0.01..255", "0.005", NUMBER),
