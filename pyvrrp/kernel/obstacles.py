@@ -8,9 +8,11 @@ from __future__ import annotations
 import os
 import re
 import shlex
+from collections.abc import Callable
 from shutil import which
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
+Search: TypeAlias = Callable[[str], str | None]
 _START: Final = 4096
 """Bytes at the beginning of a file that name its interpreter or loader."""
 _LOADER: Final = rb"/[\w./+-]*\bld[\w.+-]*\.so[\w.]*"
@@ -33,8 +35,11 @@ def beginning(path: str) -> bytes | None:
         return None
 
 
-def find_obstacle(path: str) -> Obstacle | None:
-    """Why the program at this absolute path does not run. None if no reason is known."""
+def find_obstacle(path: str, search: Search = which) -> Obstacle | None:
+    """Why the program at this absolute path does not run. None if no reason is known.
+
+    `search` finds a program in PATH that the user of the script may run.
+    """
     start = beginning(path) or b""
     if start.startswith(b"\x7fELF"):
         loader = re.search(_LOADER, start)
@@ -49,20 +54,22 @@ def find_obstacle(path: str) -> Obstacle | None:
     if _forbids_programs(path):
         cure = "copy it to another disk" + f", or run it with `{words[0]} {path}`" * bool(words)
         return Obstacle(f"the disk {_mount_point(path)} is mounted with noexec", cure)
-    return _interpreter_problem(path, *words) if words else None
+    return _interpreter_problem(path, search, *words) if words else None
 
 
-def _interpreter_problem(path: str, interpreter: str, argument: str = "") -> Obstacle | None:
+def _interpreter_problem(path: str, search: Search, interpreter: str, argument: str = "") -> Obstacle | None:
     cure = f"install it, or correct the first line of {path}"
     if not os.path.exists(interpreter):
         return Obstacle(f"there is no {interpreter}, which its first line names", cure)
     if not os.access(interpreter, os.X_OK) or os.path.isdir(interpreter):
         return Obstacle(f"{interpreter}, which its first line names, is not a program", cure)
-    if os.path.basename(interpreter) == "env" and argument:
-        options = re.match(r"(?:-\S+\s+|\w+=\S*\s+)*", argument)
+    if os.path.basename(interpreter) == "env":
+        if not argument:
+            return Obstacle("its first line names env, but no interpreter", cure, starts=True)
+        options = re.match(r"(?:-[uC]\s+\S+\s+|-\S+\s+|\w+=\S*\s+)*", argument)
         program = argument[options.end() if options else 0 :]
         program = program.split()[0] if argument.startswith("-") and program else program
-        if program and which(program) is None:
+        if program and search(program) is None:
             return Obstacle(f"there is no {program} in PATH, which its first line names", cure, starts=True)
     return None
 

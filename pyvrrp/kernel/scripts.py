@@ -45,7 +45,7 @@ class ScriptFiles:
         if not _has_permission(status, uid, gid, 1):
             reason = f"{path} may not be executed by {_user(uid)} (mode {stat.S_IMODE(status.st_mode):04o})"
             return Finding(refused=reason, cure=_let_run(real, status, uid, gid), weakness=weakness)
-        if (obstacle := find_obstacle(real)) is not None:
+        if (obstacle := find_obstacle(real, lambda name: _search(name, uid, gid))) is not None:
             reason = f"{path} cannot run: {obstacle.reason}"
             if obstacle.starts:
                 return Finding(failing=reason, cure=obstacle.cure, weakness=weakness)

@@ -45,7 +45,7 @@ def count_addresses(loaded: Loaded) -> Loaded:
             effect = "the others are added and removed too, but not advertised"
             cure = "move them to virtual_ipaddress_excluded on all directors"
             place, kind = places[instance.name], ProblemClass.GENERAL
-            found.append(ConfigProblem(place, Severity.WARNING, message, effect, cure, kind))
+            found.append(ConfigProblem(place, Severity.WARNING, message, effect, cure, kind, minor=True))
     return loaded.with_problems(found)
 
 

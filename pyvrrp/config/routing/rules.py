@@ -192,7 +192,7 @@ class _Reader(LineReader):
             fields["priority"] = priorities.take(version)
             line, message, effect = words.statement.line, "the rule has no preference", f"it gets {fields['priority']}"
             suggestion = "add `preference N`: it decides the order of the rules"
-            words.problems.warning(line, message, effect, suggestion=suggestion)
+            words.problems.warning(line, message, effect, suggestion=suggestion, minor=True)
         everything: Interface = IPv6Interface("::/0") if version == 6 else IPv4Interface("0.0.0.0/0")
         for name, prefix in self.prefixes.items():
             fields[name] = everything if isinstance(prefix, str) else prefix

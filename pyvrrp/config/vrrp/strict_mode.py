@@ -49,7 +49,7 @@ def strict_values(
     if unicast:
         message = "unicast advertisements are not part of the VRRP standard"
         effect = "they are sent; keepalived 2.4 refuses them on interfaces that support multicast"
-        problems.add(lines["unicast_peer"], Severity.WARNING, message, effect)
+        problems.add(lines["unicast_peer"], Severity.WARNING, message, effect, minor=True)
     return changed
 
 

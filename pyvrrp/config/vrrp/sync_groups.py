@@ -52,14 +52,14 @@ def build_sync_groups(
         if not found:
             message = f"sync group {name} has no members"
             suggestion = "list its instances in a block `group { … }`" if members is None else None
-            problems.error(block.line, message, "it is ignored", suggestion=suggestion)
+            problems.error(block.line, message, "it is ignored", suggestion=suggestion, minor=members is not None)
             continue
         if len(found) == 1:
             # Such a group can be useful for its scripts, mails and trackers.
             is_used = any(child.word not in ("group", *WEIGHTS) for child in block.children)
             severity = Severity.NOTICE if is_used else Severity.WARNING
             message, effect = f"sync group {name} has only one member", "there is nothing to synchronise"
-            problems.add(block.line, severity, message, effect, kind=ProblemClass.GENERAL, harmless=is_used)
+            problems.add(block.line, severity, message, effect, kind=ProblemClass.GENERAL, harmless=is_used, minor=True)
         values = scalars(block)
         group = SyncGroup(
             name=name,

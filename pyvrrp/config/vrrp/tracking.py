@@ -136,9 +136,9 @@ def read_tracked_interfaces(
             if options and not is_default:
                 severity, effect = Severity.ERROR, f"the line is ignored: if {name} is down, {owner} is in FAULT"
             kind, suggestion = ProblemClass.GENERAL, "delete the line"
-            problems.add(line.line, severity, message, effect, word=0, kind=kind, suggestion=suggestion)
+            problems.add(line.line, severity, message, effect, word=0, kind=kind, suggestion=suggestion, minor=True)
         elif name in tracked:
-            problems.error(line.line, f"{name} is repeated", "the line is ignored", word=0)
+            problems.error(line.line, f"{name} is repeated", "the line is ignored", word=0, minor=True)
         else:
             uses.append(InterfaceUse(name, problems.source.span(line.line, 0), f"track_interface of {owner}"))
             found = _read_weight(line, (0, False), WEIGHT_MAX, problems)

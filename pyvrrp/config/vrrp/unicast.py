@@ -53,5 +53,5 @@ def check_missing_peers(name: str, lines: Mapping[str, Line], problems: Problems
     message, suggestion = f"`{word}` needs unicast peers", "on both directors, list the other one in unicast_peer"
     effect = f"{name} stays in FAULT (unicast_fault_no_peer)" if fault else f"advertisements of {name} are multicast"
     kind = ProblemClass.OK if fault else ProblemClass.GENERAL
-    problems.warning(lines[word], message, effect, kind=kind, suggestion=suggestion)
+    problems.warning(lines[word], message, effect, kind=kind, suggestion=suggestion, minor=not fault)
     return fault

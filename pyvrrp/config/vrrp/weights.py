@@ -36,7 +36,7 @@ def drop_owner_weights(
             if one.weight:
                 fixed = f"{owner.name} has priority {owner.priority}, which never changes"
                 message = f"{kind} {one.name} has a weight, but {fixed}"
-                problems.warning(block.line, message, "the weight is ignored")
+                problems.warning(block.line, message, "the weight is ignored", minor=True)
         if lines:
             changes[kind] = tuple(replace(one, weight=0) for one in lines)
     return replace(group, **changes)
@@ -82,9 +82,10 @@ def _without_weights(instance: VrrpInstance, reason: str, block: Statement, prob
             elif kind is Tracker.FILE and one.weight == DEFAULT_FILE_WEIGHT:
                 effect = "weight 0 is used: a number other than 0 puts the instance into FAULT"
                 kept.append(replace(one, weight=0))
+            is_tracked = bool(kept) and kept[-1].name == one.name
             suggestion = f"move {kind} to the sync group, or write weight 0" if "others" in reason else None
             message = f"{kind} {one.name} of {instance.name} has a weight, but {reason}"
-            problems.warning(last_line(block, kind), message, effect, suggestion=suggestion)
+            problems.warning(last_line(block, kind), message, effect, suggestion=suggestion, minor=is_tracked)
         if len(kept) != len(lines) or tuple(kept) != lines:
             changes[kind] = tuple(kept)
     return replace(instance, **changes) if changes else instance  # type: ignore[arg-type]
@@ -104,7 +105,9 @@ def _merge(instance: VrrpInstance, group: SyncGroup, block: Statement, problems:
                 message = f"{group.name} and its member {instance.name} both track {one.name}"
                 # keepalived reports only interfaces.
                 class_ = ProblemClass.GENERAL if kind is Tracker.INTERFACE else ProblemClass.OK
-                problems.warning(last_line(block, kind), message, "the weight in the group is used", kind=class_)
+                problems.warning(
+                    last_line(block, kind), message, "the weight in the group is used", kind=class_, minor=True
+                )
             if not is_own:  # the interface of the instance is always tracked
                 lines[one.name] = one
         changes[kind] = tuple(lines.values())

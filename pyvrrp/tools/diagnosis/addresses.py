@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import groupby
 from typing import Final
 
 from pyvrrp.config.language.arguments import parse_address, read_host
 from pyvrrp.config.language.source import Line
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.net import Address
+from pyvrrp.lazy_dataclasses import replace
+from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.net import Address, Network
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 
@@ -27,13 +31,18 @@ _HOSTS: Final = ("unicast_peer", "virtual_ipaddress", "virtual_ipaddress_exclude
 
 def static_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Virtual addresses that the daemon also adds at its start."""
-    static = {one.address for one in case.config.static_ipaddress}
+    static = {_on_link(one) for one in case.config.static_ipaddress}
     for instance in case.instances if static else ():
-        if both := [one.address for one in instance.addresses if one.address in static]:
+        if both := [one.address for one in instance.addresses if _on_link(one) in static]:
             message = f"static_ipaddress has {_names(both)}, too"
             effect = "both directors have the address at the same time"
             line = case.line(instance, "virtual_ipaddress", "virtual_ipaddress_excluded")
             yield case.problem(line, message, effect, "delete it in static_ipaddress")
+
+
+def _on_link(address: VirtualAddress) -> tuple[Address, str]:
+    """What must be unique. Each link can have the same link-local address."""
+    return address.address, address.dev if address.address.is_link_local else ""
 
 
 def missing_lengths(case: Case) -> Iterator[ConfigProblem]:
@@ -81,7 +90,8 @@ def foreign_owners(case: Case) -> Iterator[ConfigProblem]:
             message = f"{name} is only for the address owner, but {listing(foreign)} {are} of this machine"
             effect = "the instance becomes MASTER at once, even if there is another master"
             cure = f"{'use' if written else 'write'} a priority of at most {PRIORITY_MAX}"
-            yield case.problem(case.line(instance, "priority" if written else "state"), message, effect, cure, word=1)
+            line = case.line(instance, "priority" if written else "state")
+            yield case.problem(line, message, effect, cure, word=1)
 
 
 def own_as_virtual(case: Case) -> Iterator[ConfigProblem]:
@@ -96,12 +106,52 @@ def own_as_virtual(case: Case) -> Iterator[ConfigProblem]:
                 yield case.problem(line, message, effect, cure, word=0, check="own-address")
 
 
+def misplaced_addresses(
+    case: Case, instance: VrrpInstance, subnets: Mapping[str, Sequence[Network]]
+) -> dict[Address, tuple[str, str]]:
+    """The VIPs that are in the subnet of another device than their own. For each: its device, and the other one."""
+    parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
+    connected = {name for name, device in case.host.devices.items() if device.is_asked}
+    found = {}
+    for vip in (vip for vip in instance.addresses if not vip.address.is_link_local):
+        device = parents.get(vip.dev, vip.dev)
+        near = [name for name, networks in subnets.items() if any(vip.address in net for net in networks)]
+        others = [name for name in near if name in connected]
+        if device in connected and device not in near and others:
+            found[vip.address] = device, others[0]
+    return found
+
+
+def wrong_interfaces(case: Case) -> Iterator[ConfigProblem]:
+    """VIPs on one device while another device has their subnet."""
+    subnets = case.subnets
+    for instance in case.instances:
+        misplaced = misplaced_addresses(case, instance, subnets)
+        for (device, right), group in groupby(misplaced, misplaced.__getitem__):
+            vips = list(group)
+            if case.host.find_bridge(device) or (vips[0].version == 4 and not subnets[device]):
+                continue  # other examinations name the port of a bridge, and an interface without an address
+            message = f"{_names(vips)} {'is' if len(vips) == 1 else 'are'} in the subnet of {right}, not of {device}"
+            effect = f"clients on {right} are not served reliably"
+            if device == instance.interface and {vip.address for vip in instance.virtual_ipaddress} <= set(vips):
+                effect += f", and a director that advertises on {right} becomes master, too"
+                line = case.line(instance, "interface")
+                cure = f"write `interface {right}`. If {device} is meant for the advertisements, add `dev {right}`"
+                cure += " to the address"
+                problem = case.problem(line, message, effect, word=1, check="interface-subnet")
+            else:
+                line, cure = case.line_of_address(instance, vips[0]), f"write `dev {right}` after the address"
+                problem = case.problem(line, message, effect, word=0, check="interface-subnet")
+            yield replace(problem, suggestion=cure)  # only this director needs it
+
+
 def other_subnets(case: Case) -> Iterator[ConfigProblem]:
     """Addresses with a shorter prefix than the subnet of their device, and those outside of its subnets."""
     subnets = case.subnets
     for instance in case.instances:
         parents = {vmac.name: instance.interface for vmac in instance.vmacs}
         outside: dict[str, list[Address]] = {}
+        misplaced = misplaced_addresses(case, instance, subnets)
         for one in instance.addresses:
             device, network = parents.get(one.dev, one.dev), one.interface.network
             same = [net for net in subnets.get(device, ()) if net.version == network.version and net.num_addresses > 1]
@@ -111,6 +161,8 @@ def other_subnets(case: Case) -> Iterator[ConfigProblem]:
                 effect = f"a MASTER looks for all machines in {network} on {device}, and does not reach the others"
                 line = case.line_of_address(instance, one.address)
                 yield case.problem(line, message, effect, f"write {one.address}/{max(lengths)}", word=0)
+            elif one.address in misplaced:
+                continue
             elif not lengths and network.num_addresses > 1 and any(not net.is_link_local for net in same):
                 outside.setdefault(device, []).append(one.address)
         for device, found in outside.items():

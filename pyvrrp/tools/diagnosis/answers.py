@@ -56,24 +56,39 @@ class Probe:
     real: Address
     device: str
     source: Address
-    """Of the virtual server, outside of the real server's network."""
+    """The address of the virtual server."""
     gateway: Address
     """What the real server's default route should be."""
+    is_one_armed: bool = False
+    """`source` is in the real server's network."""
 
 
 def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
+    """Real servers with NAT whose default gateway is not the master."""
     found = list(probes(case))
     if not found:
         return
     wrong: dict[Address, list[str]] = {}
+    waiting = {real for (_, real), clients in half_open_connections().items() if clients >= CONNECTIONS}
+    waiting |= _unanswered(case)
     for probe, lost in zip(found, asyncio.run(_all_lost(found)), strict=True):
-        if lost:
+        # A server answers a ping from its own network without a gateway. Then only the clients show the fault.
+        if lost or (probe.is_one_armed and probe.real in waiting):
             wrong.setdefault(probe.gateway, []).append(str(probe.real))
     for gateway, servers in wrong.items():
         message = f"answers to clients do not come back through this machine from the real server {', '.join(servers)}"
         command = f"ip {'-6 ' if gateway.version == 6 else ''}route replace default via {gateway}"
         where = f"the real server {', '.join(servers)}"
-        yield finding("return-path", message, "clients drop them", command, machine=where)
+        hint = f"its default gateway must be {gateway}. Clients in its own network need DR instead of NAT"
+        yield finding("return-path", message, "clients drop them", command, hint=hint, machine=where)
+
+
+def _unanswered(case: Case) -> set[Address]:
+    """The real servers of the virtual servers whose clients get no answer, as the daemon has noticed."""
+    shown = () if case.status is None else case.status.virtual_servers
+    names = {server.address for server in shown if server.unanswered is not None}
+    servers = (server for server in case.config.virtual_servers if str(server.key.endpoint) in names)
+    return {real.endpoint.address for server in servers for real in server.real_servers}
 
 
 def probes(case: Case) -> Iterator[Probe]:
@@ -90,12 +105,12 @@ def probes(case: Case) -> Iterator[Probe]:
                 continue
             device = None if route is None or route.gateway is not None else host.devices.get(route.device)
             near = [] if device is None else [held for held in device.addresses if address in held.network]
-            if device is None or not near or device.loopback or any(source in held.network for held in near):
+            if device is None or not near or device.loopback:
                 continue
             seen.add(address)
             # After a failover, only a virtual address is still on the master.
             gateway = min((held.ip for held in near), key=lambda ip: ip not in virtual_addresses)
-            yield Probe(address, device.name, source, gateway)
+            yield Probe(address, device.name, source, gateway, any(source in held.network for held in near))
 
 
 async def _all_lost(found: list[Probe]) -> list[bool]:
@@ -104,7 +119,7 @@ async def _all_lost(found: list[Probe]) -> list[bool]:
     async def lost(probe: Probe) -> bool:
         """Whether only requests from an address of the same network are answered."""
         async with slots:
-            return await _answers(probe, None) and not await _answers(probe, probe.source)
+            return not probe.is_one_armed and await _answers(probe, None) and not await _answers(probe, probe.source)
 
     return await asyncio.gather(*map(lost, found))
 

@@ -135,7 +135,9 @@ class Case:
         *,
         word: int | None = None,
         check: str = "configuration",
+        minor: bool = False,
     ) -> ConfigProblem:
         """What is wrong with a line of the file, or with one of its words."""
         cure = None if cure is None else printable(for_both(cure, line.text))
-        return ConfigProblem(self.span(line, word), severity, printable(message), printable(effect), cure, check=check)
+        place = self.span(line, word)
+        return ConfigProblem(place, severity, printable(message), printable(effect), cure, check=check, minor=minor)

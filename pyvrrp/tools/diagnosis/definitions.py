@@ -79,4 +79,4 @@ def mail_addresses(case: Case) -> Iterator[ConfigProblem]:
         at = next((at for at, word in enumerate(line.words) if word.endswith((",", ";"))), None)
         if at is not None:
             message, cure = f"`{line.words[at]}` is not a mail address", f"delete the `{line.words[at][-1]}`"
-            yield case.problem(line.line, message, "the mail server refuses it", cure, word=at)
+            yield case.problem(line.line, message, "the mail server refuses it", cure, word=at, minor=True)

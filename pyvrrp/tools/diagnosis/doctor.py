@@ -21,7 +21,7 @@ from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.daemon.configuration import start_status
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.options import DEFAULT_CONFIG
-from pyvrrp.errors import ConfigProblem, KernelError, ProblemClass, Severity
+from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.netns import namespace_path, visit
 from pyvrrp.lazy_dataclasses import replace
@@ -33,7 +33,7 @@ from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import listed
-from pyvrrp.terminal import printable
+from pyvrrp.terminal import printable, protect, unprotect
 from pyvrrp.tools.diagnosis import load_balancing
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.case import Case
@@ -58,6 +58,7 @@ from pyvrrp.tools.diagnosis.programs import clock, network_services, others, ser
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
+from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.units import SECOND
 
 _SHORTEST: Final = 0.2
@@ -112,7 +113,7 @@ def check_director(
         if neighborhood is not None:
             wanted = min(LONGEST, 2.5 * max(SECOND, *(one.advert_int for one in case.instances)) / SECOND)
             seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
-            with _said(f"Listening for other directors on the network, for {seconds:.0f} seconds …"):
+            with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
                 heard = hear(case, neighborhood, max(_SHORTEST, seconds))
             case.host = replace(case.host, heard=heard)
         found = [*diagnose(case, NETWORK), *found, *unchecked(unread, f"pyvrrp doctor {quote(path)}")]
@@ -140,10 +141,10 @@ def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, 
 
 def _of_file(case: Case) -> Iterator[ConfigProblem]:
     """What `pyvrrp check` says. `missing_interfaces` adds commands to what it says of these."""
-    found = [one for one in (*case.loaded.problems, *diagnose(case, EXAMINATIONS)) if not (one.harmless or one.device)]
+    found = [replace(one, minor=is_minor(one)) for one in case.loaded.problems]
+    found = [one for one in (*found, *diagnose(case, EXAMINATIONS)) if not (one.harmless or one.device)]
     for one in map(with_command, summarize(found)):
-        is_advice = one.kind is ProblemClass.SECURITY and one.severity is Severity.WARNING  # clients are served
-        yield replace(one, severity=Severity.NOTICE) if is_advice else one
+        yield replace(one, severity=Severity.NOTICE) if one.minor else one
 
 
 def running_config(netns: str | None) -> str | None:
@@ -218,16 +219,20 @@ def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
 
 
 @contextmanager
-def _said(text: str) -> Iterator[None]:
-    """Show on a terminal what the `with` block waits for."""
-    if not sys.stderr.isatty():
+def _progress(text: str) -> Iterator[None]:
+    """Show on a terminal what the `with` block waits for, and erase it afterwards."""
+    width = _width(sys.stderr)
+    if width is None:
         yield
         return
-    print(text, end="", file=sys.stderr, flush=True)  # noqa: T201
+    line = text[: width - 1]  # a wrapped line could not be erased
+    print(line, end="", file=sys.stderr, flush=True)  # noqa: T201
     try:
         yield
     finally:
-        print("\r\x1b[K", end="", file=sys.stderr, flush=True)  # noqa: T201
+        unprotect(sys.stderr)
+        print(f"\r{' ' * len(line)}\r", end="", file=sys.stderr, flush=True)  # noqa: T201
+        protect(sys.stderr)
 
 
 def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, *, json_output: bool) -> int:
@@ -306,19 +311,21 @@ def _cure(one: ConfigProblem, room: int) -> Iterator[str]:
         yield command
 
 
-def _answer(findings: Iterable[ConfigProblem], goal: str, successor: Successor | None) -> str:
+def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None) -> str:
     """Is this machine ready, and would somebody take over?"""
     answer = _readiness(findings, goal)
     return answer if successor is None else f"{answer.removesuffix('.')}{successor.ending}"
 
 
-def _readiness(findings: Iterable[ConfigProblem], goal: str) -> str:
+def _readiness(findings: Sequence[ConfigProblem], goal: str) -> str:
     counts = Counter(_LABELS[one.severity] for one in findings)
     number = counts[PROBLEM]
     if number:
         return f"{number} problems must be corrected." if number > 1 else "One problem must be corrected."
     if counts[UNCHECKED]:
         return "No problem was found, but not everything was checked."
+    if any(found.check == "tracker" for found in findings):
+        return "No problem was found, but a tracker fails."
     return f"This machine is ready for {goal}." if goal else "No problem was found."
 
 

@@ -37,6 +37,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     addresses.missing_lengths,
     addresses.foreign_owners,
     addresses.own_as_virtual,
+    addresses.wrong_interfaces,
     addresses.other_subnets,
     addresses.impossible_hosts,
     definitions.idle_files,

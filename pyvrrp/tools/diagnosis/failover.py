@@ -48,7 +48,7 @@ def unused_passwords(case: Case) -> Iterator[ConfigProblem]:
         lines = {line.word: line.line for block in blocks for line in block.children}
         if "auth_pass" in lines and "auth_type" not in lines and one.auth_hmac is None:
             cure = "write `auth_type PASS` before it" if one.version == 2 else "delete the block"
-            yield case.problem(lines["auth_pass"], "auth_pass needs auth_type", UNSIGNED, cure, word=0)
+            yield case.problem(lines["auth_pass"], "auth_pass needs auth_type", UNSIGNED, cure, word=0, minor=True)
 
 
 def tracked_weights(instance: VrrpInstance) -> list[tuple[str, int]]:
@@ -150,7 +150,7 @@ def quick_takeovers(case: Case) -> Iterator[ConfigProblem]:
         message = f"keep_state_on_restart has no effect on {quick.name}, because its advert_int is {interval}"
         effect = "`systemctl restart` moves its addresses to the other director"
         cure = "use `pyvrrp restart`, which moves no address, or write `advert_int 1` on both directors"
-        yield case.problem(case.line("global_defs", "keep_state_on_restart"), message, effect, cure)
+        yield case.problem(case.line("global_defs", "keep_state_on_restart"), message, effect, cure, minor=True)
 
 
 # ---- What moves with the addresses: units, connections, and what the cloud knows.
@@ -198,7 +198,7 @@ def copied_connections(case: Case) -> Iterator[ConfigProblem]:
         yield case.problem(case.line(one, "keep_connections"), message, effect, cure, Severity.NOTICE)
     for one in keeping[1:]:
         message = f"{keeping[0].name} has keep_connections already, and copies all connections of this machine"
-        yield case.problem(case.line(one, "keep_connections"), message, "ignored", "delete the line")
+        yield case.problem(case.line(one, "keep_connections"), message, "ignored", "delete the line", minor=True)
 
 
 def cloud_settings(case: Case) -> Iterator[ConfigProblem]:
@@ -231,4 +231,4 @@ def cloud_settings(case: Case) -> Iterator[ConfigProblem]:
         elif answer[1]:
             message = f"other users than the owner can read {file}"
             effect = "everybody who knows the token can change all that belongs to its project"
-            yield case.problem(line, message, effect, f"chmod go-rwx {file}")
+            yield case.problem(line, message, effect, f"chmod go-rwx {file}", minor=True)

@@ -39,7 +39,9 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
                 block = real_server(case, server, address)
                 line = last_line(block, *_METHOD)
                 line = case.line(server, *_METHOD) if line is block.line else line
-                yield case.problem(line, message, "the connections of these clients fail", cure)
+                effect = "the connections of these clients fail; other clients need the VIP as the server's gateway"
+                has_router = address.version in case.host.default_routes
+                yield case.problem(line, message, effect, cure, minor=has_router)
                 break
 
 

@@ -149,7 +149,9 @@ def calls_of_one_proxy(case: Case) -> Iterator[ConfigProblem]:
         if server.persistence_engine == "sip" and not server.flags & ServiceFlag.ONE_PACKET:
             message = "persistence_engine sip without `ops`"
             effect = "all calls that come from one address and port, such as those of a provider, go to one real server"
-            yield case.problem(case.line(server, "persistence_engine"), message, effect, "write `ops` in this block")
+            yield case.problem(
+                case.line(server, "persistence_engine"), message, effect, "write `ops` in this block", minor=True
+            )
     for server in case.config.virtual_servers:
         if server.persistence_engine is not None and not server.persistence_timeout:
             message = f"persistence_engine {server.persistence_engine} without persistence_timeout"

@@ -242,3 +242,9 @@ def test_the_name_of_a_fifo_behind_its_script() -> None:
         "delete `/run/x`: the script gets the name of the FIFO by itself",
         'put the whole command in quotes: `vrrp_notify_fifo_script "/prog --fifo /run/x"`',
     ]
+
+
+def test_a_missing_interpreter_comes_before_a_weak_mode() -> None:
+    finding = Finding(failing="/prog cannot run: no python2", weakness=Weakness("/prog", "is owned by a", "chown"))
+    text = INSTANCE % "notify_master /prog"
+    assert "it always fails" in [problem.effect for problem in judge(text, Machine(finding))]

@@ -126,3 +126,11 @@ def test_the_command_that_lets_a_script_run(script: Path) -> None:
     assert found.cure is not None
     subprocess.run(["sh", "-c", found.cure], check=True)
     assert ScriptFiles().inspect(str(script), 0, 0) == Finding(weakness=found.weakness)
+
+
+def test_env_without_an_interpreter(script: Path) -> None:
+    """It would run the script again and again, so this test does not start it."""
+    script.write_text("#!/usr/bin/env\n")
+    found = find_obstacle(str(script))
+    assert found is not None
+    assert "no interpreter" in found.reason

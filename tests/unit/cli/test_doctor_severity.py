@@ -1,0 +1,94 @@
+"""For `pyvrrp doctor`, a line that is only odd is a notice."""
+
+from __future__ import annotations
+
+import sys
+from dataclasses import replace
+
+import pytest
+
+from pyvrrp.errors import Severity
+from pyvrrp.terminal import protect, unprotect
+from pyvrrp.tools.diagnosis import addresses, doctor
+from tests.unit.cli.examined import case_of, examine
+from tests.unit.cli.test_doctor import ETH1, HOST, pool, web
+
+SCRIPT = "vrrp_script chk {\nscript /bin/check\n%s\n}\n"
+TRACK = "track_script {\n%s\n}"
+
+
+def severities(conf: str) -> set[Severity]:
+    case = case_of(conf, HOST)
+    assert {problem.severity for problem in (*case.loaded.problems, *examine(conf))} & {
+        Severity.ERROR,
+        Severity.WARNING,
+    }
+    return {found.severity for found in doctor._of_file(case)}
+
+
+@pytest.mark.parametrize(
+    "conf",
+    [
+        web() + "vrrp_sync_group g {\ngroup {\nweb\n}\n}\n",
+        web() + "}\n",
+        web() + "global_defs {\nnotification_email {\n}\nlvs_id a\nsmtp_connection_timeout 3\nvendor_extension 1\n}\n",
+        web() + "global_defs {\nnotification_email {\na@example.org, b@example.org\n}\n}\n",
+        web(more="state MASTER\npriority 100\nnopreempt\npreempt_delay 5"),
+        web(more="state SLAVE"),
+        web(more="unicast_src_ip 192.0.2.1"),
+        web(more="authentication {\nauth_pass 1111\n}"),
+        web(more="virtual_rules {\nfrom 192.0.2.10 table 5\n}"),
+        SCRIPT % "fail 2" + web(more=TRACK % "chk"),
+        web() + pool("DR").replace("lb_algo rr", "lb_algo loadbalance"),
+    ],
+)
+def test_an_odd_line_is_a_notice(conf: str) -> None:
+    assert severities(conf) == {Severity.NOTICE}
+
+
+@pytest.mark.parametrize(
+    "conf",
+    [
+        web(more=TRACK % "missing"),
+        web(more="track_scrpit {\nchk\n}"),
+        web(more="192.0.2.11/24"),
+        web(more="unicast_src_ip 192.0.2.1\nunicast_fault_no_peer"),
+        web(more="priorty 150"),
+        SCRIPT % "weight -20" + web(more="nopreempt\n" + TRACK % "chk"),
+        web() + pool("dr"),
+    ],
+)
+def test_a_harmful_line_is_a_problem(conf: str) -> None:
+    assert severities(conf) & {Severity.ERROR, Severity.WARNING}
+
+
+@pytest.mark.parametrize(
+    ("conf", "cure"),
+    [
+        (web().replace("eth0", "eth1"), "write `interface eth0`"),
+        (web("192.0.2.10").replace("eth0", "eth1"), "write `interface eth0`"),
+        (web("192.0.2.10/24\n10.0.0.10/24"), "write `dev eth1` after the address"),
+        (web("192.0.2.10/24 dev eth0").replace("interface eth0", "interface eth1"), None),
+        (web("192.0.2.10/32 dev lo"), None),
+    ],
+)
+def test_a_vip_in_the_subnet_of_another_interface(conf: str, cure: str | None) -> None:
+    found = examine(conf, HOST, (addresses.wrong_interfaces, addresses.other_subnets))
+    assert [str(problem.suggestion).partition(".")[0] for problem in found] == ([cure] if cure else [])
+
+
+@pytest.mark.parametrize(
+    ("address", "device", "conflicts"), [("fe80::1", "eth1", 0), ("fe80::1", "eth0", 1), ("fd00::1", "eth1", 1)]
+)
+def test_each_link_can_have_the_same_link_local_address(address: str, device: str, conflicts: int) -> None:
+    conf = web(f"{address}/64", "version 3") + f"static_ipaddress {{\n{address}/64 dev {device}\n}}\n"
+    assert len(examine(conf, replace(HOST, devices={"eth1": ETH1}), (addresses.static_addresses,))) == conflicts
+
+
+def test_the_progress_line_is_erased(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(doctor, "_width", lambda _: 8)
+    protect(sys.stderr)
+    with doctor._progress("Listening"):
+        pass
+    unprotect(sys.stderr)
+    assert capsys.readouterr().err == "Listeni\r       \r"
