@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pyvrrp.cli.new_program import TESTING, check_release, replace_program
-from pyvrrp.cli.reload import ask_for_reload, print_plan, print_wrapped
-from pyvrrp.cli.show import REFUSED, fail, print_error
+from pyvrrp.cli.reload import ask_for_reload, print_plan
+from pyvrrp.cli.show import REFUSED, fail, print_error, say
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,
     ControlError,
@@ -30,9 +30,9 @@ def restart(
             assert isinstance(answer, dict)
             if planned.applied is False:
                 return print_error(f"the restart would be refused: {'; '.join(planned.problems)}", REFUSED)
-            print_wrapped(f"{answer['program']} can take over.")
+            say(f"{answer['program']} can take over.")
         else:
-            print_wrapped(replace_program(daemon))
+            say(replace_program(daemon))
     except ControlError as error:
         return fail(error)
     return 0

@@ -434,3 +434,18 @@ def test_established_connections_survive_a_failover(tmp_path: Path) -> None:
             )
             assert "backup sync" not in bed.directors["d2"].run("ipvsadm", "-L", "--daemon")
         assert "-" not in bed.asked(3)
+
+
+@pytest.mark.parametrize(
+    "name", ["net.ipv4.ip_forward", "net.ipv4.conf.eth1.forwarding", "net.ipv6.conf.all.forwarding"]
+)
+def test_show_names_disabled_forwarding(nat: TrafficBed, name: str) -> None:
+    family = "inet6" if "ipv6" in name else "inet"
+    director, daemon = nat.directors["d1"], nat.daemons["d1"]
+    nat.reload(virtual(pool(family=family), family=family))
+    assert daemon.show()["lvs"]["disabled_forwarding"] == []
+    director.set_sysctls(f"{name}=0")
+    try:
+        assert daemon.show()["lvs"]["disabled_forwarding"] == [name]
+    finally:
+        director.set_sysctls(f"{name}=1")

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import json
+from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import OURS, pyvrrp, show
+from tests.topology.daemons import KEEPALIVED, OURS, pyvrrp, show
 from tests.topology.lab import Lab, instance
 
 pytestmark = pytest.mark.root
@@ -65,3 +66,20 @@ def test_a_new_director_with_a_fault_finds_the_master(lab: Lab) -> None:
         return [(one["address"], one["is_there"]) for one in lab.daemons["d2"].show()["other_directors"] or ()]
 
     lab.until(lambda: known() == [(lab.address("d1"), True)], within=40, what="d2 knows d1")
+
+
+@pytest.mark.keepalived
+def test_no_failover_to_a_keepalived_whose_check_has_failed(lab: Lab, tmp_path: Path) -> None:
+    """Only its advertisements show it."""
+    health = tmp_path / "runs"
+    health.touch()
+    for name, program, priority, command in (("d1", KEEPALIVED, 101, f"-e {health}"), ("d2", OURS, 100, "1")):
+        script = f'vrrp_script web {{\n script "/usr/bin/test {command}"\n interval 1\n weight 2\n user root\n}}\n'
+        lab.start(name, program, script, instance(priority=priority, more="track_script {\n web\n }"))
+    lab.until(lambda: lab.daemons["d2"].instance("VI_1")["master_priority"] == 103, what="d2 follows d1")
+    health.unlink()
+    text = "track_script web probably failed there: its priority fell from 103 to 101"
+    lab.until(lambda: f"may take over, but {text}" in first_lines(lab, "d2"), what="d2 knows why it is master")
+    done = pyvrrp("failover", "--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock")
+    assert (done.returncode, text in done.stderr) == (1, True)
+    assert lab.daemons["d2"].instance("VI_1")["failover"] == "off"

@@ -16,17 +16,18 @@ from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
 from pyvrrp.errors import Severity
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.layout import Style
-from pyvrrp.observe.others import infer_failures
+from pyvrrp.observe.others import OtherServer, infer_failures
 from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Host
+from pyvrrp.tools.diagnosis.finding import finding, merged
 from pyvrrp.tools.diagnosis.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.files import source
-from tests.unit.observe.pictures import NOW, OTHER, PICTURE, READY
+from tests.unit.observe.pictures import NOW, OTHER, PICTURE, READY, SERVER, SERVICE
 from tests.unit.observe.test_summary import ALONE, HEARD, of
 
 GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
@@ -167,3 +168,16 @@ def test_nat_without_forwarding() -> None:
     backup = [one.text for one in summarize(replace(of(BACKUP), lvs=lvs))]
     assert backup[0].startswith("After a takeover, clients would get no answer")
     assert backup[1] == "192.0.2.1 has 192.0.2.10."
+
+
+def test_the_other_director_has_no_healthy_real_server() -> None:
+    down = OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=SERVER.address, is_up=False)
+    status = replace(of(MASTER, other_directors=(replace(OTHER, servers=(down,)),)), lvs=PICTURE.lvs)
+    assert first(status)[0].endswith(f"but virtual_server TCP {SERVICE.address} has no healthy real server there.")
+    assert takeover_status_of(status) == 13
+
+
+def test_doctor_names_each_split_brain() -> None:
+    """IPv4 and IPv6 have the same command."""
+    found = [finding("two-masters", f"{name} has several masters", "", "pyvrrp doctor k.conf") for name in ("v4", "v6")]
+    assert list(merged([*found, found[0]])) == found
