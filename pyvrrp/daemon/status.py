@@ -22,6 +22,7 @@ from pyvrrp.observe.control import (
     status_line,
 )
 from pyvrrp.observe.status import DaemonSnapshot, Status, WorkerSnapshot
+from pyvrrp.version import own_commit
 
 _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
 """The field of `Status` for each role's snapshot."""
@@ -124,6 +125,7 @@ class StatusReader:
         return DaemonSnapshot(
             pid=self._pid,
             version=__version__,
+            commit=own_commit(),
             started=self._started,
             config_file=self._options.config_file,
             pid_file=self._pid_file,
