@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import ctypes
 import os
 import signal
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
@@ -156,3 +158,53 @@ def test_a_suspended_worker_loses_the_address(director: Director) -> None:
     os.kill(suspended, signal.SIGSTOP)
     lab.until_master("d2")
     assert not os.path.exists(f"/proc/{suspended}")
+
+
+@contextmanager
+def hanging(pid: int) -> Iterator[None]:
+    """Block a process with ptrace(2). As with a hang in the kernel, its parent notices neither this nor its death."""
+    ptrace, seize, interrupt, detach = ctypes.CDLL(None).ptrace, 0x4206, 0x4207, 17
+    assert ptrace(seize, pid, None, None) == ptrace(interrupt, pid, None, None) == 0
+    os.waitpid(pid, 0)
+    try:
+        yield
+    finally:
+        if ptrace(detach, pid, None, None):  # it was killed
+            os.waitpid(pid, 0)
+
+
+AH = "authentication {\n auth_type AH\n auth_pass secret\n }"
+
+
+@pytest.mark.parametrize(
+    ("vip", "more"),
+    [(VIP, "use_vmac"), (VIP, AH), ("2001:db8::100", "")],
+    ids=["vmac", "ah", "ipv6"],
+)
+def test_a_hanging_worker_loses_all_when_the_backup_takes_over(lab: Lab, vip: str, more: str) -> None:
+    vips = (f"{vip}/24",) if vip == VIP else ("fe80::100/64", f"{vip}/64")
+    rule = "virtual_rules {\n from 192.0.2.100 table 7\n }"
+    settings = {"vips": vips, "more": f"{more}\n{rule}"} | ({"version": 2, "interval": 1} if more == AH else {})
+    lab.start("d1", OURS, instance(priority=150, **settings))
+    lab.until_master("d1", vip)
+    lab.start("d2", OURS, instance(priority=100, **settings))
+    lab.until_backup("d2")
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
+    with hanging(int((lab.directory / "d1.vrrp.pid").read_text())):
+        lab.until_logged("d1", "vrrp worker hangs, and another director has taken over; killing it")
+        lab.until_logged("d1", f"removed {vips[-1]} from")
+        lab.until_master("d1", vip)
+    assert "from 192.0.2.100" in lab.hosts["d1"].run("ip", "rule")
+
+
+def test_a_hanging_worker_keeps_the_address_that_no_backup_takes_over(lab: Lab) -> None:
+    """The other director advertises all the time, but for another instance."""
+    other = {"name": "VI_2", "vrid": 52, "vips": ("192.0.2.201/24",)}
+    lab.start("d2", OURS, instance(priority=254, **other))
+    lab.until_master("d2", "192.0.2.201")
+    lab.start("d1", OURS, instance(), instance(priority=100, interval=CALM, **other))
+    lab.until_master("d1")
+    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    with hanging(worker):
+        lab.holds_for(lambda: lab.holders() == ["d1"], seconds=5, what="d1 keeps the address")
+    assert alive(worker)

@@ -32,8 +32,8 @@ pytestmark = [pytest.mark.root, pytest.mark.traceback("No module named 'pyvrrp.d
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
 
 
-def run_commands(package: Path, commands: list[str], socket: str) -> None:
-    """Run commands of the `pyvrrp` of a release."""
+def run_commands(package: Path, commands: list[str], socket: str, status: int = 0) -> str:
+    """Run commands of the `pyvrrp` of a release. Returns their output, in one line."""
     code = f"""
 import sys
 sys.path.insert(0, {str(package)!r})
@@ -46,7 +46,9 @@ for command in {commands!r}:
         if end.code:
             raise
 """
-    subprocess.run([sys.executable, "-P", "-c", code], check=True, capture_output=True, timeout=100)
+    done = subprocess.run([sys.executable, "-P", "-c", code], capture_output=True, text=True, timeout=100)
+    assert done.returncode == status, done.stdout + done.stderr
+    return " ".join((done.stdout + done.stderr).split())
 
 
 def replace_files(site: Path, source: Path) -> None:
@@ -79,6 +81,12 @@ def is_present(lab: Lab) -> bool:
     """Whether the daemon has the modules of the present version. Those of the releases differ."""
     present = {str(path.relative_to(ROOT)) for path in (ROOT / "pyvrrp/daemon").rglob("*.py")}
     return own_modules(lab.daemons["d1"].pid) == present
+
+
+def children(lab: Lab) -> str:
+    """The command lines of the daemon's processes."""
+    command = ["ps", "-ww", "-o", "args=", "--ppid", str(lab.daemons["d1"].pid)]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout
 
 
 @pytest.fixture
@@ -161,20 +169,36 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
 
 @pytest.mark.parametrize("commit", [commit for commit in RELEASES if commit != "8a9fe8d"])
 def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path) -> None:
-    """The first release cannot take over from a running daemon."""
+    """With the client of that release. The first release cannot take over from a running daemon."""
     replace_files(site, ROOT)
-    lab.start("d1", OURS, CONF)
+    lab.start("d1", OURS, f"global_defs {{\n metrics_address {ADDRESS}\n}}\n", CONF)
     lab.until(lambda: lab.holders() == ["d1"], what="d1 is master")
     lab.until(lambda: is_present(lab), what="it has its own program")
 
-    replace_files(site, unpack(commit, tmp_path / "release"))
+    old, socket = unpack(commit, tmp_path / "release"), f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    replace_files(site, old)
     kill_worker(lab)
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        assert "pyvrrpd 0.1.0 runs instead of" in restart(lab)
+        refusal = run_commands(old, ["restart"], socket, status=1)
+        assert "0.1.0, which cannot take over metrics_address. Stop the daemon and start it again" in refusal
+        lab.reload("d1", CONF)
+        lab.until_logged("d1", "Reload complete")
+        lab.until(lambda: "pyvrrp.daemon.web" not in children(lab), what="the helper has ended")
+        assert "pyvrrpd 0.1.0 runs instead of" in run_commands(old, ["restart"], socket)
     assert not is_present(lab)
     assert lab.holders() == ["d1"]
+
+
+def test_a_downgrade_is_refused_if_its_own_reload_starts_a_helper(lab: Lab, tmp_path: Path, site: Path) -> None:
+    replace_files(site, ROOT)
+    lab.start("d1", OURS, instance())
+    lab.until(lambda: is_present(lab), what="it has its own program")
+    replace_files(site, unpack("9b3d5c53", tmp_path / "release"))
+    lab.daemons["d1"].conf.write_text(instance(more="keep_connections\n vip_lifetime 10"))
+    assert "cannot take over keep_connections, vip_lifetime." in " ".join(restart(lab, status=1).split())
+    assert is_present(lab)
 
 
 @pytest.mark.parametrize("commit", RELEASES)

@@ -278,3 +278,34 @@ def test_the_text_is_the_same(pieces: int, compress: bool) -> None:
 
 def test_no_snapshot() -> None:
     assert plain(None) is None
+
+
+class Scarce(bytearray):
+    """A buffer that has no memory for the second piece."""
+
+    pieces = 0
+
+    def __iadd__(self, data: bytes) -> Scarce:
+        self.pieces += 1
+        if self.pieces == 2:
+            raise MemoryError
+        self.extend(data)
+        return self
+
+
+def test_a_lack_of_memory_corrupts_no_frame() -> None:
+    ours, theirs = ends()
+    ours._out, theirs._in = Scarce(), Scarce()
+    with pytest.raises(MemoryError):
+        ours.send(b"lost")
+    got: list[bytes] = []
+    theirs._received = got.append
+    ours.send(b"first")
+    theirs.drain()
+    ours.send(b"second")
+    with pytest.raises(MemoryError):
+        theirs.drain()
+    theirs.drain()
+    assert got == [b"first", b"second"]
+    ours.close()
+    theirs.close()
