@@ -50,7 +50,7 @@ def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | 
     """
     run = partial(subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_LIMIT)
     try:
-        if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stdout:
+        if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stderr:
             problem = f"{command[0]} is the older version 0.1.0, which cannot take over {', '.join(keywords)}"
             return f"{problem}. Stop the daemon and start it again; the other director takes over meanwhile"
         done = run([*command, TEST_OPTION])
