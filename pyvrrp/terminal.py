@@ -58,21 +58,24 @@ def _wrapped(line: str, width: int) -> list[str]:
     return lines
 
 
-def has_colors(stream: TextIO) -> bool:
-    """Whether the stream is a terminal whose user accepts colours."""
-    return stream.isatty() and "NO_COLOR" not in os.environ
-
-
 def without_colors(text: str) -> str:
     return re.sub(_COLOURS, "", text)
 
 
 def protect(*streams: TextIO | None) -> None:
-    """From now on, escape all text that is written to these streams. On a terminal, colours stay."""
+    """From now on, escape all text that is written to these streams."""
     for stream in streams:
         if stream is not None:  # it is closed
-            kept = f"{_LAYOUT}|{_COLOURS}" if stream.isatty() else _LAYOUT
-            stream.write = partial(_write, stream, kept)  # type: ignore[method-assign]
+            stream.write = partial(_write, stream, _LAYOUT)  # type: ignore[method-assign]
+
+
+def enable_colors(stream: TextIO) -> bool:
+    """Let colours pass to a terminal, for output that escapes names itself. Returns whether the user wants colours."""
+    if not stream.isatty():
+        return False
+    if "write" in vars(stream):
+        stream.write = partial(_write, stream, f"{_LAYOUT}|{_COLOURS}")  # type: ignore[method-assign]
+    return "NO_COLOR" not in os.environ
 
 
 def unprotect(stream: TextIO) -> None:

@@ -26,8 +26,8 @@ pytestmark = pytest.mark.root
 
 TITLE = "\x1b]0;x\x07"
 """Sets the title of a terminal."""
-NAME = f"v{TITLE}\u202e\x9b2J"
-ESCAPED = r"v\x1b]0;x\x07\u202e\x9b2J"
+NAME = f"v{TITLE}\u202e\x9b2J\x1b[35m"
+ESCAPED = r"v\x1b]0;x\x07\u202e\x9b2J\x1b[35m"
 SERVERS = f"""
 virtual_server 192.0.2.50 80 {{
     lvs_sched rr
@@ -137,11 +137,11 @@ for command in json.load(sys.stdin):
 
 
 def on_terminals(commands: list[list[str]]) -> list[str]:
-    """What each command writes to a terminal, without colours and the ends of lines of headers."""
+    """What each command writes to a terminal, without its own colours and the ends of lines of headers."""
     program = [sys.executable, "-c", RUNNER]
     done = subprocess.run(program, input=json.dumps(commands), stdout=subprocess.PIPE, text=True, check=True)
     shown = [json.loads(line).encode("latin-1").decode(errors="surrogateescape") for line in done.stdout.splitlines()]
-    return [re.sub(r"\x1b\[[\d;]*m", "", re.sub("\r+\n", "\n", text)) for text in shown]
+    return [re.sub(r"\x1b\[(?!35m)[\d;]*m", "", re.sub("\r+\n", "\n", text)) for text in shown]
 
 
 def test_no_command_passes_control_characters(lab: Lab, tmp_path: Path) -> None:

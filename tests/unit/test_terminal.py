@@ -6,7 +6,7 @@ import io
 
 import pytest
 
-from pyvrrp.terminal import wrap_for
+from pyvrrp.terminal import enable_colors, protect, wrap_for
 
 
 class Terminal(io.StringIO):
@@ -26,3 +26,13 @@ def test_lines_break_between_words_and_not_in_a_command(monkeypatch: pytest.Monk
         "      pyvrrp resume a-long-name",
     ]
     assert wrap_for(io.StringIO(), text) == text.replace("\x1b", "\\x1b")
+
+
+def test_colours_pass_only_for_output_that_asks_for_them(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("NO_COLOR", "1")
+    terminal = Terminal()
+    protect(terminal)
+    terminal.write("\x1b[31m ")
+    assert not enable_colors(terminal)
+    terminal.write("\x1b[1m \x1b[2J")
+    assert terminal.getvalue() == "\\x1b[31m \x1b[1m \\x1b[2J"

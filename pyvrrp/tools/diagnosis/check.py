@@ -15,7 +15,7 @@ from pyvrrp.config.language.causes import summarize
 from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern, split_director
-from pyvrrp.terminal import has_colors
+from pyvrrp.terminal import enable_colors
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.compiler_format import render_problems
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose, far_servers, read_case
@@ -58,7 +58,7 @@ def check(
         text = to_json(problems, status)
     else:
         terminal = sys.stdout.isatty()
-        color = has_colors(sys.stdout)
+        color = enable_colors(sys.stdout)
         width = shutil.get_terminal_size().columns
         text = render_problems(problems, color=color, width=width, wrap=terminal, compared=1 + len(against))
     sys.stdout.write(text)

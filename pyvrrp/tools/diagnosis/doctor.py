@@ -33,7 +33,7 @@ from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import listed
-from pyvrrp.terminal import printable, protect, unprotect
+from pyvrrp.terminal import enable_colors, printable, protect, unprotect
 from pyvrrp.tools.diagnosis import load_balancing
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.case import Case
@@ -242,7 +242,7 @@ def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | 
     if json_output:
         sys.stdout.write(to_json(findings, status))
         return status
-    width, color = _width(sys.stdout), sys.stdout.isatty() and "NO_COLOR" not in os.environ
+    width, color = _width(sys.stdout), enable_colors(sys.stdout)
     height = None if width is None else shutil.get_terminal_size().lines
     sys.stdout.write(render(findings, goal, successor, width=width, height=height, color=color))
     return status
