@@ -82,6 +82,7 @@ class Socket(socket.socket):
     _sockets: _Sockets | None = None
     end = 0.0
     """When the time limit ends."""
+    _is_extended = False
 
     def __init__(self, family: int, kind: int, protocol: int = 0) -> None:
         super().__init__(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
@@ -90,10 +91,10 @@ class Socket(socket.socket):
     def limit(self, limit: float) -> None:
         """Let the next steps take this many seconds together.
 
-        If the limit takes effect late, for example after a pause of the virtual machine, it is extended by the delay.
-        So an answer that arrived in time counts even if this process was stalled.
+        If the limit takes effect late, for example after a pause of the virtual machine, it is extended once by the
+        delay. So a stall does not fail a healthy server, and a busy worker still removes a dead one.
         """
-        self.end = self._loop.time() + limit
+        self.end, self._is_extended = self._loop.time() + limit, False
 
     async def reach(self, address: Any) -> None:
         while (error := self.connect_ex(address)) in (EINPROGRESS, EALREADY):
@@ -160,7 +161,7 @@ class Socket(socket.socket):
     def check_limit(self, now: float) -> None:
         """Let the task continue if its time limit has passed."""
         late = now - self.end
-        if late > 2 * _PRECISION:
-            self.end = now + late
+        if late > 2 * _PRECISION and not self._is_extended:
+            self.end, self._is_extended = now + late, True
         elif late >= 0:
             self.resume(TimeoutError())

@@ -3,20 +3,11 @@
 from __future__ import annotations
 
 import os
-from typing import Final
-
-_PIDFD_OPEN: Final = 434
-"""Its number is the same on all processors. Only new C libraries have a function for it."""
 
 
 def memfd_create(name: str, flags: int) -> int:
     """Create a file in memory. OSError."""
     return os.memfd_create(name, flags) if hasattr(os, "memfd_create") else _call("memfd_create", name.encode(), flags)
-
-
-def pidfd_open(pid: int) -> int:
-    """Return a descriptor that becomes readable when the process has ended. OSError."""
-    return os.pidfd_open(pid) if hasattr(os, "pidfd_open") else _call("syscall", _PIDFD_OPEN, pid, 0)
 
 
 def _call(function: str, *arguments: bytes | int) -> int:

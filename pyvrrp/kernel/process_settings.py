@@ -5,6 +5,7 @@ from __future__ import annotations
 import ctypes
 import os
 import resource
+from contextlib import suppress
 from typing import Final
 
 from pyvrrp.errors import KernelError
@@ -55,6 +56,12 @@ def raise_priority(highest: int) -> int | None:
         return None
     _run_in_real_time(present + 1)
     return present + 1
+
+
+def restore_nice() -> None:
+    """Set the nice value that this process was started with, if that is allowed. Scripts do not inherit another one."""
+    with suppress(OSError):
+        os.setpriority(os.PRIO_PROCESS, 0, _NICE)
 
 
 def _run_in_real_time(priority: int) -> None:

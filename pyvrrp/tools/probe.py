@@ -8,7 +8,8 @@ import os
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
@@ -17,12 +18,11 @@ from pyvrrp.checkers.runner import run_check
 from pyvrrp.daemon.configuration import check_machine, log_lines, read, start_status
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.options import Options
-from pyvrrp.kernel.processes import Process, start
+from pyvrrp.kernel.processes import Programs, Starter
 from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.checkers import BY_CLASS, Checker, CheckTiming, HttpCheck, MiscCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.model.scripts import Command
 from pyvrrp.observe.selection import as_shown, is_address_of
 
 AT_A_TIME: Final = 100
@@ -111,9 +111,9 @@ def _is_address(text: str) -> bool:
 
 async def _ask(questions: set[Checker], config: Config) -> dict[Checker, Answer]:
     turn = asyncio.Semaphore(AT_A_TIME)
-
-    def spawn(command: Command) -> Process:
-        return start(command, config.global_defs.scripts)
+    starter = Starter()
+    starter.attach()
+    spawn = partial(Programs(config.global_defs.scripts, starter).start, mortal=True)
 
     async def one(question: Checker) -> Answer:
         async with turn:
@@ -126,7 +126,8 @@ async def _ask(questions: set[Checker], config: Config) -> dict[Checker, Answer]
         return Answer("failed" if isinstance(outcome, CheckFailed) else "not made", took, str(outcome))
 
     ordered = list(questions)
-    return dict(zip(ordered, await asyncio.gather(*map(one, ordered)), strict=True))
+    with closing(starter):
+        return dict(zip(ordered, await asyncio.gather(*map(one, ordered)), strict=True))
 
 
 def _lines(probes: list[Probe], answers: dict[Checker, Answer]) -> Iterator[str]:

@@ -12,6 +12,7 @@ from typing import Any, Final, TypeAlias
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.processes.messages import Task
+from pyvrrp.daemon.processes.script_starter import scripts_of
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import receive_buffers
 from pyvrrp.kernel.process_settings import ProcessSettings, apply, raise_priority
@@ -32,16 +33,14 @@ Privileges: TypeAlias = frozenset[str]
 PROGRAMS: Final = "programs"
 """The right to start programs with all rights of their user, which may be root."""
 
-_COMMAND: Final = b"\x8c\x07Command\x94\x93"
-"""How a pickled value names the class `model.scripts.Command`."""
-
 _ROLES: Final[dict[str, Privileges]] = {
     # CAP_DAC_OVERRIDE: files of other users, such as recordings.
     "vrrp": frozenset({"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE"}),
     "checkers": frozenset({"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_NET_BIND_SERVICE", "CAP_DAC_OVERRIDE"}),
     "bfd": frozenset({"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE"}),
 }
-_SCRIPTS: Final = frozenset({PROGRAMS, "CAP_SETUID", "CAP_SETGID", "CAP_KILL"})
+_SCRIPTS: Final = frozenset({PROGRAMS})
+"""To launch a script starter, which changes the user and sends the signals."""
 _FIFOS: Final = frozenset({"CAP_CHOWN"})
 _SCHEDULING: Final = frozenset({"CAP_SYS_NICE", "CAP_SYS_RESOURCE", "CAP_IPC_LOCK"})
 _OTHER_NAMESPACES: Final = frozenset({"CAP_SYS_ADMIN", "CAP_SYS_PTRACE"})
@@ -53,9 +52,8 @@ SNMP: Final = frozenset({"CAP_DAC_OVERRIDE"})
 """For the process that serves SNMP: the socket of snmpd may belong to another user."""
 
 
-def needed(role: str, config: Config | Task, order: bytes) -> Privileges:
-    """What a worker needs for its configuration. `order`: the pickled order with the configuration, or with what is new
-    in it."""
+def needed(role: str, config: Config | Task) -> Privileges:
+    """What a worker needs for its configuration."""
     if isinstance(config, Task):
         return config.privileges
     found = _ROLES[role]
@@ -64,7 +62,7 @@ def needed(role: str, config: Config | Task, order: bytes) -> Privileges:
         found |= _SCHEDULING
     if role == "bfd":
         return found
-    if _COMMAND in order:
+    if any(scripts_of(role, config)):
         found |= _SCRIPTS
     if definitions.fifos is not None:
         found |= _FIFOS

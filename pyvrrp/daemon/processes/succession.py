@@ -40,6 +40,7 @@ from pyvrrp.daemon.processes.messages import (
     Start,
     Task,
 )
+from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import StartedWorker, start_worker
@@ -83,6 +84,7 @@ class _Workers(Protocol):
 
     spare_descriptors: SpareDescriptors
     session_lines: SessionLines
+    starter: SharedStarter
     log: Log
     mail: Callable[[str, str], None]
     status_changed: Callable[[], None]
@@ -276,7 +278,8 @@ class Succession:
         config = state.configs[-1] if state.is_final else self.config
         try:
             order = self._workers.start_order(self, config)
-            process.begin(order, self.config, state, self._workers.session_lines.ends(self.role))
+            ends = self._workers.session_lines.ends(self.role) + self._workers.starter.ends(self.role, self.config)
+            process.begin(order, self.config, state, ends)
         except MemoryError as error:
             process.leave(monotonic() + _EXIT)
             self._start_failed(error)

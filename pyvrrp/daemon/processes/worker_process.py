@@ -214,10 +214,9 @@ class WorkerProcess:
         reload = b""
         if config is not order.config:
             reload = order_frame(make_reload(order.config, config))
-            order = replace(order, privileges=needed(self.role, config, reload))
-        frame = order_frame(order)
-        self._channel.send(frame, descriptors)
-        self._privileges = needed(self.role, order.config, frame) | order.privileges
+            order = replace(order, privileges=needed(self.role, config))
+        self._channel.send(order_frame(order), descriptors)
+        self._privileges = needed(self.role, order.config) | order.privileges
         self.phase, self.state = Phase.STARTING, State((order.config,), state.snapshot)
         self.started_at = self._heard_at = monotonic()
         if reload:
@@ -227,10 +226,9 @@ class WorkerProcess:
     def reload(self, config: Config | Task) -> None:
         """Use this configuration, unless it lacks rights for it, or another process takes over."""
         if self.phase in (Phase.STARTING, Phase.WORKING) and not self.is_former and not self._has_yielded:
-            frame = order_frame(make_reload(self.state.configs[-1], config))
-            self._lacks = needed(self.role, config, frame) - self._privileges
+            self._lacks = needed(self.role, config) - self._privileges
             if not self._lacks:
-                self._channel.send(frame)
+                self._channel.send(order_frame(make_reload(self.state.configs[-1], config)))
                 self.state.configs = (*self.state.configs, config)
 
     def hand_over(self, limit: Micros) -> None:

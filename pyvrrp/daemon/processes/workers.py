@@ -21,6 +21,7 @@ from pyvrrp.daemon.files import InUseError, open_worker_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.messages import NO_TASK, Order, Record, Recorded, Start, Task, Tell
+from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import WORKER, StartedWorker, kill_worker
@@ -79,6 +80,7 @@ class Workers:
         self.status_changed = changed
         self.spare_descriptors = SpareDescriptors()
         self.session_lines = SessionLines()
+        self.starter = SharedStarter()
         self._options = options
         self._is_released = {"vrrp": not options.dont_release_vrrp, "checkers": not options.dont_release_ipvs}
         """Whether the command line allows to remove what a role has left."""

@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-import asyncio
 import errno
-import time
-from collections.abc import Mapping, Sequence
 from pathlib import Path
+from typing import NoReturn
 
 import pytest
 
 from pyvrrp.checkers import misc
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome, Passed
 from pyvrrp.checkers.runner import Runner
-from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import processes
-from pyvrrp.kernel.processes import Process
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command
 from pyvrrp.units import MILLISECOND, SECOND
@@ -69,23 +65,6 @@ async def test_a_script_that_times_out_is_ended_with_its_children(tmp_path: Path
     await eventually(lambda: not lives(pid))
 
 
-async def test_a_program_whose_disk_does_not_answer_delays_no_other_check(monkeypatch: pytest.MonkeyPatch) -> None:
-    execute = processes._execute
-
-    def wait(words: Sequence[str], environment: Mapping[str, str]) -> None:
-        while words[0] == "/far/check":
-            time.sleep(1)
-        execute(words, environment)
-
-    monkeypatch.setattr(processes, "_execute", wait)
-    far = asyncio.create_task(run_check(check("/far/check", timeout=5 * SECOND)))
-    await asyncio.sleep(0)
-    assert await run_check(check("/bin/true")) == Passed()
-    assert not far.done()
-    with pytest.raises(CheckFailed, match=r"^timed out after 5 s$"):
-        await far
-
-
 async def test_a_script_that_ignores_sigterm_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(misc, "KILL_DELAY", 0.1)
     script = "trap '' TERM; while :; do sleep 0.05; done"
@@ -114,9 +93,10 @@ async def test_cancelling_ends_the_script_and_closing_waits_for_it(tmp_path: Pat
     assert reported == []
 
 
-async def test_without_room_for_a_process_the_state_of_the_server_stays() -> None:
-    def refuse(command: Command) -> Process:
-        raise KernelError(errno.EMFILE, "run /bin/check", KernelFault.OTHER, "Too many open files")
+async def test_without_room_for_a_process_the_state_of_the_server_stays(monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse() -> NoReturn:
+        raise OSError(errno.EMFILE, "")
 
+    monkeypatch.setattr(processes, "launch", refuse)
     with pytest.raises(CannotCheck, match=r"^cannot run /bin/check: Too many open files$"):
-        await misc.check(check("/bin/check"), refuse)
+        await run_check(check("/bin/check"))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from pyvrrp.config import load
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import Start, order_frame
 from pyvrrp.daemon.processes.process_settings import PROGRAMS, needed
 from pyvrrp.daemon.role import config_for
 from tests.unit.config.files import source
@@ -15,7 +14,7 @@ VRRP = "vrrp_instance V {{\n interface eth0\n virtual_router_id 1\n virtual_ipad
 
 def privileges(role: str, text: str) -> frozenset[str]:
     config = config_for(role, load(source(text)).config, Options())
-    return needed(role, config, order_frame(Start(Options(), None, config, None)))
+    return needed(role, config)
 
 
 def test_scripts() -> None:

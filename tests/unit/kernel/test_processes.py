@@ -1,7 +1,5 @@
 from __future__ import annotations
 
-import errno
-import os
 import resource
 import select
 import subprocess
@@ -10,8 +8,6 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.daemon.processes.own_program import memory_file
-from pyvrrp.errors import KernelError
-from pyvrrp.kernel import child, libc
 from pyvrrp.kernel.processes import Identity, spawn, start
 from pyvrrp.model.scripts import Command
 from tests.topology.process_limit import USER
@@ -39,46 +35,11 @@ def test_a_script_without_a_shebang_is_run_by_a_shell(tmp_path: Path, monkeypatc
     assert status("check", "4") == 4
 
 
-@pytest.mark.parametrize("number", [errno.ENOSYS, errno.EPERM])
-def test_without_pidfd_open(monkeypatch: pytest.MonkeyPatch, number: int) -> None:
-    def refuse(pid: int) -> int:
-        raise OSError(number, "pidfd_open")
-
-    monkeypatch.setattr("os.pidfd_open", refuse, raising=False)
-    assert status("/bin/sh", "-c", "sleep 0.01; exit 3") == 3
-    process = start(Command(("/bin/sleep", "60")), None)
-    assert not select.select([process], [], [], 0)[0]
-    process.end(kill=True)
-    select.select([process], [], [])
-    assert process.status() == -9
-
-
 def test_a_python_that_was_built_on_an_old_machine(monkeypatch: pytest.MonkeyPatch) -> None:
     """Such as that of conda-forge. The C library knows what it lacks."""
-    monkeypatch.delattr("os.pidfd_open", raising=False)
     monkeypatch.delattr("os.memfd_create", raising=False)
-    monkeypatch.setattr("threading.Thread", None)
-    assert status("/bin/sh", "-c", "sleep 0.01; exit 3") == 3
-    with pytest.raises(ProcessLookupError):
-        libc.pidfd_open(1 << 29)
     with open(memory_file("text"), "w+") as file:
         assert file.write("text") == 4
-
-
-def test_without_a_free_descriptor_no_process_is_left(monkeypatch: pytest.MonkeyPatch) -> None:
-    started = []
-
-    def refuse(pid: int) -> int:
-        started.append(pid)
-        raise OSError(errno.EMFILE, "Too many open files")
-
-    monkeypatch.setattr("os.pidfd_open", refuse, raising=False)
-    with pytest.raises(KernelError, match="run /bin/sleep: Too many open files"):
-        start(Command(("/bin/sleep", "60")), None)
-    os.waitid(os.P_PID, started[0], os.WEXITED | os.WNOWAIT)
-    child.fork(lambda: None)  # reads the exit statuses of children that were killed
-    with pytest.raises(ChildProcessError):
-        os.waitpid(started[0], os.WNOHANG)
 
 
 def test_a_program_that_does_not_exist() -> None:

@@ -1,0 +1,72 @@
+"""Which scripts a worker runs, and the script starter that the workers share to save memory.
+
+A worker launches a starter of its own if this one dies (`kernel.processes.Starter`).
+"""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING
+
+from pyvrrp.model.config import Config
+
+if TYPE_CHECKING:
+    from pyvrrp.model.scripts import Command
+
+
+def scripts_of(role: str, config: object) -> Iterator[Command]:
+    """The commands that the process of this role may run."""
+    if isinstance(config, Config) and role in ("vrrp", "checkers"):
+        yield from filter(None, _vrrp_scripts(config) if role == "vrrp" else _checkers_scripts(config))
+
+
+def _vrrp_scripts(config: Config) -> Iterator[Command | None]:
+    if (fifos := config.global_defs.fifos) is not None:
+        yield from (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script)
+    yield from (tracked.script for tracked in config.vrrp_scripts)
+    for owners in (config.vrrp_instances, config.vrrp_sync_groups):
+        for notify in filter(None, (owner.notify for owner in owners)):
+            yield from (notify.notify_master, notify.notify_backup, notify.notify_fault, notify.notify_stop)
+            yield from (notify.notify_deleted, notify.notify_master_rx_lower_pri, notify.notify)
+
+
+def _checkers_scripts(config: Config) -> Iterator[Command | None]:
+    from pyvrrp.model.checkers import MiscCheck
+
+    if (fifos := config.global_defs.fifos) is not None:
+        yield from (fifos.notify_fifo_script, fifos.lvs_notify_fifo_script)
+    for virtual in config.virtual_servers:
+        yield from (virtual.quorum_up, virtual.quorum_down)
+        for server in virtual.real_servers.kinds():
+            yield from (server.notify_up, server.notify_down)
+            yield from (checker.command for checker in server.checkers if isinstance(checker, MiscCheck))
+
+
+class SharedStarter:
+    """In the supervisor."""
+
+    def __init__(self) -> None:
+        self._door: socket.socket | None = None
+
+    def ends(self, role: str, config: object) -> list[int]:
+        """The file descriptors for a new process: the way to the starter, but only for a worker with scripts."""
+        if not any(scripts_of(role, config)):
+            return []
+        from pyvrrp.kernel.processes import launch
+
+        if self._door is not None and _is_closed(self._door):
+            self._door.close()
+            self._door = None
+        if self._door is None:
+            with suppress(OSError):  # the worker tries again, and logs the reason
+                self._door = launch()
+        return [] if self._door is None else [self._door.fileno()]
+
+
+def _is_closed(door: socket.socket) -> bool:
+    poll = select.poll()
+    poll.register(door, select.POLLHUP)
+    return bool(poll.poll(0))
