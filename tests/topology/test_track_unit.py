@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+import gc
 import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.trackers.bus import MessageBus
+from pyvrrp.trackers.systemd_units import call
 from tests.topology.daemons import OURS
 from tests.topology.lab import Lab, instance
 from tests.topology.private_bus import Bus
@@ -106,3 +111,17 @@ def test_without_systemd_the_fault_says_why(lab: Lab, bus: Bus) -> None:
     lab.start("d1", OURS, CONF)
     faults = ["tracked unit not active: web: systemd does not answer: there is no system bus (package dbus)"]
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["faults"] == faults, what="the fault has a reason")
+
+
+async def test_calls_after_the_end_of_the_bus_log_no_traceback(caplog: pytest.LogCaptureFixture) -> None:
+    """The first call notices the end, and the second one finds the connection closed."""
+    with closing(Bus()) as daemon:
+        daemon.start()
+        connection = await MessageBus(bus_address=f"unix:path={daemon.socket}").connect()
+    for _ in range(2):
+        with pytest.raises((BrokenPipeError, EOFError)):
+            await call(connection, "org.freedesktop.DBus", "/", "org.freedesktop.DBus", "GetId")
+    await asyncio.sleep(0)
+    del connection
+    gc.collect()
+    assert caplog.text == ""

@@ -13,7 +13,6 @@ from contextlib import suppress
 from typing import Annotated, Any, Final
 
 from dbus_fast import BusType, ErrorType, NameFlag, PropertyAccess, RequestNameReply
-from dbus_fast.aio import MessageBus
 from dbus_fast.annotations import DBusSignature, DBusUInt32
 from dbus_fast.errors import DBusError, DBusFastError
 from dbus_fast.service import ServiceInterface, dbus_method, dbus_property, dbus_signal
@@ -31,6 +30,7 @@ from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
 from pyvrrp.model.vrrp import State, VrrpInstance
+from pyvrrp.trackers.bus import MessageBus
 
 SERVICE_NAME: Final = "org.keepalived.Vrrp1"
 """The default of dbus_service_name, and the first part of the interfaces' names."""

@@ -14,7 +14,7 @@ import socket
 from collections.abc import AsyncIterator, Coroutine, Iterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from itertools import chain, repeat
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 from pyvrrp import old_names
 from pyvrrp.core.notes import Level
@@ -45,6 +45,7 @@ from pyvrrp.kernel.child import Program, give_up, start_program
 from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
 from pyvrrp.kernel.system import NOBODY
 
+_T = TypeVar("_T")
 _LONGEST_LINE: Final = 8 << 20
 
 
@@ -102,6 +103,13 @@ def start_task(work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
     task = asyncio.create_task(work)
     task.add_done_callback(_end_if_failed)
     return task
+
+
+async def shielded(task: asyncio.Task[_T]) -> _T:
+    """Like `asyncio.shield`, but the error of the task is not logged as a bug if the caller was cancelled before."""
+    task.add_done_callback(lambda done: done.cancelled() or done.exception())
+    await asyncio.wait([task])
+    return task.result()
 
 
 def _end_if_failed(task: asyncio.Task[None]) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ipaddress import ip_interface
 
 from pyvrrp.core.vrrp.vmacs import FoundDevice, choose_names, device_settings, is_usable, vmac_settings
+from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind, Vmac, virtual_mac
@@ -74,8 +75,9 @@ def test_settings() -> None:
     assert device_settings(config()) == {
         "net/ipv4/conf/eth0/arp_ignore": "1",
         "net/ipv4/conf/eth0/arp_filter": "1",
-        "net/ipv4/conf/eth1/promote_secondaries": "1",
     }
+    plain = Config(vrrp_instances=(replace(config().vrrp_instances[0], vmac=None),))
+    assert device_settings(plain) == {"net/ipv4/conf/eth0/promote_secondaries": "1"}, "not for eth1, as in keepalived"
     assert "net/ipv6/conf/vrrp.5/disable_ipv6" in vmac_settings(WANTED, {4})
     assert "net/ipv6/conf/vrrp.5/disable_ipv6" not in vmac_settings(WANTED, {4, 6})
     six = Vmac(name="vrrp.6", parent="eth0", family=6, mac=virtual_mac(6, 6))
