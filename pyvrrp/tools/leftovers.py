@@ -25,9 +25,7 @@ def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:
             owner = json.load(file)
         config = read(Options(config_file=owner["config_file"])).config
         place = netns or owner.get("net_namespace")
-        with visit(namespace_path(place)):
-            links = LinuxLinks()
-        with closing(links):
+        with visit(namespace_path(place)), closing(LinuxLinks()) as links:
             devices = {name: facts.addresses for name, facts in links.dump().items()}
             config = with_own_addresses(config, devices, added_before)
     except (ControlError, KernelError, OSError, ValueError, KeyError, TypeError):  # this is only additional advice

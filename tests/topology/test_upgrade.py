@@ -233,3 +233,24 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     )
     assert done.returncode == 1
     assert "Stop it and start it once" in done.stderr
+
+
+def test_an_upgrade_makes_the_addresses_permanent(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """This release gave each virtual address a lifetime."""
+    replace_files(site, unpack("3e632a49", tmp_path / "release"))
+    host, six = lab.hosts["d1"], "2001:db8::1\n 2001:db8:1::1/64 no_track\n 2001:db8:2::1/64 preferred_lft 900"
+    more = f"virtual_ipaddress_excluded {{\n 10.1.0.1/24 no_track\n {six}\n }}"
+    lab.start("d1", OURS, instance(more=more), instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",), more="use_vmac"))
+    lab.until(lambda: host.run("ip", "addr").count("dynamic") == 6, what="all have a lifetime")
+    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    replace_files(site, ROOT)
+    with subprocess.Popen(host.command("ip", "monitor", "address"), stdout=subprocess.PIPE, text=True) as monitor:
+        try:
+            restart(lab)
+            lab.until(lambda: "dynamic" not in host.run("ip", "addr"), what="all are permanent")
+        finally:
+            monitor.terminate()
+        assert "Deleted" not in monitor.communicate()[0]
+    (preferred,) = re.findall(r"preferred_lft (\d+)sec", host.run("ip", "addr", "show", "to", "2001:db8:2::1"))
+    assert 600 < int(preferred) <= 900
+    assert "expires" not in host.run("ip", "-6", "route")

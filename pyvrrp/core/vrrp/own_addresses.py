@@ -26,14 +26,16 @@ def with_own_addresses(
     `devices` has the addresses in the kernel's order. `added` returns those that daemons have added.
     """
     named = {(one.dev, one.address) for instance in config.vrrp_instances for one in _listed(instance)}
+    static = {(one.dev, one.address) for one in config.static_ipaddress} - named
+    has_static = {(dev, address.version, address.is_link_local) for dev, address in static}
     own: set[DeviceAddress] = set()
     before: Collection[DeviceAddress] | None = None
     for dev in _devices_with_own_addresses(config):
         kinds: dict[tuple[int, bool], list[DeviceAddress]] = {}
         for address in devices.get(dev, ()):
             kinds.setdefault((address.version, address.is_link_local), []).append((dev, address))
-        for present in kinds.values():
-            if not named.isdisjoint(present):
+        for kind, present in kinds.items():
+            if (dev, *kind) not in has_static and not named.isdisjoint(present):
                 before = added() if before is None else before
                 rest = [one for one in present if one not in before]
                 own.update(rest[:1] if named.issuperset(rest) else ())
@@ -46,6 +48,20 @@ def with_own_addresses(
     if not own and not any(one.own_addresses for one in config.vrrp_instances):
         return config
     return replace(config, vrrp_instances=tuple(map(marked, config.vrrp_instances)))
+
+
+def as_virtual(config: Config, addresses: Collection[DeviceAddress]) -> Config:
+    """Undo `with_own_addresses` for these addresses."""
+
+    def unmarked(instance: VrrpInstance) -> VrrpInstance:
+        kept = tuple(one.address for one in marked_as_own(instance) if (one.dev, one.address) not in addresses)
+        return replace(instance, own_addresses=kept) if instance.own_addresses else instance
+
+    return replace(config, vrrp_instances=tuple(map(unmarked, config.vrrp_instances)))
+
+
+def marked_as_own(instance: VrrpInstance) -> list[VirtualAddress]:
+    return [one for one in _listed(instance) if one.address in instance.own_addresses]
 
 
 def _devices_with_own_addresses(config: Config) -> set[str]:
@@ -80,6 +96,11 @@ def removal(address: VirtualAddress, *, promote: bool = False) -> str:
     """The command that removes it. `promote`: otherwise the kernel would remove other addresses with it."""
     keep = f"sysctl -w {quote(f'net/ipv4/conf/{address.dev}/promote_secondaries=1')} && " if promote else ""
     return f"{keep}ip addr del {address.interface} dev {quote(address.dev)}"
+
+
+def addition(address: VirtualAddress) -> str:
+    """The command that adds it."""
+    return f"ip addr add {address.interface} dev {quote(address.dev)}"
 
 
 def has_secondaries(interface: Interface, present: Collection[Address]) -> bool:

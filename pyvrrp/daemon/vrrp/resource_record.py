@@ -40,6 +40,8 @@ class ResourceRecord:
         self._log = log
         self._saved = SavedSettings(suffix=SUFFIX)
         self._entries: dict[Resource, str] = {}
+        self.excluded: set[Resource] = set()
+        """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
         self._waiting: deque[Change] = deque()
         """Changes that are not written down yet."""
@@ -67,7 +69,7 @@ class ResourceRecord:
             resources = change.addresses if isinstance(change, AddAddresses | RemoveAddresses) else change.entries
             for one in resources:
                 if isinstance(change, AddAddresses | AddRouting):
-                    if (entry := self._encode(one)) is not None:
+                    if one not in self.excluded and (entry := self._encode(one)) is not None:
                         self._entries[one] = entry
                         entries[entry] = _describe(one)
                 elif (former := self._entries.pop(one, None) or self._encode(one)) is not None:
