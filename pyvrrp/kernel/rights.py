@@ -38,8 +38,8 @@ def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> 
     """Give up all capabilities of this thread and its later threads except these. KernelError.
 
     A program that this process starts as root has all capabilities again, unless `forbid_new_privileges` was called.
-    for_programs: such programs must get a signal when this process ends. The kernel forgets this request for a program
-    that gets more permitted capabilities than its parent. So this process gives up only the effective ones.
+    for_programs: give up only the effective capabilities, so that programs get the permitted ones also in a service or
+    container that forbids new privileges.
     """
     header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
     words = (ctypes.c_uint32 * _WORDS)()

@@ -43,7 +43,6 @@ STARTED = "started"
 ENDED = "ended"
 """Reply: the exit status or negative signal, the error number if it could not start, the end of standard error."""
 
-SHELL = "/bin/sh"
 NOT_STARTED = 127
 """The exit status of a script that could not start, as in a shell."""
 
@@ -59,6 +58,8 @@ _STRUCT = 1024
 _libc = ctypes.CDLL(None, use_errno=True)
 _close_from = getattr(_libc, "posix_spawn_file_actions_addclosefrom_np", None)
 """Since glibc 2.34. Without it, a script that waits for its disk has the descriptors of the starter until it runs."""
+_SCRIPT_FILES, _MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
+"""The limits of open files. The starter uses the hard one, except while a script inherits the soft one."""
 _environment = {name: value for name, value in os.environb.items() if name not in _HIDDEN}
 
 
@@ -106,7 +107,12 @@ def _spawn(words: Sequence[bytes], environment: Any, descriptors: dict[int, int]
         error = error or _libc.posix_spawn_file_actions_adddup2(actions, source, number)
     if _close_from is not None:
         error = error or _close_from(actions, 3)
-    error = error or _libc.posix_spawnp(ctypes.byref(pid), words[0], actions, _ATTRIBUTES, _array(words), environment)
+    if not error:
+        for argv in (words, [b"/bin/sh", b"-c", b'exec "$0" "$@"', *words]):  # a script without #! needs a shell
+            _limit_open_files(_SCRIPT_FILES)
+            error = _libc.posix_spawnp(ctypes.byref(pid), argv[0], actions, _ATTRIBUTES, _array(argv), environment)
+            if error != errno.ENOEXEC:
+                break
     _libc.posix_spawn_file_actions_destroy(actions)
     if error:
         raise OSError(error, "")
@@ -172,28 +178,12 @@ class _Script:
             if self.user is not None:
                 _change_user(*self.user)
             environment = _environment_with(self.variables) if self.variables else _ENVIRONMENT
-            try:
-                self.pid = _spawn(self.words, environment, self.descriptors)
-            except OSError as error:
-                if error.errno != errno.ENOEXEC:
-                    raise
-                words = [SHELL.encode(), b"-c", b'exec "$0" "$@"', *self.words]  # it has no #!
-                self.pid = _spawn(words, environment, self.descriptors)
+            self.pid = _spawn(self.words, environment, self.descriptors)
         except (OSError, MemoryError) as error:
             self.error = getattr(error, "errno", errno.ENOMEM)
         finally:
             self.spawning.release()
             os.write(wake, b"\0")
-
-    def find_pid(self) -> int:
-        """Its process id, also while the process waits for its disk. 0 if there is no process."""
-        if not self.spawning.locked():
-            return self.pid
-        try:
-            with open(f"/proc/self/task/{self.thread}/children", "rb") as file:
-                return int(file.read() or self.pid)
-        except (OSError, ValueError):
-            return self.pid
 
     def tie_lifeline(self, pid: int) -> None:
         for end in self.lifeline:  # the end that is closed last sends the signal
@@ -225,11 +215,11 @@ class _Client:
 
 
 class _Server:
-    def __init__(self, open_files: tuple[int, int]) -> None:
-        self._open_files = open_files
-        """The limits for scripts."""
+    def __init__(self) -> None:
         self._door: _socket.socket | None = _socket.socket(fileno=DOOR)
         os.set_inheritable(DOOR, False)
+        self._spare = os.dup(0)
+        """Reserves a descriptor below the soft limit."""
         self._clients: list[_Client] = []
         self._sockets: dict[int, tuple[_socket.socket, _Client]] = {}
         self._starting: list[_Script] = []
@@ -314,7 +304,7 @@ class _Server:
 
     def _signal(self, client: _Client, script: _Script, number: int, kills_group: bool) -> None:
         script.kills_group = kills_group
-        if pid := script.find_pid():
+        if pid := self._find_pid(script):
             _signal_group(pid, number)
         elif not script.error:
             queue = client.checks if script.mortal else client.notifications
@@ -326,10 +316,7 @@ class _Server:
         """Start a script, and wait until its process exists. So scripts start in the order of the requests."""
         self._starting.append(script)
         script.spawning.acquire()
-        soft, hard = self._open_files
         try:
-            # The starter may need more descriptors than scripts get, but they inherit its limit.
-            _limit_open_files(hard, hard)
             if script.mortal:
                 script.lifeline = os.pipe()
             if script.listen:
@@ -337,7 +324,6 @@ class _Server:
                 os.fchmod(script.stderr, 0o622)  # for `>/dev/stderr` of another user
                 os.set_blocking(script.stderr, False)
                 self._listen(script, script.stderr)
-            _limit_open_files(soft, hard)
             os.umask(script.umask)
             _thread.start_new_thread(script.spawn, (self._wake,))
         except (OSError, RuntimeError, MemoryError) as error:
@@ -349,12 +335,26 @@ class _Server:
             if script.spawning.acquire(timeout=0.005):
                 script.spawning.release()
                 break
-            if pid := script.find_pid():
+            if pid := self._find_pid(script):
                 script.tie_lifeline(pid)
                 break
+        _limit_open_files(_MOST_FILES)
         if script.client is not None and not script.error:
-            script.client.reply(STARTED, script.number, script.find_pid())
+            script.client.reply(STARTED, script.number, self._find_pid(script))
         self._collect_threads()
+
+    def _find_pid(self, script: _Script) -> int:
+        """The process id of a script, also while it waits for its disk. 0 if there is no process."""
+        if not script.spawning.locked():
+            return script.pid
+        os.close(self._spare)
+        try:
+            with open(f"/proc/self/task/{script.thread}/children", "rb") as file:
+                return int(file.read() or script.pid)
+        except (OSError, ValueError):
+            return script.pid
+        finally:
+            self._spare = os.dup(0)
 
     def _collect_threads(self) -> None:
         for script in [script for script in self._starting if not script.spawning.locked()]:
@@ -444,9 +444,9 @@ def _signal_group(pid: int, number: int) -> None:
         return
 
 
-def _limit_open_files(soft: int, hard: int) -> None:
+def _limit_open_files(soft: int) -> None:
     try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, _MOST_FILES))
     except (OSError, ValueError):  # the hard limit was lowered from outside
         return
 
@@ -456,7 +456,8 @@ def main() -> None:
     if not os.getgroups():  # with keepalived, the group of a script is also a supplementary one
         _libc.setgroups(1, ctypes.byref(ctypes.c_uint32(os.getegid())))
     _thread.stack_size(256 * 1024)
-    _Server(resource.getrlimit(resource.RLIMIT_NOFILE)).run()
+    _limit_open_files(_MOST_FILES)
+    _Server().run()
     os._exit(0)
 
 

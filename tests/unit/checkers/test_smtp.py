@@ -57,6 +57,7 @@ async def test_the_commands_for_a_healthy_server() -> None:
     [
         (b"220-welcome\r\n220 mx\r\n", b"250-mx\r\n250-SIZE\r\n250 HELP\r\n", b"500 what?\r\n"),
         (b"220\r\n", b"250\n", b"221\r\n"),
+        (b"220 mx\r\n", b"250 mx\r\n", b"Goodbye\r\n"),  # keepalived accepts any line after QUIT
     ],
 )
 async def test_replies_with_several_lines_or_without_text_are_valid(replies: tuple[bytes, ...]) -> None:

@@ -36,3 +36,36 @@ async def test_an_answer_in_time_counts() -> None:
 async def test_a_missing_answer_ends_the_wait() -> None:
     with pytest.raises(TimeoutError):
         await receive(b"1")
+
+
+async def test_an_answer_after_a_stall_counts() -> None:
+    """A pause of the virtual machine also delays the answer: it arrives after the timer has run."""
+    loop = asyncio.get_running_loop()
+    with Socket(socket.AF_INET, socket.SOCK_DGRAM) as ours, socket.socket(type=socket.SOCK_DGRAM) as theirs:
+        ours.bind(("127.0.0.1", 0))
+
+        def stall() -> None:
+            time.sleep(5 * LIMIT)
+            loop.call_later(0, loop.call_soon, theirs.sendto, b"late", ours.getsockname())
+
+        loop.call_soon(stall)
+        ours.limit(LIMIT)
+        assert await ours.receive(10) == b"late"
+
+
+async def test_a_worker_that_is_always_late_still_times_out() -> None:
+    with Socket(socket.AF_INET, socket.SOCK_DGRAM) as ours:
+
+        def be_late() -> None:
+            time.sleep(max(0, ours.end - time.monotonic()) + LIMIT)
+
+        ours.limit(LIMIT / 10)
+        waiting = asyncio.create_task(ours.receive(10))
+        for _ in range(10):
+            await asyncio.sleep(0)
+            if waiting.done():
+                break
+            be_late()
+        waiting.cancel()
+        with pytest.raises(TimeoutError):
+            await waiting

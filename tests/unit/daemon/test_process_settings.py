@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import fields
+
 from pyvrrp.config import load
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.process_settings import PROGRAMS, needed
 from pyvrrp.daemon.role import config_for
+from pyvrrp.model.notify import Notify
 from tests.unit.config.files import source
 
 POOL = "virtual_server 192.0.2.1 80 {{\n protocol TCP\n real_server 192.0.2.2 80 {{\n {}\n }}\n}}\n"
@@ -37,3 +40,20 @@ def test_the_bfd_worker_runs_no_scripts() -> None:
 def test_priorities() -> None:
     text = "global_defs {\n vrrp_priority -5\n}\n" + VRRP.format("")
     assert "CAP_SYS_NICE" in privileges("vrrp", text)
+
+
+def test_each_keyword_with_a_script_counts() -> None:
+    """Otherwise the worker would lack the right to run it."""
+    for name in (field.name for field in fields(Notify) if "Command" in str(field.type)):
+        assert PROGRAMS in privileges("vrrp", VRRP.format(f"{name} /bin/true"))
+    group = "vrrp_sync_group G {\n group {\n V\n W\n }\n notify /bin/true\n}\n"
+    assert PROGRAMS in privileges(
+        "vrrp", VRRP.format("") + VRRP.format("").replace(" V ", " W ").replace("1\n", "2\n") + group
+    )
+    tracked = "vrrp_script S {\n script /bin/true\n}\n" + VRRP.format("track_script {\n S\n }")
+    assert PROGRAMS in privileges("vrrp", tracked)
+    assert PROGRAMS in privileges("checkers", POOL.format("notify_down /bin/true"))
+    for name in ("quorum_up", "quorum_down"):
+        assert PROGRAMS in privileges("checkers", POOL.format("").replace("TCP", f"TCP\n {name} /bin/true"))
+    for role, fifo in (("vrrp", "notify"), ("vrrp", "vrrp_notify"), ("checkers", "notify"), ("checkers", "lvs_notify")):
+        assert PROGRAMS in privileges(role, f"global_defs {{\n {fifo}_fifo /run/f\n {fifo}_fifo_script /bin/true\n}}\n")

@@ -1,0 +1,249 @@
+"""The script starter and its client, with real processes."""
+
+from __future__ import annotations
+
+import asyncio
+import ctypes
+import os
+import pwd
+import resource
+import signal
+import socket
+import sys
+import time
+from collections.abc import AsyncIterator
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+import pytest
+import pytest_asyncio
+
+from pyvrrp.checkers import misc
+from pyvrrp.checkers.outcome import CheckFailed, Passed
+from pyvrrp.core.notes import Level
+from pyvrrp.kernel import processes, system
+from pyvrrp.kernel.processes import Process, Programs, Starter, launch
+from pyvrrp.kernel.starter import id_syscalls
+from pyvrrp.model.checkers import CheckTiming, MiscCheck
+from pyvrrp.model.scripts import Command, VrrpScript
+from pyvrrp.notify import scripts
+from pyvrrp.trackers.scripts import ScriptTracker
+from pyvrrp.units import SECOND
+from tests.topology.silent_disk import EXECUTION, silent
+from tests.unit.checkers.test_misc import lives
+from tests.waiting import eventually
+
+
+class Client:
+    def __init__(self, door: socket.socket | None = None) -> None:
+        self.warnings: list[str] = []
+        self.starter = Starter(self.warnings.append, door)
+        self.starter.attach()
+        self.programs = Programs(None, self.starter)
+
+    def shell(self, text: str, user: str | None = None, **options: Any) -> Process:
+        return self.programs.start(Command(("/bin/sh", "-c", text), user), **options)
+
+    async def running(self, text: str = "exec sleep 600", **options: Any) -> Process:
+        process = self.shell(text, **options)
+        await eventually(lambda: process.pid)
+        return process
+
+    async def starter_pid(self) -> int:
+        return int((await ended(self.shell("echo $PPID >&2", listen=True))).last_error_line)
+
+
+@pytest_asyncio.fixture
+async def client() -> AsyncIterator[Client]:
+    client = Client()
+    yield client
+    client.starter.close()
+
+
+async def ended(process: Process) -> Process:
+    await eventually(lambda: process.has_ended)
+    return process
+
+
+def ignore(level: Level, text: str) -> None:
+    pass
+
+
+async def test_scripts_start_in_order_and_checks_do_not_wait_for_them(client: Client) -> None:
+    pid = await client.starter_pid()
+    os.kill(pid, signal.SIGSTOP)
+    notifications = [client.shell("") for _ in range(30)]
+    check = client.shell("", mortal=True)
+    os.kill(pid, signal.SIGCONT)
+    await eventually(lambda: all(process.has_ended for process in [*notifications, check]))
+    began = [process.began or 0 for process in notifications]
+    assert began == sorted(began)
+    assert 0 < (check.began or 0) <= began[1]
+
+
+async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Neither by the limit of running scripts, nor by a socket that is full."""
+    monkeypatch.setattr(scripts, "RUNNING_MAX", 2)
+    monkeypatch.setattr(processes, "_BUFFER", 1)
+    notifier = scripts.Notifier(lambda command, variables: client.programs.start(command), ignore)
+    started = [notifier.run("(V)", "notify", Command(("/bin/true",))) for _ in range(40)]
+    await notifier.settle(60)
+    assert [process and process.status() for process in started] == [0] * 40
+
+
+async def test_time_in_the_queue_is_no_timeout(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(processes, "_PING_INTERVAL", 60)
+    pid = await client.starter_pid()
+    os.kill(pid, signal.SIGSTOP)
+    asyncio.get_running_loop().call_later(2.2, os.kill, pid, signal.SIGCONT)
+    results: list[bool | None] = []
+    command = Command(("/bin/true",))
+    tracker = ScriptTracker(lambda one: client.programs.start(one.script), ignore, lambda _, up, __: results.append(up))
+    tracker.run([VrrpScript(name="S", script=command, interval=60 * SECOND, timeout=2 * SECOND)])
+    check = MiscCheck(timing=CheckTiming(), command=command, timeout=2 * SECOND)
+    assert await misc.check(check, client.programs.start) == Passed()
+    await eventually(lambda: results)
+    tracker.stop()
+    assert results == [True]
+
+
+@pytest.mark.root
+async def test_a_script_whose_disk_hangs_delays_no_other_one(client: Client, tmp_path: Path) -> None:
+    far = tmp_path / "far"
+    far.write_text("#!/bin/sh\n")
+    far.chmod(0o755)
+    with silent(far, EXECUTION):
+        hanging = client.programs.start(Command((str(far),)))
+        assert (await ended(client.shell("exit 3"))).status() == 3
+        assert (await ended(client.shell("exit 4", "nobody"))).status() == 4
+        assert not hanging.has_ended
+        hanging.end(kill=False)
+        assert (await ended(hanging)).status() == -signal.SIGTERM
+        check = MiscCheck(timing=CheckTiming(), command=Command((str(far),)), timeout=SECOND // 10)
+        with pytest.raises(CheckFailed, match="timed out"):
+            await misc.check(check, client.programs.start)
+
+
+async def test_a_user_database_that_hangs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    client.programs.prepare([Command(("/bin/true",))])
+    await eventually(lambda: client.programs._users)
+    monkeypatch.setattr(pwd, "getpwnam", lambda name: time.sleep(600))
+    waiting = client.shell("", "unknown")
+    assert (await ended(client.shell("exit 3"))).status() == 3
+    waiting.end(kill=False)
+    assert (await ended(waiting)).status() == -signal.SIGTERM
+
+
+@pytest.mark.parametrize(("number", "why"), [(signal.SIGKILL, "has ended"), (signal.SIGSTOP, "does not answer")])
+async def test_a_starter_that_dies_or_hangs_is_replaced(
+    client: Client, monkeypatch: pytest.MonkeyPatch, number: int, why: str
+) -> None:
+    pid = await client.starter_pid()
+    check, notification = await client.running(mortal=True), await client.running()
+    monkeypatch.setattr(processes, "_PING_INTERVAL", 0.05)
+    monkeypatch.setattr(processes, "_BUSY_PING_LIMIT", 1000)
+    os.kill(pid, number)
+    assert (await ended(client.shell("exit 3"))).status() == 3
+    assert client.warnings == [f"The script starter {why}; a new one starts the next scripts"]
+    assert (check.lacks_room, check.problem) == (True, f"/bin/sh has no exit status: the script starter {why}")
+    await eventually(lambda: not lives(check.pid) and not lives(pid))
+    assert lives(notification.pid)
+    os.kill(notification.pid, signal.SIGKILL)
+
+
+async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(sys, "executable", "/no/such/python")
+        assert (await ended(client.shell(""))).lacks_room
+    assert (await ended(client.shell("exit 3"))).status() == 3
+
+
+async def test_the_end_of_a_client(tmp_path: Path) -> None:
+    """Its checks end and its last notifications start, even after SIGTERM to all processes. Other clients continue."""
+    with launch() as door:
+        first, second = Client(door.dup()), Client(door.dup())
+    pid = await first.starter_pid()
+    assert await second.starter_pid() == pid
+    checks = [await each.running(mortal=True) for each in (first, second)]
+    os.kill(pid, signal.SIGTERM)
+    for number in range(5):
+        first.shell(f"touch {tmp_path}/{number}")
+    first.starter.close()
+    await eventually(lambda: len(list(tmp_path.iterdir())) == 5 and not lives(checks[0].pid))
+    assert lives(checks[1].pid)
+    second.starter.close()
+    await eventually(lambda: not lives(checks[1].pid) and not lives(pid))
+
+
+@pytest.mark.parametrize("script_ends", [True, False])
+async def test_a_background_program_can_write_to_stderr(client: Client, tmp_path: Path, script_ends: bool) -> None:
+    """Also after the end of the daemon, and more than a pipe holds."""
+    pid = await client.starter_pid()
+    service = (
+        f"touch ready; until [ -e go ]; do sleep 0.02; done; head -c 300000 /dev/zero >&2 && touch {tmp_path}/done"
+    )
+    process = client.shell(
+        f"cd {tmp_path}; ({service}) & {'exit' if script_ends else 'wait'}", listen=True, mortal=True
+    )
+    await eventually(lambda: (tmp_path / "ready").exists() and process.has_ended == script_ends)
+    client.starter.close()
+    await eventually(lambda: not lives(pid))
+    (tmp_path / "go").touch()
+    await eventually((tmp_path / "done").exists)
+
+
+@pytest.mark.root
+async def test_another_user_has_no_rights_of_root_and_can_open_stderr(client: Client) -> None:
+    text = "echo $(grep -E '^(Uid|Gid|Groups|CapPrm)' /proc/self/status) >/dev/stderr"
+    ids = " 65534" * 4
+    said = (await ended(client.shell(text, "nobody", listen=True))).last_error_line
+    assert said == f"Uid:{ids} Gid:{ids} Groups: 65534 CapPrm: {0:016}"
+    assert (await ended(client.shell("id -u >&2", "root", listen=True))).last_error_line == "0"
+
+
+async def test_what_a_script_inherits(client: Client, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """The first limit of open files, although the starter needs more; the present umask and CPUs; no signal or file."""
+    monkeypatch.setattr(system, "_OPEN_FILES", (16, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    for _ in range(10):
+        await client.running(mortal=True, listen=True)
+    cpus, umask = os.sched_getaffinity(0), os.umask(0o27)
+    os.sched_setaffinity(0, {min(cpus)})
+    try:
+        process = client.programs.start(Command(("sleep", "600")), mortal=True, listen=True)
+    finally:
+        os.umask(umask)
+        os.sched_setaffinity(0, cpus)
+    await eventually(lambda: process.pid)
+    folder = Path(f"/proc/{process.pid}")
+    await eventually(lambda: (folder / "comm").read_text() == "sleep\n")
+    await eventually(lambda: sorted(os.listdir(folder / "fd")) == ["0", "1", "2"])
+    status = (folder / "status").read_text()
+    assert all(line in status for line in ("Umask:\t0027", f"SigBlk:\t{0:016}", f"SigIgn:\t{0:016}"))
+    assert resource.prlimit(process.pid, resource.RLIMIT_NOFILE)[0] == 16
+    assert os.sched_getaffinity(process.pid) == {min(cpus)}
+
+
+@pytest.mark.parametrize("word", ["a\0b", "x" * 200_000], ids=["NUL", "long"])
+async def test_an_impossible_argument(client: Client, word: str) -> None:
+    assert ((await ended(client.shell(word))).problem or "").startswith("cannot run /bin/sh: ")
+
+
+@pytest.mark.parametrize(
+    ("machine", "bits", "name"),
+    [
+        *((name, 64, name) for name in ("x86_64", "aarch64", "riscv64", "ppc64le", "s390x")),
+        *(("i686", 32, "x86"), ("x86_64", 32, "x86"), ("armv7l", 32, "arm"), ("aarch64", 32, "arm")),
+        *(("ppc", 32, "ppc"), ("mips", 32, "mipsel"), ("mips64", 64, "mipsel64")),
+    ],
+)
+def test_the_numbers_of_system_calls_are_those_of_libseccomp(machine: str, bits: int, name: str) -> None:
+    try:
+        library = ctypes.CDLL("libseccomp.so.2")
+    except OSError:
+        pytest.skip("libseccomp is not installed")
+    number = partial(library.seccomp_syscall_resolve_name_arch, library.seccomp_arch_resolve_name(name.encode()))
+    calls = (b"setgroups", b"setresgid", b"setresuid")
+    # Where there is a variant for ids of 32 bits, the plain call has 16.
+    wanted = tuple(number(call + b"32") if number(call + b"32") > 0 else number(call) for call in calls)
+    assert id_syscalls(machine, bits) == wanted
