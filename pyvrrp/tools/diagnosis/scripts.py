@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from functools import cache
 from typing import Final
 
+from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
 from pyvrrp.errors import ConfigProblem, Severity
@@ -31,7 +32,10 @@ _LASTING: Final = {
     **dict.fromkeys(("d", "delete-server"), "pyvrrp server remove"),
 }
 """What to use instead. Virtual servers are changed in the configuration."""
-_SHELL_SCRIPT: Final = r"#!.*\b(?:ba|da|a|k|z)?sh\b"
+_SHELL: Final = r"(?:ba|da|a|k|z)?sh"
+_SHELL_SCRIPT: Final = rf"#!.*\b{_SHELL}\b"
+_OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
+"""Commands that can notice a dead service although a search for its process cannot."""
 _SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
 
 
@@ -85,6 +89,32 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
             message = f"{use.user}: {'this command cannot fail: ' if always else ''}{reason}"
             effect = "the check succeeds even if the service is down"
             yield ConfigProblem(use.span, Severity.WARNING, message, effect, cure)
+        elif (problem := _finds_own_file(use, case.programs.read)) is not None:
+            yield problem
+
+
+def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> ConfigProblem | None:
+    """A script file whose search for a process finds the script itself, or its `grep`."""
+    words = use.command.words
+    has_shell = re.fullmatch(_SHELL, words[0].rpartition("/")[2]) is not None
+    path, *arguments = words[1:] if has_shell and words[1:] else words
+    text, name = read(path) or "", path.rpartition("/")[2]
+    script = without_comments(text) if has_shell or not text.startswith("#!") else _shell_script(text)
+    # The process has the name of the script only if the kernel starts the shell itself.
+    is_named = not has_shell and re.match(r"#!(?!.*\benv\b)", text) is not None
+    own = Process(name if is_named else "sh", " ".join(words if has_shell else ("/bin/sh", *words)))
+    search = finds_itself(with_values(script, arguments), own)
+    if search is None or (name in search.pattern and "." in name):  # a script may look for another run of itself
+        return None
+    found = "itself in the list of processes" if search.finds_grep else f"the script itself, {' '.join(words)}"
+    has_more = re.search(_OTHER_CHECKS, script) is not None
+    message = f"{use.user}: {'' if has_more else 'this check cannot fail: '}`{search.command}` finds {found}"
+    effect = f"{'this search' if has_more else 'the check'} succeeds even if the service is down"
+    program = re.sub(r"[][^$]", "", search.pattern)
+    cure = f"write `pgrep -x {program}`" if re.fullmatch(r"[\w.-]{1,15}", program) else "search with `pgrep -x NAME`"
+    if name == program:
+        cure = "rename the script"
+    return ConfigProblem(use.span, Severity.WARNING, message, effect, cure, minor=has_more)
 
 
 @cache
