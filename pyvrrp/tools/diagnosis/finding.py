@@ -24,7 +24,7 @@ _COMMANDS: Final = ("chgrp ", "chmod ", "chown ", "modprobe ", "pyvrrp install "
 """How suggestions begin that are commands."""
 _LOST: Final = {
     r"ip (-\S+ )*(addr(ess)?|link|route) (add|change|del|flush|replace|set) ": "change the settings of the network too",
-    r"(iptables|ip6tables|nft '?(add|insert)) ": "add the rule to the files of your firewall too",
+    r"(ip6?tables(-\w+)?|nft '?(add|insert)) ": "add the rule to the files of your firewall too",
 }
 """Commands whose effect ends at the next boot, and what makes it last."""
 
@@ -71,7 +71,9 @@ def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
         return problem
     enter = f"ip netns exec {quote(namespace)} " if namespace else ""
     parts = (part.removesuffix(_KEEP) for part in problem.command.split(" && "))
-    command = " && ".join(f"{enter}{part}" if part.split()[0] in _OF_NAMESPACES else part for part in parts)
+    command = " && ".join(
+        f"{enter}{part}" if part.split()[0].partition("-")[0] in _OF_NAMESPACES else part for part in parts
+    )
     return replace(problem, command=command)
 
 

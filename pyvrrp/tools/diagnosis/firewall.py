@@ -2,7 +2,7 @@
 
 Many rules depend on things that are not known here, such as the packet's source. A packet counts as dropped only if it
 is dropped whatever the answer to these questions is. `everybody` leaves out rules for single senders, such as the
-address of an administrator: most packets come from others.
+address of an administrator: most packets come from others. It also leaves out rules that are not understood.
 """
 
 from __future__ import annotations
@@ -22,11 +22,13 @@ _SENDER: Final = "sender"
 """What is known of a condition about the sender that is not about its address, or that cannot be read."""
 
 HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
-    "input": ("prerouting", "input"),
-    "forward": ("prerouting", "forward", "postrouting"),
+    "input": ("ingress", "prerouting", "input"),
+    "forward": ("ingress", "prerouting", "forward", "postrouting"),
     "output": ("output", "postrouting"),
 }
 """The places where the kernel calls chains, by the direction of a packet."""
+TCP_FLAGS: Final = {"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128}
+_CLIENT_PORT: Final = 54321
 _DEPTH: Final = 16
 """Jumps that are followed, as in the kernel."""
 
@@ -38,15 +40,17 @@ class Condition:
     key: str | None
     wanted: tuple[Wanted, ...] = ()
     negated: bool = False
+    mask: int | None = None
+    """The bits of a number that are compared; None: all."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
     conditions: tuple[Condition, ...]
     verdict: str
-    """`accept`, `drop`, `return`, `jump`, `goto`, `masquerade`, `snat`, or `unknown`, which may accept or drop."""
+    """`accept`, `drop`, `return`, `jump`, `goto`, `masquerade`, `snat`, `dnat`, or `unknown`: it may accept."""
     target: str = ""
-    """The chain of `jump` and `goto`."""
+    """The chain of `jump` and `goto`; the new port of `dnat`."""
 
     @property
     def names_service(self) -> bool:
@@ -60,15 +64,20 @@ class Rule:
         one_each = any(all(map(_is_single, one.wanted)) for one in senders)
         return self.verdict == "accept" and one_each and not self.names_service
 
+    @property
+    def is_unreadable(self) -> bool:
+        """Whether it accepts packets of any protocol by a condition that is not understood."""
+        return self.verdict == "accept" and any(c.key is None for c in self.conditions) and not self.names_service
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Chain:
     family: str
-    """`ip`, `ip6` or `inet`."""
+    """`ip`, `ip6`, `inet` or `netdev`."""
     table: str
     name: str
     tool: str
-    """The program that manages it: `nft` or `iptables`."""
+    """The program that manages it: `nft`, `iptables`, `iptables-legacy` or `iptables-nft`."""
     hook: str = ""
     """Where the kernel calls it, `nat postrouting` for one that translates; empty for chains that others jump to."""
     priority: int = 0
@@ -87,25 +96,37 @@ class Firewall:
         called = (one for one in self.chains if one.hook == "nat postrouting" and one.family in _families(packet))
         return any(set(ways) & self._outcomes(chain, packet, 0, everybody=False) for chain in called)
 
-    def dropped_by(self, direction: str, packet: Mapping[str, Value], *, everybody: bool = False) -> Chain | None:
-        """The chain that drops the packet; None if it may pass. `packet` has the properties that are known.
+    def redirects(self, packet: Mapping[str, Value]) -> bool:
+        """Whether DNAT sends the packet elsewhere, or leads other packets to its port."""
+        packet = _completed("input", packet)
+        chains = [chain for chain in self.chains if chain.family in _families(packet)]
+        if any(rule.verdict == "dnat" and rule.target == str(packet["dport"]) for c in chains for rule in c.rules):
+            return True
+        called = (chain for chain in chains if chain.hook == "nat prerouting")
+        return any("dnat" in self._outcomes(chain, packet, 0, everybody=False) for chain in called)
 
-        `everybody`: rules that accept all packets of a single sender do not count.
+    def dropped_by(self, direction: str, packet: Mapping[str, Value], *, everybody: bool = False) -> Chain | None:
+        """The first chain that drops the packet; None if it may pass."""
+        return next(self.dropping(direction, packet, everybody=everybody), None)
+
+    def dropping(self, direction: str, packet: Mapping[str, Value], *, everybody: bool = False) -> Iterator[Chain]:
+        """All chains that drop the packet: each one must accept it. `packet` has the properties that are known.
+
+        `everybody`: rules that accept all packets of a single sender do not count, nor those that are not understood.
         """
-        packet = packet if self.sets_marks else {"mark": 0, **packet}
+        packet = _completed(direction, packet if self.sets_marks else {"mark": 0, **packet})
         for hook in HOOKS[direction]:
             called = [chain for chain in self.chains if chain.hook == hook and chain.family in _families(packet)]
-            for chain in sorted(called, key=lambda one: one.priority):
+            for chain in sorted(called, key=lambda chain: chain.priority):
                 if self._outcomes(chain, packet, 0, everybody) == {"drop"}:
-                    return chain
-        return None
+                    yield chain
 
     def _outcomes(self, chain: Chain, packet: Mapping[str, Value], depth: int, everybody: bool) -> set[str]:
         """What can happen to the packet in the chain: `accept`, `drop` or `return`."""
         found: set[str] = set()
         for rule in chain.rules:
             matches = [_matches(condition, packet) for condition in rule.conditions]
-            if False in matches or (everybody and None in matches and rule.is_for_one_sender):
+            if False in matches or (everybody and None in matches and (rule.is_for_one_sender or rule.is_unreadable)):
                 continue
             result = self._verdict(chain, rule, packet, depth, everybody)
             found |= result - {"continue"}
@@ -135,9 +156,28 @@ class Firewall:
         return next(found, None)
 
 
-def _families(packet: Mapping[str, Value]) -> tuple[str, str]:
+def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:
+    """Add the properties that follow from the known ones, so that fewer rules depend on something unknown."""
+    more: dict[str, Value] = {"helper": "", "fragment": 0}
+    destination, protocol = packet.get("daddr"), packet["protocol"]
+    if direction == "input":
+        more["iiftype"] = "ether"
+        is_multicast = getattr(destination, "is_multicast", protocol == PROTOCOLS["igmp"] or "type" in packet)
+        more["pkttype"], more["addrtype"] = ("multicast", "multicast") if is_multicast else ("host", "local")
+    if protocol == PROTOCOLS["vrrp"]:
+        more["ttl"] = 255
+    if packet.get("state") == "new":
+        more["direction"] = "original"
+        if "dport" in packet:
+            more["sport"] = _CLIENT_PORT
+        if protocol == PROTOCOLS["tcp"]:
+            more["flags"] = TCP_FLAGS["syn"]
+    return {**more, **packet}
+
+
+def _families(packet: Mapping[str, Value]) -> tuple[str, ...]:
     """Those of the chains that see the packet."""
-    return "inet", "ip" if packet["family"] == "ipv4" else "ip6"
+    return "inet", "netdev", "ip" if packet["family"] == "ipv4" else "ip6"
 
 
 def _matches(condition: Condition, packet: Mapping[str, Value]) -> bool | None:
@@ -147,6 +187,8 @@ def _matches(condition: Condition, packet: Mapping[str, Value]) -> bool | None:
         # All packets come from other hosts or go there, and no address of theirs was translated.
         known = condition.key == "status" or (condition.key in ("iifname", "oifname") and condition.wanted == ("lo",))
         return condition.negated if known else None
+    if condition.mask is not None and isinstance(value, int):
+        value &= condition.mask
     if isinstance(value, tuple):
         if not any(_overlap(network, wanted) for network in value for wanted in condition.wanted):
             return condition.negated
@@ -231,3 +273,4 @@ PROTOCOLS: Final = {
     "vrrp": 112,
     "sctp": 132,
 }
+"""Rules keep the names of other protocols, which equal no number."""

@@ -58,7 +58,7 @@ _BY_ROUTER: Final = 9
 _PATH: Final = "/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin"
 _WAITING: Final = {"tcp": 0x0A, "udp": 0x07}
 """States of sockets that wait for clients, in /proc/net."""
-_SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"meta": \{"key": "mark"'
+_SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
 """In the rules of iptables and nftables."""
 _SECONDS: Final = 20
 """Time limit for programs that list rules."""
@@ -153,24 +153,26 @@ def _run(program: str, *arguments: str) -> str | None:
 
 def _firewall() -> Firewall:
     chains: list[Chain] = []
-    read: set[str] = set()
+    listed: set[tuple[str, str, str]] = set()
     texts = []
     for family, program in (("ip", "iptables"), ("ip6", "ip6tables")):
-        variants = [f"{program}-save"]
-        if _has_legacy_tables(program):
-            variants.append(f"{program}-legacy-save")
-        for variant in variants:
-            if (text := _run(variant)) is not None:
-                chains += read_iptables(text, family)
+        # The kernel has two firewalls with this language, and the command without a suffix is for one of them.
+        is_legacy = "legacy" in os.path.realpath(shutil.which(f"{program}-save", path=_PATH) or "")
+        suffixes = ["", "-nft"] if is_legacy else ["", "-legacy"] if _has_legacy_tables(program) else [""]
+        for suffix in suffixes:
+            if (text := _run(f"{program}{suffix}-save")) is not None:
+                found = read_iptables(text, family, f"iptables{suffix}")
+                chains += found
                 texts.append(text)
-                read.add(family)
+                if suffix == ("-nft" if is_legacy else ""):  # nft lists these, too
+                    listed |= {(chain.family, chain.table, chain.name) for chain in found}
     rules = _run("nft", "-j", "list", "ruleset")
-    if rules is None and not read:
+    if rules is None and not texts:
         raise UnreadableError("neither nft nor iptables is installed", "apt-get install nftables")
     if rules is not None:
         try:
-            chains += read_nft(rules, without=frozenset(read))
-        except (KeyError, TypeError, ValueError) as error:
+            chains += read_nft(rules, without=listed)
+        except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnreadableError(f"the output of nft is not understood: {error!r}", "nft list ruleset") from error
     every = "\n".join([*texts, rules or ""])
     return Firewall(tuple(chains), sets_marks=re.search(_SETS_MARKS, every) is not None)

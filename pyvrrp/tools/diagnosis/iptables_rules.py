@@ -5,9 +5,21 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable
+from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.tools.diagnosis.firewall import _SENDER, PROTOCOLS, Chain, Chains, Condition, Rule, Wanted, address
+from pyvrrp.lazy_dataclasses import replace
+from pyvrrp.tools.diagnosis.firewall import (
+    _SENDER,
+    PROTOCOLS,
+    TCP_FLAGS,
+    Chain,
+    Chains,
+    Condition,
+    Rule,
+    Wanted,
+    address,
+)
 
 _HOOKS: Final = {name.upper(): name for name in ("prerouting", "input", "forward", "output", "postrouting")}
 _ORDER: Final = {"raw": -300, "mangle": -150, "filter": 0, "security": 50, "nat": 100}
@@ -19,6 +31,8 @@ _VERDICTS: Final = {
     "RETURN": "return",
     "MASQUERADE": "masquerade",
     "SNAT": "snat",
+    "DNAT": "dnat",
+    "REDIRECT": "dnat",
 }
 _UNKNOWN: Final = frozenset({"NFQUEUE", "QUEUE", "SYNPROXY"})
 """Targets that may accept or drop."""
@@ -38,7 +52,7 @@ def _number(text: str) -> Wanted | None:
 
 
 def _protocol(text: str) -> Wanted | None:
-    return int(text) if text.isdecimal() else PROTOCOLS.get(text)
+    return int(text) if text.isdecimal() else PROTOCOLS.get(text, text)
 
 
 def _mark(text: str) -> Wanted | None:
@@ -47,6 +61,18 @@ def _mark(text: str) -> Wanted | None:
         return int(text.partition("/")[0], 0)
     except ValueError:
         return None
+
+
+def _range(text: str) -> Wanted | None:
+    try:
+        first, last = map(ip_address, text.split("-"))
+    except ValueError:
+        return None
+    return first, last
+
+
+def _flags(text: str) -> int:
+    return sum(bit for name, bit in TCP_FLAGS.items() if name.upper() in text.split(",") or text == "ALL")
 
 
 def _device(text: str) -> Wanted:
@@ -67,12 +93,23 @@ _OPTIONS: Final[dict[str, tuple[str, Callable[[str], Wanted | None]]]] = {
     "--state": ("state", str.lower),
     "--icmpv6-type": ("type", lambda text: _number(text.partition("/")[0])),
     "--mark": ("mark", _mark),
+    "--ports": ("dport", _number),
+    "--src-range": ("saddr", _range),
+    "--dst-range": ("daddr", _range),
+    "--dst-type": ("addrtype", str.lower),
+    "--pkt-type": ("pkttype", lambda text: text.replace("unicast", "host")),
+    "--ttl-eq": ("ttl", _number),
+    "--hl-eq": ("ttl", _number),
+    "--helper": ("helper", str),
+    "--ctdir": ("direction", str.lower),
+    "--ctproto": ("protocol", _protocol),
+    "--ctstatus": ("status", str.lower),
 }
 """Options that select packets, and how their values are read."""
 
 
-def read_iptables(text: str, family: str) -> list[Chain]:
-    """The chains that filter packets. `family`: `ip` or `ip6`."""
+def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]:
+    """The chains that filter packets. `family`: `ip` or `ip6`. `tool`: as in `Chain`."""
     chains = Chains()
     table = ""
     for line in text.splitlines():
@@ -88,7 +125,7 @@ def read_iptables(text: str, family: str) -> list[Chain]:
                     family=family,
                     table=table,
                     name=name,
-                    tool="iptables",
+                    tool=tool,
                     hook=hook,
                     priority=_ORDER[table],
                     policy=_VERDICTS.get(policy, "accept"),
@@ -111,7 +148,9 @@ def _rule(words: list[str]) -> Rule | None:
             negated = True
             continue
         if word in ("-j", "-g"):
-            return _verdict(tuple(conditions), word, next(rest, ""))
+            rule = _verdict(tuple(conditions), word, next(rest, ""))
+            port = re.search(r"(?:--to-ports |--to-destination \S*:)(\d+)(?!\S)", " ".join(rest))
+            return rule if rule is None or port is None or rule.verdict != "dnat" else replace(rule, target=port[1])
         if word == "-m":
             if next(rest, "") == "comment":
                 next(rest, ""), next(rest, "")
@@ -121,6 +160,11 @@ def _rule(words: list[str]) -> Rule | None:
             values = [read(value) for value in next(rest, "").split(",")]
             known = tuple(value for value in values if value is not None)
             conditions.append(Condition(key, known, negated) if None not in values else Condition(None))
+        elif word == "--tcp-flags":
+            mask, flags = _flags(next(rest, "")), _flags(next(rest, ""))
+            conditions.append(Condition("flags", (flags,), negated, mask))
+        elif word == "-f":
+            conditions.append(Condition("fragment", (0,), not negated))
         elif word == "--match-set":
             _, directions = next(rest, ""), next(rest, "")
             conditions.append(Condition(_SENDER if directions.startswith("src") else None))

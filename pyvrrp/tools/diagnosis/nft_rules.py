@@ -3,10 +3,21 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from typing import Any, Final
 
-from pyvrrp.tools.diagnosis.firewall import _SENDER, PROTOCOLS, Chain, Chains, Condition, Rule, Wanted, address
+from pyvrrp.lazy_dataclasses import replace
+from pyvrrp.tools.diagnosis.firewall import (
+    _SENDER,
+    PROTOCOLS,
+    TCP_FLAGS,
+    Chain,
+    Chains,
+    Condition,
+    Rule,
+    Wanted,
+    address,
+)
 
 ICMPV6_TYPES: Final = {"mld-listener-query": 130, "nd-neighbor-solicit": 135}
 """Those of the packets that `openings` names. Others keep their names, which equal no number."""
@@ -20,9 +31,14 @@ _FIELDS: Final[dict[tuple[str, str], tuple[str, tuple[Condition, ...]]]] = {
     ("ip", "daddr"): ("daddr", (_FAMILY4,)),
     ("ip6", "daddr"): ("daddr", (_FAMILY6,)),
     ("icmpv6", "type"): ("type", (Condition("protocol", (58,)),)),
+    ("ip", "ttl"): ("ttl", (_FAMILY4,)),
+    ("ip6", "hoplimit"): ("ttl", (_FAMILY6,)),
+    ("ip", "frag-off"): ("fragment", (_FAMILY4,)),
+    ("tcp", "flags"): ("flags", (Condition("protocol", (PROTOCOLS["tcp"],)),)),
+    ("ether", "type"): ("family", ()),
     ("ether", "saddr"): (_SENDER, ()),
     **{
-        (name, port): (port, () if name == "th" else (Condition("protocol", (PROTOCOLS.get(name, 0),)),))
+        (name, port): (port, (Condition("protocol", (6, 17, 132) if name == "th" else (PROTOCOLS[name],)),))
         for name in ("tcp", "udp", "sctp", "th")
         for port in ("sport", "dport")
     },
@@ -37,17 +53,35 @@ _META: Final = {
     "iifname": "iifname",
     "oif": "oifname",
     "oifname": "oifname",
+    "iiftype": "iiftype",
+    "pkttype": "pkttype",
 }
+_CONNECTION: Final = {
+    **{key: key for key in ("state", "status", "mark", "helper", "direction", "protocol")},
+    "l3proto": "family",
+    "proto-dst": "dport",
+    "proto-src": "sport",
+    "ip saddr": "saddr",
+    "ip6 saddr": "saddr",
+    "ip daddr": "daddr",
+    "ip6 daddr": "daddr",
+}
+"""Keys of `ct`. For the first packet of a connection, they are properties of the packet."""
+_NOT_OURS: Final = frozenset({"udplite", "dccp", "comp", "arp", "gre"})
+"""Protocols whose packets no examination asks about."""
+_LARGEST: Final = 2**32
 _FAMILIES: Final = {"ip": "ipv4", "ip6": "ipv6"}
-_HARMLESS: Final = frozenset({"counter", "log", "mangle", "notrack", "ct helper", "ct timeout", "set", "comment"})
+_HARMLESS: Final = frozenset(
+    {"counter", "log", "mangle", "notrack", "ct helper", "ct timeout", "set", "comment", "flow", "dup"}
+)
 """Statements that neither select packets nor decide about them."""
-_RESULTS: Final = {"reject": "drop", "masquerade": "masquerade", "snat": "snat"}
+_RESULTS: Final = {"reject": "drop", "masquerade": "masquerade", "snat": "snat", "dnat": "dnat", "redirect": "dnat"}
 """Other statements that end a chain, and what they do."""
 _UNDERSTOOD: Final = frozenset({"accept", "drop", "return", "jump", "goto"})
 
 
-def read_nft(text: str, *, without: frozenset[str] = frozenset()) -> list[Chain]:
-    """The chains that filter packets. `without`: families whose tables of iptables are left out."""
+def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> list[Chain]:
+    """The chains that filter packets. `without`: family, table and name of base chains that iptables has listed."""
     objects = json.loads(text)["nftables"]
     sets = {
         (one["family"], one["table"], one["name"]): _elements(one.get("elem", []))
@@ -56,9 +90,16 @@ def read_nft(text: str, *, without: frozenset[str] = frozenset()) -> list[Chain]
         if (one := entry.get(kind))
     }
     chains = Chains()
+    tables = (entry["table"] for entry in objects if "table" in entry)
+    dormant = {(table["family"], table["name"]) for table in tables if "dormant" in table.get("flags", ())}
     for entry in objects:
         if one := entry.get("chain"):
-            if not _of_iptables(one, without):
+            key = (*_place(one), one["name"])
+            if one.get("hook") == "ingress":  # it sees the packets of its own devices only
+                devices = _values("iifname", one.get("dev"), {})
+                others = Condition("iifname", devices, negated=True) if devices else Condition(_SENDER)
+                chains.add_rule(*key, Rule((others,), "accept" if devices else "unknown"))
+            if not ("hook" in one and key in without) and _place(one) not in dormant:
                 chains.add(
                     Chain(
                         family=one["family"],
@@ -80,18 +121,19 @@ def _place(one: dict[str, Any]) -> tuple[str, str]:
     return one["family"], one["table"]
 
 
-def _of_iptables(chain: dict[str, Any], families: frozenset[str]) -> bool:
-    tables = ("filter", "mangle", "nat", "raw", "security")
-    return chain["family"] in families and chain["table"] in tables and (chain["name"].isupper() or "hook" not in chain)
-
-
 def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Iterator[Rule]:
     """The rules that an nftables rule stands for: one, or one for each entry of a verdict map."""
     conditions: tuple[Condition, ...] = ()
-    for expression in expressions:
+    for number, expression in enumerate(expressions):
         ((kind, value),) = expression.items()
         if kind == "match":
-            conditions += _match(value, sets)
+            alternatives = list(_alternatives(value, sets))
+            if len(alternatives) != 1:
+                rest = expressions[number + 1 :]
+                for chosen in alternatives:
+                    yield from (replace(r, conditions=conditions + chosen + r.conditions) for r in _rules(rest, sets))
+                return
+            conditions += alternatives[0]
         elif kind == "vmap":
             yield from _verdict_map(conditions, value, sets)
             return
@@ -99,13 +141,21 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
             yield Rule(conditions, kind, value["target"] if value else "")
             return
         elif kind in _RESULTS:
-            yield Rule(conditions, _RESULTS[kind])
+            details = value if isinstance(value, dict) else {}
+            if details.get("type") == "tcp reset":  # nft does not list the condition that it has added
+                conditions += _implied("tcp")
+            yield Rule(conditions, _RESULTS[kind], str(details.get("port", "")))
+            return
+        elif kind == "synproxy":
+            yield Rule((*conditions, *_implied("tcp")), "unknown")
             return
         elif kind == "queue" or (kind == "xt" and (not isinstance(value, dict) or value.get("type") != "match")):
             yield Rule(conditions, "unknown")
             return
         elif kind not in _HARMLESS:
-            conditions += (Condition(None),)
+            conditions += (*_implied_by(value), Condition(None))
+        else:
+            conditions += _implied_by(value)
 
 
 def _verdict_map(
@@ -119,39 +169,76 @@ def _verdict_map(
             continue
         wanted, verdict = entry
         ((kind, target),) = verdict.items()
-        chosen = _match({"op": "==", "left": value["key"], "right": {"set": [wanted]}}, sets)
-        if kind != "continue":
+        match = {"op": "==", "left": value["key"], "right": {"set": _elements([wanted])}}
+        for chosen in _alternatives(match, sets) if kind != "continue" else ():
             yield Rule((*conditions, *chosen), kind, target["target"] if target else "")
 
 
+def _alternatives(value: dict[str, Any], sets: dict[str, list[Any]]) -> Iterator[tuple[Condition, ...]]:
+    """The conditions of a match. A concatenation (`ip saddr . tcp dport`) has some for each element of its set."""
+    left, right = value["left"], value["right"]
+    if not isinstance(left, dict) or "concat" not in left or value["op"] != "==":
+        yield _match(value, sets)
+        return
+    elements = sets.get(right[1:], []) if isinstance(right, str) else _elements(right.get("set", [right]))
+    for element in elements:
+        pairs = zip(left["concat"], element["concat"], strict=True)
+        yield tuple(c for field, item in pairs for c in _match({"op": "==", "left": field, "right": item}, sets))
+
+
 def _match(value: dict[str, Any], sets: dict[str, list[Any]]) -> tuple[Condition, ...]:
-    key, implied = _property(value["left"])
-    wanted = _values(key, value["right"], sets)
-    operator = value["op"]
+    left, operator, right, mask = value["left"], value["op"], value["right"], None
+    if isinstance(left, dict) and "&" in left and (mask := _bits(left["&"][1])) is not None:
+        left = left["&"][0]
+    key, implied = _property(left)
+    wanted = _values(key, right, sets)
+    if key == "flags" and operator in ("in", "!") and wanted:  # one of these flags is set, or none
+        return (*implied, Condition(key, (0,), negated=operator == "in", mask=_bits(right)))
+    if wanted and isinstance(number := wanted[0], int) and operator in ("<", "<=", ">", ">="):
+        limit = number - 1 if operator in ("<", ">=") else number
+        wanted, operator = ((limit + 1, _LARGEST),), "==" if ">" in operator else "!="
     if key is None or wanted is None or operator not in ("==", "!=", "in"):
         return (*implied, Condition(_SENDER if key in ("saddr", _SENDER) else None))
-    return (*implied, Condition(key, wanted, negated=operator == "!="))
+    return (*implied, Condition(key, wanted, negated=operator == "!=", mask=mask))
 
 
 def _property(left: Any) -> tuple[str | None, tuple[Condition, ...]]:
     if not isinstance(left, dict):
         return None, ()
-    if payload := left.get("payload"):
-        protocol, field = payload.get("protocol"), payload.get("field")
-        return _FIELDS.get((protocol, field)) or (None, _implied(protocol))
-    if (masked := left.get("&")) and _property(masked[0])[0] == "mark":  # of a packet without a mark, this is 0, too
-        return "mark", ()
+    if (payload := left.get("payload")) and (known := _FIELDS.get((payload.get("protocol"), payload.get("field")))):
+        return known
     if meta := left.get("meta"):
         return _META.get(meta["key"]), ()
-    key = left.get("ct", {}).get("key")
-    return key if key in ("state", "status") else None, ()
+    if (fib := left.get("fib")) and fib["result"] == "type" and "daddr" in fib["flags"]:
+        return "addrtype", ()
+    if (connection := left.get("ct")) and connection.get("dir") != "reply":
+        key = _CONNECTION.get(connection["key"])
+        return key, (Condition("protocol", (6, 17, 132)),) if key in ("sport", "dport") else ()
+    return None, _implied_by(left)
+
+
+def _implied_by(expression: Any) -> tuple[Condition, ...]:
+    """What the header fields in an expression mean, even if it is not understood."""
+    if isinstance(expression, list):
+        return tuple(condition for part in expression for condition in _implied_by(part))
+    if not isinstance(expression, dict):
+        return ()
+    if "tcp option" in expression:
+        return _implied("tcp")
+    if "exthdr" in expression:
+        return (_FAMILY6,)
+    if "payload" in expression:
+        return _implied(expression["payload"].get("protocol"))
+    return _implied_by(list(expression.values()))
 
 
 def _implied(protocol: Any) -> tuple[Condition, ...]:
     """What a comparison with any field of this protocol means: a rule about pings is not about VRRP."""
     if protocol in _FAMILIES:
         return (Condition("family", (_FAMILIES[protocol],)),)
-    return (Condition("protocol", (PROTOCOLS[protocol],)),) if protocol in PROTOCOLS else ()
+    if protocol in PROTOCOLS or protocol in _NOT_OURS:
+        return (Condition("protocol", (PROTOCOLS.get(protocol, protocol),)),)
+    return ()
 
 
 def _elements(entries: Any) -> list[Any]:
@@ -173,12 +260,26 @@ def _values(key: str | None, right: Any, sets: dict[str, list[Any]]) -> tuple[Wa
             return None
     elif isinstance(right, dict) and "set" in right:
         right = _elements(right["set"])
+    elif key == "flags":  # a list is one value
+        right = [right]
     items = right if isinstance(right, list) else [right]
     found = [_value(key, item) for item in items]
     return None if None in found else tuple(one for one in found if one is not None)
 
 
+def _bits(item: Any) -> int | None:
+    """The number that flags of TCP, or numbers, make together."""
+    if isinstance(item, dict):
+        item = item.get("|")
+    if not isinstance(item, list):
+        return item if isinstance(item, int) else TCP_FLAGS.get(item)
+    parts = [_bits(part) for part in item]
+    return None if None in parts else sum({part for part in parts if part})
+
+
 def _value(key: str | None, item: Any) -> Wanted | None:
+    if key == "flags":
+        return _bits(item)
     if isinstance(item, dict):
         if prefix := item.get("prefix"):
             return address(f"{prefix['addr']}/{prefix['len']}")
@@ -193,5 +294,9 @@ def _value(key: str | None, item: Any) -> Wanted | None:
     if key == "type":
         return ICMPV6_TYPES.get(str(item), item)
     if key == "protocol" and isinstance(item, str):
-        return PROTOCOLS.get(item)
+        return PROTOCOLS.get(item, item)
+    if key == "pkttype" and item == "unicast":
+        return "host"
+    if key in ("mark", "fragment", "ttl", "sport", "dport") and not isinstance(item, int):
+        return None
     return _FAMILIES.get(item, item) if key == "family" and isinstance(item, str) else item

@@ -18,7 +18,7 @@ from pyvrrp.observe.summary import listed
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import Chain, Value
+from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
 
 IGMP: Final = 2
 TCP: Final = 6
@@ -28,6 +28,7 @@ SCTP: Final = 132
 ICMPV6: Final = 58
 MLD_QUERY: Final = 130
 NEIGHBOR_SOLICITATION: Final = 135
+UNREADABLE: Final = "unless a rule that pyvrrp does not understand accepts them"
 _PORT_NAMES: Final = {TCP: "tcp", UDP: "udp", SCTP: "sctp"}
 _NAMES: Final = {IPPROTO_VRRP: "vrrp", IPPROTO_AH: "ah", IGMP: "igmp"}
 
@@ -53,35 +54,50 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
     if host.firewall is None:
         return
     virtual = [one.interface for instance in case.instances for one in instance.addresses]
+    unreadable: set[str] = set()
     for opening in openings(case.config):
         packet = opening.packet
         if opening.neighbors_on in host.devices and "saddr" not in packet:
             near = _networks((*host.devices[opening.neighbors_on].addresses, *virtual), str(packet["family"]))
             packet = {**packet, "saddr": near} if near else packet
-        severity, chain = Severity.WARNING, host.firewall.dropped_by(opening.direction, packet)
-        if chain is None and opening.direction == "input":
-            chain = host.firewall.dropped_by(opening.direction, packet, everybody=True)
-            if opening.neighbors_on or "saddr" in packet:  # the rule could be for the other director
-                severity = Severity.NOTICE
-        if chain is not None:
-            name = f"chain {chain.name} of table {chain.family} {chain.table}"
-            dropped = found.setdefault((name, severity), {})
+        severity, chains = Severity.WARNING, list(host.firewall.dropping(opening.direction, packet))
+        if not chains and opening.direction == "input":
+            chains = list(host.firewall.dropping(opening.direction, packet, everybody=True))
+            if opening.neighbors_on or "saddr" in packet or has_unreadable_rules(host.firewall, chains):
+                severity = Severity.NOTICE  # the rule could be for the other director
+        for chain in chains:
+            dropped = found.setdefault((chain_name(chain), severity), {})
             dropped.setdefault(opening.what, (opening.effect, accept(chain, opening.packet)))
+            if has_unreadable_rules(host.firewall, [chain]):
+                unreadable.add(chain_name(chain))
     for (name, severity), dropped in found.items():
         (effect, command), what = next(iter(dropped.values())), listed(dropped)
         command = " && ".join(dict.fromkeys(command for _, command in dropped.values()))
         message, hint = f"the firewall drops {what} ({name})", zone(command)
-        if severity is Severity.NOTICE:
+        if severity is Severity.NOTICE and name in unreadable:
+            message, hint = f"{message}, {UNREADABLE}", "run this if no such rule is meant for them"
+        elif severity is Severity.NOTICE:
             message, hint = f"the firewall accepts {what} only from single addresses", "run this only if it is missing"
             effect = f"if that of the other director is missing, {effect}"
         yield finding("firewall", message, effect, command, severity, hint)
+
+
+def has_unreadable_rules(rules: Firewall, chains: Iterable[Chain]) -> bool:
+    """Whether the tables of these chains accept packets by conditions that are not understood."""
+    tables = {(chain.tool, chain.family, chain.table) for chain in chains}
+    return any(rule.is_unreadable for c in rules.chains if (c.tool, c.family, c.table) in tables for rule in c.rules)
+
+
+def chain_name(chain: Chain) -> str:
+    variant = f", {chain.tool}" if "-" in chain.tool else ""
+    return f"chain {chain.name} of table {chain.family} {chain.table}{variant}"
 
 
 def blocked_director(instance: VrrpInstance, source: Address, host: Host) -> ConfigProblem | None:
     """The firewall drops the advertisements of this director. None if it does not, or is unknown."""
     opening = next(_advertisements(instance))
     packet = {**opening.packet, "saddr": source}
-    chain = None if host.firewall is None else host.firewall.dropped_by("input", packet)
+    chain = None if host.firewall is None else host.firewall.dropped_by("input", packet, everybody=True)
     if chain is None:
         return None
     message = f"the firewall drops {opening.what.partition(' from ')[0]} from {source}"
@@ -207,15 +223,15 @@ def accept(chain: Chain, packet: Mapping[str, Value]) -> str:
     if chain.hook == "input" and "sport" not in packet and packet.get("state") != "invalid":
         if chain.table == "firewalld":
             return _firewalld(packet)
-        if any(rule.target.startswith("ufw-") for rule in chain.rules) and packet["protocol"] != SCTP:
+        prefixes = ("ufw-", "ufw6-") if "dport" in packet else ("ufw-",)
+        if any(rule.target.startswith(prefixes) for rule in chain.rules) and packet["protocol"] != SCTP:
             return _ufw(packet)
-    words = _iptables_words(packet) if chain.tool == "iptables" else _nft_words(packet)
-    if chain.tool == "iptables":
-        program = "iptables" if chain.family == "ip" else "ip6tables"
+    if chain.tool != "nft":
+        program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
         table = [] if chain.table == "filter" else ["-t", chain.table]
-        return " ".join([program, *table, "-I", quote(chain.name), *words, "-j", "ACCEPT"])
+        return " ".join([program, *table, "-I", quote(chain.name), *_iptables_words(packet), "-j", "ACCEPT"])
     place = map(quote, (chain.family, chain.table, chain.name))
-    return " ".join(["nft", "insert", "rule", *place, *words, "accept"])
+    return " ".join(["nft", "insert", "rule", *place, *_nft_words(packet), "accept"])
 
 
 def _firewalld(packet: Mapping[str, Value]) -> str:
@@ -228,7 +244,6 @@ def _firewalld(packet: Mapping[str, Value]) -> str:
 
 
 def _ufw(packet: Mapping[str, Value]) -> str:
-    """For IPv4. The chains for IPv6 have names with ufw6."""
     protocol = int(str(packet["protocol"]))
     port = f" port {packet['dport']}" if "dport" in packet else ""
     name = _PORT_NAMES.get(protocol) or _NAMES[protocol]

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import json
+import pickle
+import shlex
 import shutil
 import subprocess
+import sys
 from dataclasses import replace
 from ipaddress import ip_address, ip_network
 from typing import Any
@@ -12,6 +15,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.firewall import Firewall, Value
@@ -19,7 +23,7 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.openings import accept, openings
 from pyvrrp.tools.diagnosis.openings import firewall as judge
-from tests.unit.cli.test_doctor import pool
+from tests.unit.cli.test_doctor import pool, web
 from tests.unit.config.files import source
 
 VRRP: dict[str, Value] = {
@@ -340,3 +344,90 @@ def test_finished_connections_stay_if_the_firewall_drops_invalid_packets(kind: s
     group = f"virtual_server_group shop {{\n192.0.2.10-11 80\n}}\n{pool(kind)}".replace("192.0.2.10 80", "group shop")
     found = list(judge(Case("k.conf", load(source(group)), Host(firewall=firewall))))
     assert ["--dport 80 -j ACCEPT && iptables -I INPUT" in one.command for one in found] == [True] * named
+
+
+def real_rules(*commands: str) -> Firewall:
+    """The firewall that `pyvrrp doctor` reads after these commands, in a network namespace without name."""
+    dump = (
+        "import pickle, sys, pyvrrp.tools.diagnosis.gather as g; sys.stdout.buffer.write(pickle.dumps(g._firewall()))"
+    )
+    script = " && ".join([*commands, shlex.join([sys.executable, "-c", dump])])
+    done = subprocess.run(["unshare", "-n", "sh", "-c", script], capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr
+    found: Firewall = pickle.loads(done.stdout)
+    return found
+
+
+NFT_RULES = {
+    "tcp flags & (syn | ack) == syn accept": "http",
+    "tcp flags & (syn | ack) == syn | ack accept": "",
+    "tcp flags & (fin | syn | rst | ack) != syn accept": "",
+    "tcp flags ack accept": "",
+    "tcp flags syn limit rate 5/second accept": "http",
+    "tcp option maxseg size 1-500 accept": "http",
+    "ip protocol { ospf, pim } accept": "",
+    "udplite dport 5 accept": "",
+    "meta l4proto . th dport { tcp . 22, udp . 53 } accept": "",
+    "meta l4proto . th dport { tcp . 80, udp . 53 } accept": "http",
+    "iifname . ip protocol vmap { eth0 . vrrp : accept, eth1 . tcp : accept }": "vrrp",
+    "meta pkttype broadcast accept": "",
+    "meta pkttype multicast accept": "vrrp",
+    "fib daddr type local accept": "http",
+    "iiftype loopback accept": "",
+    "ct helper ftp accept": "",
+    "ct mark 5 accept": "",
+    "ct direction reply accept": "",
+    "meta l4proto tcp ct original proto-dst 22 accept": "",
+    "th dport 22 accept": "",
+    "tcp dport > 1023 accept": "",
+    "tcp dport <= 80 accept": "http",
+    "tcp sport 53 accept": "",
+    "ip frag-off & 0x1fff != 0 accept": "",
+    "ether type arp accept": "",
+    "reject with tcp reset; accept": "vrrp",
+}
+IPTABLES_RULES = {
+    "-p ospf": "",
+    "-p tcp --syn": "http",
+    "-p tcp ! --syn": "",
+    "-m pkttype --pkt-type broadcast": "",
+    "-m addrtype --dst-type MULTICAST": "vrrp",
+    "-m iprange --dst-range 224.0.0.1-224.0.0.20": "vrrp",
+    "-p tcp -m multiport --ports 22,25": "",
+}
+"""Rules in a chain that drops everything else, and what passes."""
+
+
+@pytest.mark.root
+def test_rules_as_the_real_programs_list_them() -> None:
+    head = "type filter hook input priority 0; policy drop"
+    tables = [f"table inet t{n} {{ chain input {{ {head}; {rule}; }}; }}" for n, rule in enumerate(NFT_RULES)]
+    commands = [shlex.join(["nft", table]) for table in tables]
+    commands += [f"iptables -N c{n} && iptables -A c{n} {rule} -j ACCEPT" for n, rule in enumerate(IPTABLES_RULES)]
+    chains = real_rules(*commands).chains
+    by_rule = {rule: next(c for c in chains if c.table == f"t{n}") for n, rule in enumerate(NFT_RULES)}
+    for number, rule in enumerate(IPTABLES_RULES):
+        by_rule[rule] = replace(next(c for c in chains if c.name == f"c{number}"), hook="input", policy="drop")
+    packets = {"vrrp": VRRP, "http": {**HTTP, "daddr": ip_address("192.0.2.10")}}
+    passing = {
+        rule: " ".join(name for name, packet in packets.items() if not Firewall((chain,)).dropped_by("input", packet))
+        for rule, chain in by_rule.items()
+    }
+    assert passing == NFT_RULES | IPTABLES_RULES
+
+
+@pytest.mark.root
+def test_each_firewall_gets_its_own_command() -> None:
+    native = (
+        "table ip filter { chain lan { }; chain input { type filter hook input priority 0; policy drop; jump lan; }; }"
+    )
+    closed = ["iptables-legacy -P INPUT DROP", shlex.join(["nft", native])]
+    commands = [accept(chain, VRRP) for chain in real_rules(*closed).dropping("input", VRRP)]
+    assert sorted(command.split()[0] for command in commands) == ["iptables-legacy", "nft"]
+    assert real_rules(*closed, *commands).dropped_by("input", VRRP) is None
+
+
+def test_a_rule_that_is_not_understood_is_mentioned() -> None:
+    case = Case("k.conf", load(source(web())), Host(firewall=ruleset([match(meta("cpu"), 7), ACCEPT])))
+    (found,) = judge(case)
+    assert (found.severity, "does not understand" in found.message) == (Severity.NOTICE, True)
