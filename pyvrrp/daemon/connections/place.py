@@ -66,7 +66,7 @@ def find_place(
     is_master = state["state"] == "MASTER" or any(address.get("present") for address in state["addresses"])
     hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
     addresses = (address["address"].partition("/")[0] for one in states for address in one["addresses"])
-    own_address = state["source_address"]
+    own_address = state.get("source_address")
     if is_master:
         own_address = "::" if ":" in (own_address or "") else "0.0.0.0"
     elif not instance.unicast_peer:

@@ -106,6 +106,14 @@ class NoteCopies:
 
 
 @dataclass(frozen=True, slots=True)
+class NoteDhcpClient:
+    """Order: the process for `dhcp_address` has failed, or works again."""
+
+    failed: str | None
+    """The VRRP instance with the keyword; None if the process works."""
+
+
+@dataclass(frozen=True, slots=True)
 class Task:
     """Order for a helper (`helper_process`): do this from now on. The answer to the first one is Ready, and later
     Reloaded. A task is for a helper what a configuration is for a worker."""
@@ -138,7 +146,9 @@ class Stop:
     """Order: remove everything from the kernel and exit."""
 
 
-Order: TypeAlias = Start | Task | Reload | SendSnapshot | Ping | Record | SendGarps | NoteCopies | Tell | Stop
+Order: TypeAlias = (
+    Start | Task | Reload | SendSnapshot | Ping | Record | SendGarps | NoteCopies | NoteDhcpClient | Tell | Stop
+)
 
 
 @dataclass(frozen=True, slots=True)
