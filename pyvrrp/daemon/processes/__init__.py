@@ -22,6 +22,7 @@ machines. All live by one rule:
 | how to start one, and from which files | `spawn`, `own_program` |
 | what they say to each other | `messages`, `channel` |
 | which rights each has | `process_settings` |
+| who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
 | how another program or daemon continues | `restart`, `former_workers`, `kept_state` |
 
