@@ -1,6 +1,7 @@
 """The parts of the failover lab that need neither root nor a kernel."""
 
 import io
+import json
 import os
 import subprocess
 import sys
@@ -122,3 +123,19 @@ for each in scenario.Scenario, remote.RemoteScenario, ecmp_scenario.EcmpScenario
 """
     environment = {**os.environ, "PYTHONPATH": f"{LAB}:{LAB.parents[1]}"}
     subprocess.run([sys.executable, "-c", program], env=environment, check=True)
+
+
+def test_a_traceback_fails_the_lab_although_all_acts_succeed(tmp_path):
+    """A program that prints the events of a lab stands in for run_local.py."""
+    events = [
+        {"event": "start", "acts": 1},
+        {"event": "log", "host": "director1", "line": "Traceback (most recent call last):"},
+        {"event": "log", "host": "director1", "line": "asyncio.exceptions.CancelledError"},
+        {"event": "done", "ok": True, "title": "stop", "text": "stopped"},
+        {"event": "report", "answered": 1, "lost": 0, "by": {"rs1": 1}, "slowness": 1},
+    ]
+    (tmp_path / "events").write_text("".join(json.dumps(event | {"at": 0}) + "\n" for event in events))
+    program = f"import lab; lab.lab_command = lambda *_: ['cat', '{tmp_path}/events']; raise SystemExit(lab.main())"
+    done = subprocess.run([sys.executable, "-c", program, "--uml"], cwd=LAB, capture_output=True, text=True)
+    assert done.returncode == 1
+    assert "director1 logged a traceback:\nTraceback (most recent call last):\nasyncio.exc" in done.stderr
