@@ -60,6 +60,9 @@ rm /usr/local/bin/pyvrrp
 pyvrrp install --as-keepalived --yes
 keepalived --version
 systemctl enable pyvrrp
+systemctl is-enabled keepalived
+genhash --help
+test -x /etc/init.d/keepalived
 
 # The main job.
 cat >/tmp/web.conf <<END

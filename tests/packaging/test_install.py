@@ -19,11 +19,11 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
     said = run_in_copy(
         f"""
         export PYTHONPYCACHEPREFIX={os.environ.get("PYTHONPYCACHEPREFIX", "")}
-        rm -f /usr/sbin/keepalived /usr/bin/pyvrrp /usr/bin/pyvrrpd
+        rm -f /usr/sbin/keepalived /usr/bin/pyvrrp /usr/bin/pyvrrpd /etc/systemd/system/*.wants/keepalived.service
         systemctl disable pyvrrp || true
         {BIN}/pyvrrp install --remove
         rm -rf /var/lib/pyvrrp
-        list() {{ find /etc /usr/local /usr/sbin /opt /var/lib | sort; }}
+        list() {{ find /etc /usr/local /usr/sbin /opt /var/lib | grep -v '^/etc/rc' | sort; }}
         list >/tmp/before
         {BIN}/pyvrrp install --yes
         man pyvrrp | grep -c 'PYVRRP INSTALL'
@@ -34,9 +34,13 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
 
         pyvrrp install --as-keepalived --yes
         keepalived --version 2>&1 | grep 'Keepalived v'
-        systemctl reenable pyvrrp
-        systemctl is-enabled keepalived
-        systemd-analyze verify /etc/systemd/system/pyvrrp.service 2>&1 | grep '^pyvrrp.service'
+        for name in pyvrrp keepalived; do
+            for state in disable enable; do
+                systemctl $state $name
+                [ "$(systemctl is-enabled pyvrrp) $(systemctl is-enabled keepalived)" = "${{state}}d ${{state}}d" ]
+            done
+        done
+        systemd-analyze verify pyvrrp.service keepalived.service 2>&1 | grep -E 'pyvrrp|keepalived' && exit 1
 
         systemctl disable pyvrrp
         pyvrrp install --remove
@@ -44,10 +48,79 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
         """,
         tmp_path / "copy",
     )
-    lines = said.splitlines()
     assert "/share/man/man8/pyvrrpd.8" in said
-    assert "alias" in lines
-    assert all("is dropped, as keepalived.service is merged" in line for line in lines if "pyvrrp.service: " in line)
+
+
+INIT_SCRIPT = r"""
+rm -f /usr/sbin/keepalived
+pyvrrp install --as-keepalived --yes
+cat >/etc/keepalived/check <<'END'
+#!/bin/sh
+mv /run/action /run/taken || exit 0
+/etc/init.d/keepalived $(cat /run/taken)
+END
+chmod +x /etc/keepalived/check
+cat >/etc/keepalived/keepalived.conf <<END
+global_defs {
+    script_user root
+    enable_script_security
+}
+vrrp_script check {
+    script /etc/keepalived/check
+    interval 0.2
+    timeout 60
+}
+vrrp_instance web {
+    interface eth0
+    virtual_router_id 60
+    version 3
+    advert_int 0.1
+    virtual_ipaddress {
+        192.0.2.10/24
+    }
+    track_script {
+        check
+    }
+}
+END
+wait_for() { timeout 100 sh -c "until $1; do sleep 0.1; done"; }
+ask() { echo "$1" >/run/new; mv /run/new /run/action; }
+status() { service keepalived "$1" && return "$2" || [ $? = "$2" ]; }
+
+sleep 600 &
+echo $! >/run/keepalived.pid  # left by a crash
+status status 3
+status stop 0
+status reload 7
+kill $!
+
+service keepalived start
+first=$(cat /run/keepalived.pid)
+service keepalived start
+wait_for 'ip address | grep -q 192.0.2.10/'
+sed -i s/192.0.2.10/192.0.2.11/ /etc/keepalived/keepalived.conf
+service keepalived reload
+wait_for 'ip address | grep -q 192.0.2.11/'
+pyvrrp restart
+service keepalived status | grep "pid $first"
+
+ask restart
+wait_for "[ ! -e /proc/$first/fd/0 ] && ip address | grep -q 192.0.2.11/"
+service keepalived stop
+ip address | grep 192.0.2.11/ && exit 1
+
+service keepalived restart
+wait_for 'ip address | grep -q 192.0.2.11/'
+ask stop
+wait_for '! service keepalived status && ! ip address | grep -q 192.0.2.11/'
+"""
+
+
+@pytest.mark.root
+def test_the_init_script_without_systemd(tmp_path: Path) -> None:
+    """A tracked script of the daemon calls it too."""
+    environment = f"export PYTHONPYCACHEPREFIX={os.environ.get('PYTHONPYCACHEPREFIX', '')} PATH={BIN}:$PATH"
+    run_in_copy(environment + INIT_SCRIPT, tmp_path / "copy")
 
 
 def test_the_unit_has_the_same_options_under_both_names() -> None:

@@ -38,7 +38,7 @@ class Programs:
     """Returns the path of a program; None if there is none."""
     read: Callable[[str], str | None] = lambda path: None
     """Returns the text of a script; None if the file is not text, or cannot be read."""
-    unlike_keepalived: tuple[str, ...] = ("process", "unit")
+    unlike_keepalived: tuple[str, ...] = ("process", "unit", "init")
     """Where pyvrrp does not have the name keepalived, which it gets by `pyvrrp install --as-keepalived`."""
 
 

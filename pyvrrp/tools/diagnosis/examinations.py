@@ -26,6 +26,7 @@ from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.diagnosis.routes import direct_answers, routes
+from pyvrrp.tools.install import KEEPALIVED_INIT, KEEPALIVED_UNIT, leads_to_pyvrrp
 from pyvrrp.tools.outside_checks import check_outside
 
 Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
@@ -96,14 +97,12 @@ def far_servers(case: Case) -> Iterator[ConfigProblem]:
 
 _TEXT_MAX: Final = 256 * 1024
 """Maximum number of bytes that are read of a script."""
-_OWN: Final = {"process": "pyvrrpd", "unit": "pyvrrp.service"}
-"""To what the names of keepalived lead after `pyvrrp install --as-keepalived`."""
 
 
 def _programs() -> Programs:
     """Those of this machine."""
-    places = {"process": which("keepalived") or "", "unit": "/etc/systemd/system/keepalived.service"}
-    other = tuple(kind for kind, path in places.items() if os.path.basename(os.path.realpath(path)) != _OWN[kind])
+    places = {"process": which("keepalived") or "", "unit": KEEPALIVED_UNIT, "init": KEEPALIVED_INIT}
+    other = tuple(kind for kind, path in places.items() if not leads_to_pyvrrp(path))
     return Programs(find=which, read=cache(_script_text), unlike_keepalived=other)  # many checks can use one script
 
 

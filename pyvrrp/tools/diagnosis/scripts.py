@@ -17,8 +17,8 @@ from pyvrrp.tools.diagnosis.statuses import never_ends, why_it_says_nothing
 _NAME: Final = r"(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
 _BY_NAME: Final = {
     "process": rf"\b(?:killall|pkill|pidof|pgrep)\b[^;&|#]*{_NAME}|\bps\b[^;&#]*{_NAME}",
-    "unit": rf"\b(?:systemctl|service|invoke-rc\.d|rc-service|rc\.d)\b[^;&|#]*{_NAME}"
-    r"|/etc/(?:rc\.d/)?init\.d/keepalived\b",
+    "unit": rf"\b(?:systemctl|service|invoke-rc\.d|rc-service|rc\.d)\b[^;&|#]*{_NAME}",
+    "init": r"/etc/(?:rc\.d/)?init\.d/keepalived\b",
 }
 """Commands that look for, stop or restart what has the name keepalived."""
 _IPVSADM: Final = (

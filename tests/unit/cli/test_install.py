@@ -73,9 +73,10 @@ def test_every_file_in_conf_is_installed() -> None:
     ours = {
         source
         for source in sources
-        if "__pycache__" not in source and not source.startswith(("make.py", "container/", "deb/", "pages/"))
+        if "__pycache__" not in source
+        and not source.startswith(("make.py", "hatch_build.py", "container/", "deb/", "pages/"))
     }
-    assert ours == {*command.FILES, command.NAME_SOURCE}
+    assert ours == {*command.FILES, *command.NAME_FILES}
     project = tomllib.loads((CONF.parent / "pyproject.toml").read_text())
     included = project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
     assert {f"conf/{source.partition('/')[0]}" for source in ours} == included.keys()
@@ -110,15 +111,19 @@ def test_keeps_what_an_operator_changed(root: Path, capsys: pytest.CaptureFixtur
     assert configuration.read_text() == "mine"
 
 
-def test_the_init_script_of_the_keepalived_package_is_named(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_init_script_of_the_keepalived_package_is_replaced_and_restored(root: Path) -> None:
     """It reports success, but does not find a Python program."""
-    left = root / "etc/init.d/keepalived"
-    left.parent.mkdir(parents=True)
-    left.write_text("#!/bin/sh")
+    script = root / "etc/init.d/keepalived"
+    script.parent.mkdir(parents=True)
+    script.write_text("of the package")
     write(root)
-    assert "init.d" not in capsys.readouterr().out
-    write(root, as_keepalived=True)
-    assert "Delete it: rm /etc/init.d/keepalived\n" in capsys.readouterr().out
+    assert not command.leads_to_pyvrrp(str(script))
+    for _ in range(2):
+        write(root, as_keepalived=True)
+        assert "/opt/pyvrrp/bin/pyvrrp reload" in script.read_text()
+        assert script.stat().st_mode & 0o777 == 0o755
+    remove(as_keepalived=True, root=str(root))
+    assert [path.read_text() for path in script.parent.iterdir()] == ["of the package"]
 
 
 def test_settings_of_the_keepalived_service_are_named(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -155,10 +160,26 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
     write(root)
     before, entries = files(root), set(root.rglob("*"))
     assert write(root, as_keepalived=True) == 0
-    assert files(root) - before == {path[1:] for path in (KEEPALIVED, KEEPALIVED_UNIT, NAME_FILE)}
+    added = (KEEPALIVED, KEEPALIVED_UNIT, NAME_FILE, command.KEEPALIVED_INIT, "/usr/bin/genhash")
+    assert files(root) - before == {path[1:] for path in added}
+    settings = [line for line in (root / UNIT).read_text().splitlines() if not line.startswith("#")]
+    assert not [line for line in settings if "keepalived.service" in line]
+    assert "After=network-online.target systemd-modules-load.service" in settings
+    assert all(command.leads_to_pyvrrp(f"{root}{path}") for path in (KEEPALIVED, KEEPALIVED_UNIT, added[3]))
     assert os.readlink(root / KEEPALIVED[1:]) == "/opt/pyvrrp/bin/pyvrrpd"
     assert remove(as_keepalived=True, root=str(root)) == 0
     assert set(root.rglob("*")) == entries
+    assert "\nConflicts=keepalived.service\n" in (root / UNIT).read_text()
+
+
+def test_replaces_the_alias_of_an_earlier_release(root: Path) -> None:
+    links = {KEEPALIVED: "/opt/pyvrrp/bin/pyvrrpd", KEEPALIVED_UNIT: f"/{UNIT}"}
+    write(root)
+    installed = command.Installed(str(root))
+    installed.carry_out(installed.additions(command.SystemFile(path, link=link) for path, link in links.items()))
+    assert write(root) == 0
+    assert "Also=pyvrrp.service" in (root / KEEPALIVED_UNIT[1:]).read_text()
+    assert "Conflicts=" not in (root / UNIT).read_text()
 
 
 @pytest.mark.parametrize("path", [KEEPALIVED, KEEPALIVED_UNIT])
@@ -235,12 +256,11 @@ def test_refuses_paths_that_a_service_cannot_use(
         program_directory()
 
 
-def test_does_not_rename_a_running_service(
-    root: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+def test_refuses_the_name_with_a_changed_unit_that_could_not_start(
+    root: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """At its next daemon-reload, systemd would take it for a stopped one."""
     write(root)
-    monkeypatch.setattr(command, "_is_running", lambda root: True)
+    (root / UNIT).write_text(f"{(root / UNIT).read_text()}# mine\n")
     assert write(root, as_keepalived=True) == REFUSED
-    assert "Run this first: systemctl stop pyvrrp" in capsys.readouterr().err
+    assert "Remove keepalived.service from its lines Conflicts= and After=" in capsys.readouterr().err
     assert write(root) == 0
