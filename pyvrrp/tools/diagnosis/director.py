@@ -9,12 +9,13 @@ from typing import Final
 from pyvrrp.core.vrrp.own_addresses import left_addresses, removal
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.lazy_dataclasses import replace
+from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis import machine
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, KUBE_PROXY, Device, Host, Process
-from pyvrrp.tools.diagnosis.finding import finding, missing_module, set_sysctls, with_command
+from pyvrrp.tools.diagnosis.finding import edit, finding, missing_module, set_sysctls, with_command
 from pyvrrp.tools.diagnosis.internet import find
 
 IPV6_MTU: Final = 1280
@@ -99,12 +100,29 @@ def left_behind(case: Case) -> Iterator[ConfigProblem]:
     host = case.host
     if host.daemons or rivals(host) or any(fact.what == DAEMONS for fact in host.unread):
         return
-    for _, one in left_addresses(case.instances, host.addresses_by_device):
+    for instance, one in left_addresses(case.instances, host.addresses_by_device):
+        if not _is_left(case, one):
+            message = f"{one.dev} has the VIP {one.address} already, although no pyvrrpd runs"
+            effect = "if it is this machine's own address, the machine loses it when pyvrrpd starts"
+            hint = "if it is, choose a free address as the VIP. If another program has left it, start pyvrrpd"
+            place = case.span(case.line_of_address(instance, one.address))
+            yield finding("own-address", message, effect, edit(place.file or case.file, place.line), hint=hint)
+            continue
         message = f"{one.address} is still on {one.dev}, but no pyvrrpd runs"
         effect = "another director may have it too, and clients reach one or the other"
         hint = "or start pyvrrpd: it keeps the address only if it becomes master"
         command = removal(one, promote=host.loses_others(one.interface, one.dev))
         yield finding("left-address", message, effect, command, hint=hint)
+
+
+def _is_left(case: Case, vip: VirtualAddress) -> bool:
+    """Whether it is certain that a daemon has added this address, so that removing it locks nobody out."""
+    host = case.host
+    if host.is_root and (vip.dev, vip.address) in host.added_addresses():
+        return True
+    held = host.devices[vip.dev].addresses
+    is_primary = vip.address.version == 4 and next(own for own in held if own.version == 4).ip == vip.address
+    return host.was_killed and vip.interface in held and not is_primary
 
 
 def own_devices(case: Case) -> Iterator[ConfigProblem]:

@@ -52,6 +52,7 @@ from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, Service, Unread
 from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
+from pyvrrp.tools.diagnosis.local_services import CLIENT_ROUTE, local_services
 from pyvrrp.tools.diagnosis.network import LONGEST, NETWORK, ask, hear
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.programs import clock, network_services, others, service, units
@@ -314,7 +315,12 @@ def _cure(one: ConfigProblem, room: int) -> Iterator[str]:
 def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None) -> str:
     """Is this machine ready, and would somebody take over?"""
     answer = _readiness(findings, goal)
-    return answer if successor is None else f"{answer.removesuffix('.')}{successor.ending}"
+    if successor is not None:
+        answer = f"{answer.removesuffix('.')}{successor.ending}"
+    is_ready = all(_LABELS[found.severity] == NOTICE for found in findings)
+    if is_ready and any(found.check == CLIENT_ROUTE for found in findings):
+        answer += " Clients behind a router get no answers."
+    return answer
 
 
 def _readiness(findings: Sequence[ConfigProblem], goal: str) -> str:
@@ -338,6 +344,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     left_behind,
     own_devices,
     firewall,
+    local_services,
     return_paths,
     load_balancing.forwarding,
     load_balancing.ipvs,

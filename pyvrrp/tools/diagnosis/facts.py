@@ -60,12 +60,14 @@ class Route:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Process:
-    """A running program that also manages virtual addresses."""
+    """A running program."""
 
     name: str
     pid: int
     unit: str = ""
     """Its systemd unit; empty if none."""
+    command: str = ""
+    """Its command line, with NUL after each word."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -84,6 +86,8 @@ class Daemon:
     """Interface and virtual router id of each instance."""
     unit: str = ""
     """The systemd unit that has started it; empty if none."""
+    starts_at_boot: bool | None = None
+    """Of a unit with another name than the usual ones. None: see `Host.starts_at_boot`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -94,6 +98,20 @@ class Listener:
     """`tcp` or `udp`."""
     address: Address
     port: int
+    ipv6_only: bool = False
+    """Otherwise a socket for all IPv6 addresses accepts IPv4, too."""
+    free_bind: bool = False
+    """It can bind an address that the machine does not have."""
+    owners: tuple[Process, ...] = ()
+
+    def accepts(self, address: Address) -> bool:
+        """Whether it gets the packets to this address."""
+        if not self.address.is_unspecified:
+            return address == self.address
+        return address.version == self.address.version or (address.version == 4 and not self.ipv6_only)
+
+    def __str__(self) -> str:
+        return f"[{self.address}]:{self.port}" if self.address.version == 6 else f"{self.address}:{self.port}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -165,6 +183,10 @@ class Host:
     """The way to each address that the configuration names; None if there is none."""
     default_routes: frozenset[int] = frozenset({4, 6})
     """IP versions that have a default route."""
+    gateways: frozenset[int] = frozenset()
+    """IP versions that have any route through a gateway."""
+    drops_unroutable_clients: bool = False
+    """The kernel has dropped connection requests, and has found no route for some packets."""
     advertised_defaults: frozenset[str] = frozenset()
     """Devices with an IPv6 default route from router advertisements."""
     ipvs: bool = True
@@ -178,6 +200,15 @@ class Host:
     """Whether the clock follows a time server."""
     processes: tuple[Process, ...] = ()
     """Other VRRP programs, and conntrackd."""
+    programs: tuple[Process, ...] = ()
+    """All processes in this network namespace."""
+    settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    """By the name of a program: the paths and texts of its configuration files, if they are in the usual place."""
+    is_disabled: Callable[[str], bool] = lambda unit: False
+    """Returns whether a unit can be enabled, but is not."""
+    was_killed: bool = False
+    """The pid file of keepalived or pyvrrpd exists. If none runs, it has not stopped cleanly."""
+    is_root: bool = True
     dhcp_clients: tuple[DhcpClient, ...] = ()
     is_virtual: bool = False
     """Whether it is a virtual machine."""

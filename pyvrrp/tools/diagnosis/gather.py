@@ -8,19 +8,18 @@ import os
 import re
 import shutil
 import subprocess
-import sys
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
 from importlib.util import find_spec
-from ipaddress import IPv4Address, IPv6Address
+from itertools import islice
 from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
 from typing import Final, TypeVar
 
 from pyroute2 import IPRoute
 
+from pyvrrp.kernel.processlist import process_command
 from pyvrrp.lazy_dataclasses import replace
-from pyvrrp.net import Address
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import own_namespace
@@ -33,7 +32,6 @@ from pyvrrp.tools.diagnosis.facts import (
     Daemon,
     DhcpClient,
     Host,
-    Listener,
     Module,
     Process,
     Unread,
@@ -44,6 +42,7 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
+from pyvrrp.tools.diagnosis.sockets import read_listeners
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
 T = TypeVar("T")
@@ -56,8 +55,15 @@ _TIME_ERROR: Final = 5
 _BY_ROUTER: Final = 9
 """The kernel has the route from a router advertisement (RTPROT_RA)."""
 _PATH: Final = "/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin"
-_WAITING: Final = {"tcp": 0x0A, "udp": 0x07}
-"""States of sockets that wait for clients, in /proc/net."""
+_UNICAST: Final = 1
+_LINK_DOWN: Final = 16
+"""The type of an ordinary route (RTN_UNICAST), and the flag of one whose device has no link (RTNH_F_LINKDOWN)."""
+_PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
+_SETTINGS_FOLDERS: Final = {"postgres": "postgresql", "mysqld": "mysql", "mariadbd": "mysql", "redis-server": "redis"}
+_UNUSED_FILES: Final = r"-available/|~$|\.(bak|old|orig|dpkg-\w+|rpm\w+|disabled|pem|key)$"
+_SETTINGS_MAX: Final = 500
+_SETTINGS_SIZE: Final = 1 << 20
+"""Limits for the configuration of a service: number of files, and characters of each."""
 _SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
 """In the rules of iptables and nftables."""
 _SECONDS: Final = 20
@@ -87,14 +93,18 @@ def gather() -> Host:
         return None
 
     with IPRoute() as netlink:
-        defaults = [route for family in (AF_INET, AF_INET6) for route in netlink.get_default_routes(family)]
+        routes = [route for family in (AF_INET, AF_INET6) for route in netlink.get_routes(family, type=_UNICAST)]
+    defaults = [route for route in routes if not route["dst_len"] and not route["flags"] & _LINK_DOWN]
     by_routers = {route.get("oif") for route in defaults if route["proto"] == _BY_ROUTER}
+    programs, daemons = tuple(_programs()), tuple(ask(DAEMONS, _daemons) or ())
     network = read_network()
     # The files of systemd-networkd and NetworkManager are about the host's own devices.
     managers = Managers() if (first := in_first_namespace()) else None
     return replace(
         network,
         default_routes=frozenset(4 if route["family"] == AF_INET else 6 for route in defaults),
+        gateways=frozenset(4 if route["family"] == AF_INET else 6 for route in routes if route.get("gateway")),
+        drops_unroutable_clients=_drops_unroutable_clients(),
         advertised_defaults=frozenset(name for index, name in if_nameindex() if index in by_routers),
         ipvs=os.path.exists("/proc/net/ip_vs"),
         modules=Asked(_module),
@@ -104,14 +114,19 @@ def gather() -> Host:
         processes=tuple(_processes()),
         dhcp_clients=tuple(_dhcp_clients(network.devices)),
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
-        daemons=tuple(ask(DAEMONS, _daemons) or ()),
+        daemons=daemons,
+        programs=programs,
+        settings=Asked(_settings),
+        is_disabled=lambda unit: _boot_state(unit) == "disabled" and not _is_wanted_at_boot(unit),
+        was_killed=any(map(os.path.exists, _PID_FILES)),
+        is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
         former_configurations=former_configurations() if first else frozenset(),
         enabled_units=frozenset(_enabled_units() if first else ()),
         unit_files=frozenset(path.name for path in _unit_files("*.*")),
         boot_units=frozenset(path.name for kind in ("wants", "requires") for path in _unit_files(f"*.{kind}/*")),
         has_dbus=find_spec("dbus_fast") is not None,
-        listeners=tuple(_listeners()),
+        listeners=tuple(read_listeners(programs)),
         networkd=() if managers is None else managers.networkd(),
         foreign_routes_managed=managers is not None and managers.foreign_routes_managed(),
         network_manager=frozenset() if managers is None else managers.network_manager(),
@@ -232,7 +247,8 @@ def _daemons() -> list[Daemon]:
                     pid=status.daemon.pid,
                     config_file=status.daemon.config_file,
                     routers=routers,
-                    unit=_unit(status.daemon.pid),
+                    unit=(unit := _daemon_unit(status.daemon.pid)),
+                    starts_at_boot=None if unit.partition(".")[0] in ("", *UNITS) else _is_wanted_at_boot(unit),
                 )
             )
     except NotAllowedError:
@@ -259,13 +275,19 @@ def _processes() -> Iterator[Process]:
             yield Process(name=name, pid=pid, unit=_unit(pid))
 
 
-def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
-    """The programs with these names in this network namespace: process id, that of the parent, and name."""
+def _programs() -> Iterator[Process]:
+    for pid, _, name in _running(None):
+        if command := process_command(pid):  # threads of the kernel have none
+            yield Process(name=name, pid=pid, unit=_service_of(pid), command=os.fsdecode(command))
+
+
+def _running(names: Collection[str] | None) -> Iterator[tuple[int, int, str]]:
+    """The programs with these names, or all, in this network namespace: process id, that of the parent, and name."""
     here = own_namespace()
     for entry in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError):  # it has ended
-            name, (state, parent, *_) = _stat(Path("/proc", entry, "stat").read_text())
-            if name not in names or state == "Z":
+            name, (state, parent, *_) = _stat(Path("/proc", entry, "stat").read_text(errors="surrogateescape"))
+            if (names is not None and name not in names) or state == "Z":
                 continue
             if os.geteuid() != 0 or os.stat(f"/proc/{entry}/ns/net").st_ino == here:
                 yield int(entry), int(parent), name
@@ -286,13 +308,46 @@ def _stat(text: str) -> tuple[str, list[str]]:
     return name, rest.split()
 
 
+def _service_of(pid: int) -> str:
+    """The service in whose control group a process runs; empty if there is none."""
+    groups = read_lines(Path(f"/proc/{pid}/cgroup"))
+    names = [part for group in groups for part in group.split("/") if part.endswith((".service", ".scope"))]
+    return names[-1] if names and names[-1].endswith(".service") else ""
+
+
 def _unit(pid: int) -> str:
-    try:
-        groups = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
-    except OSError:
-        return ""
-    names = (part for group in groups for part in group.split("/"))
-    return next((name for name in names if name.endswith(".service") and name.partition(".")[0] in UNITS), "")
+    """The service of a VRRP program, if it has the usual name."""
+    unit = _service_of(pid)
+    return unit if unit.partition(".")[0] in UNITS else ""
+
+
+def _daemon_unit(pid: int) -> str:
+    """The service that runs pyvrrpd, under any name. Not that of a shell in which somebody has started it."""
+    unit = _service_of(pid)
+    if not unit or _unit(pid):
+        return unit
+    shown = _systemctl("show", "--property=MainPID,ExecStart", "--", unit)
+    return unit if re.search(rf"(?m)^MainPID={pid}$|pyvrrpd|keepalived", shown) else ""
+
+
+def _is_wanted_at_boot(unit: str) -> bool:
+    """Whether it is enabled, or another unit starts it."""
+    users = _systemctl("show", "--value", "--property=WantedBy,RequiredBy", "--", unit).strip()
+    return bool(users) or _boot_state(unit) in ("enabled", "generated")
+
+
+def _boot_state(unit: str) -> str:
+    """Such as `enabled` or `disabled`; empty without systemd."""
+    return _systemctl("is-enabled", "--", unit).strip()
+
+
+def _systemctl(*arguments: str) -> str:
+    systemctl = shutil.which("systemctl", path=_PATH)
+    if systemctl is not None:
+        with suppress(subprocess.TimeoutExpired):
+            command = [systemctl, *arguments]
+            return subprocess.run(command, capture_output=True, text=True, timeout=_SECONDS, check=False).stdout
+    return ""
 
 
 def _unit_files(pattern: str) -> Iterator[Path]:
@@ -309,32 +364,28 @@ def _enabled_units() -> Iterator[str]:
 
 def _starts_at_boot() -> bool:
     """Whether systemd starts pyvrrpd at the next boot."""
-    systemctl = shutil.which("systemctl", path=_PATH)
-    if systemctl is None:
-        return False
-    with suppress(subprocess.TimeoutExpired):
-        command = [systemctl, "is-enabled", "pyvrrp.service"]
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_SECONDS, check=False)
-        return done.stdout.strip() == "enabled"
-    return False
+    return _boot_state("pyvrrp.service") == "enabled"
 
 
-def _listeners() -> Iterator[Listener]:
-    for protocol, waiting in _WAITING.items():
-        for suffix in ("", "6"):
-            try:
-                lines = Path(f"/proc/net/{protocol}{suffix}").read_text().splitlines()[1:]
-            except OSError:
-                continue
-            for line in lines:
-                _, local, _, state, *_ = line.split()
-                if int(state, 16) == waiting:
-                    host, _, port = local.partition(":")
-                    yield Listener(protocol=protocol, address=_decoded(host), port=int(port, 16))
+def _settings(program: str) -> dict[str, str]:
+    """The configuration files of a program in the usual places, without backups and sites that are not enabled."""
+    name = _SETTINGS_FOLDERS.get(program, program)
+    if not re.fullmatch(r"\w[\w-]*", name):
+        return {}
+    patterns = (f"{name}.c*", f"{name}.d/*", f"{name}/**/*")
+    paths = (path for root in ("/etc", "/usr/local/etc") for pattern in patterns for path in Path(root).glob(pattern))
+    used = (path for path in paths if not re.search(_UNUSED_FILES, str(path)) and os.path.isfile(path))
+    texts = {}
+    for path in islice(used, _SETTINGS_MAX):
+        with suppress(OSError), path.open(errors="replace") as file:
+            texts[str(path)] = file.read(_SETTINGS_SIZE)
+    return texts
 
 
-def _decoded(text: str) -> Address:
-    """An address of /proc/net: words of four bytes, each in the byte order of the machine."""
-    words = [int(text[at : at + 8], 16).to_bytes(4, sys.byteorder) for at in range(0, len(text), 8)]
-    packed = b"".join(words)
-    return IPv4Address(packed) if len(packed) == 4 else IPv6Address(packed)
+def _drops_unroutable_clients() -> bool:
+    counters: dict[str, int] = {}
+    for file in ("snmp", "netstat"):
+        lines = read_lines(Path("/proc/thread-self/net", file))
+        for names, values in zip(lines[::2], lines[1::2], strict=False):
+            counters.update(zip(names.split()[1:], map(int, values.split()[1:]), strict=False))
+    return counters.get("OutNoRoutes", 0) > 0 and counters.get("ListenDrops", 0) > counters.get("ListenOverflows", 0)

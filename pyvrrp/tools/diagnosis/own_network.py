@@ -1,25 +1,27 @@
-"""Reads the network devices, routes and kernel settings of this machine. It loads fast, as `pyvrrp check` must."""
+"""Reads the network devices, routes and kernel settings of this machine."""
 
 from __future__ import annotations
 
 import os
 import re
-import socket
-from collections.abc import Callable
-from contextlib import closing
-from ipaddress import ip_interface
-from typing import Any, TypeVar
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from ipaddress import ip_address, ip_interface
+from socket import AF_INET, AF_INET6, if_indextoname
+from typing import Any, Final, TypeVar
+
+from pyroute2 import IPRoute, NetlinkError
+from pyroute2.netlink.rtnl import ifinfmsg
 
 from pyvrrp.daemon.stray_addresses import added_before
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import route_lookups
-from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.config_files import Files
-from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.vmacs import LinuxVmacs
-from pyvrrp.net import Address
+from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
+_SINGLE_LOOKUPS: Final = 200
+"""Each lookup takes a millisecond, but listing the routes of a BGP router takes far longer than so many."""
 K = TypeVar("K")
 V = TypeVar("V")
 
@@ -44,35 +46,77 @@ class Asked(dict[K, V]):
         return default if value is None else value
 
 
+class _Routes(Asked[Address, Route]):
+    """The way to each address. Of thousands, only one is looked up for each set of routes and rules that match."""
+
+    def __init__(self) -> None:
+        super().__init__(self._find)
+        self._prefixes: dict[tuple[int, int], set[int]] | None = None
+        """The destinations of all routes and rules, by IP version and by the number of their host bits."""
+        self._found: dict[tuple[tuple[int, int, int], ...], Route | None] = {}
+
+    def _find(self, address: Address) -> Route | None:
+        if len(self) < _SINGLE_LOOKUPS:
+            return find_route(address)
+        if self._prefixes is None:
+            self._prefixes = {(4, 32): {0}, (6, 128): {0}}
+            with _netlink() as netlink:
+                entries = [e for f in (AF_INET, AF_INET6) for e in (*netlink.get_routes(f), *netlink.get_rules(f))]
+            for entry in (entry for entry in entries if entry["dst_len"]):
+                destination = ip_address(entry.get("dst"))
+                bits = destination.max_prefixlen - entry["dst_len"]
+                self._prefixes.setdefault((destination.version, bits), set()).add(int(destination) >> bits)
+        key = tuple(
+            (version, bits, int(address) >> bits)
+            for (version, bits), known in self._prefixes.items()
+            if version == address.version and int(address) >> bits in known
+        )
+        if key not in self._found:
+            self._found[key] = find_route(address)
+        return self._found[key]
+
+
+@contextmanager
+def _netlink() -> Iterator[IPRoute]:
+    """Raises KernelError."""
+    try:
+        with IPRoute() as netlink:
+            yield netlink
+    except (NetlinkError, OSError) as error:
+        code = error.code if isinstance(error, NetlinkError) else error.errno
+        raise kernel_error(code or 0, "read the network settings") from error
+
+
 def read_network() -> Host:
     """What the kernel tells everybody about the present network namespace. KernelError if it refuses."""
-    with closing(LinuxVmacs()) as links:
-        kinds = links.dump()
-    masters = {found.index: name for name, found in kinds.items()}
-    held: dict[int, list[rt.AddressMessage]] = {}
-    with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        for one in rt.dump_addresses(netlink):
-            held.setdefault(one.index, []).append(one)
-        devices = {
-            link.name: Device(
-                name=link.name,
-                up=bool(link.flags & rt.IFF_UP),
-                carrier=bool(link.flags & rt.IFF_RUNNING),
-                loopback=bool(link.flags & rt.IFF_LOOPBACK),
-                arp=not link.flags & rt.IFF_NOARP,
-                kind=kinds[link.name].kind,
-                master=masters.get(kinds[link.name].master, ""),
-                mtu=link.mtu,
-                mac=link.mac.hex(":"),
-                addresses=tuple(ip_interface((one.address, one.prefix_length)) for one in held.get(link.index, ())),
-            )
-            for link in rt.dump_links(netlink)
-            if link.name in kinds
-        }
+    held: dict[int, list[Interface]] = {}
+    with _netlink() as netlink:
+        links = list(netlink.get_links())
+        for entry in netlink.get_addr():
+            if entry["family"] in (AF_INET, AF_INET6):
+                address = entry.get_attr("IFA_LOCAL") or entry.get_attr("IFA_ADDRESS")
+                held.setdefault(entry["index"], []).append(ip_interface((address, entry["prefixlen"])))
+    # pyroute2 returns bytes for a name that is not UTF-8.
+    names = {link["index"]: os.fsdecode(link.get("ifname")) for link in links}
+    devices = {
+        names[link["index"]]: Device(
+            name=names[link["index"]],
+            up=bool(link["flags"] & ifinfmsg.IFF_UP),
+            carrier=bool(link["flags"] & ifinfmsg.IFF_RUNNING),
+            loopback=bool(link["flags"] & ifinfmsg.IFF_LOOPBACK),
+            arp=not link["flags"] & ifinfmsg.IFF_NOARP,
+            kind=link.get(("linkinfo", "kind")) or "",
+            master=names.get(link.get("master"), ""),
+            mtu=link.get("mtu"),
+            mac=link.get("address") or "",
+            addresses=tuple(held.get(link["index"], ())),
+        )
+        for link in links
+    }
     return Host(
         devices=devices,
         sysctls=Asked(_sysctl),
-        routes=Asked(find_route),
+        routes=_Routes(),
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
@@ -81,9 +125,11 @@ def read_network() -> Host:
 def find_route(address: Address) -> Route | None:
     """The way from this machine to an address; None if there is none."""
     try:
-        index, gateway = route_lookups.find_route(address)
-        return Route(device=socket.if_indextoname(index), gateway=gateway)
-    except (KernelError, OSError):
+        with _netlink() as netlink:
+            route, *_ = netlink.route("get", dst=str(address))
+            gateway = route.get("gateway")
+            return Route(device=if_indextoname(route.get("oif") or 0), gateway=gateway and ip_address(gateway))
+    except KernelError:
         return None
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import re
 from collections.abc import Iterator
 from shlex import quote
@@ -36,9 +37,11 @@ def service(case: Case) -> Iterator[ConfigProblem]:
     """The daemon should run, now and after a reboot, because its service is enabled or it has run before."""
     host = case.host
     for daemon in host.daemons:
-        if daemon.unit and not host.starts_at_boot and case.file == daemon.config_file:
+        is_enabled = host.starts_at_boot if daemon.starts_at_boot is None else daemon.starts_at_boot
+        if daemon.unit and not is_enabled and os.path.realpath(case.file) == os.path.realpath(daemon.config_file):
             message, effect = f"{daemon.unit} does not start at the next boot", "this machine then never takes over"
-            yield finding("service", message, effect, f"systemctl enable {quote(daemon.unit)}")
+            hint = None if daemon.starts_at_boot is None else "its file needs [Install] with WantedBy=multi-user.target"
+            yield finding("service", message, effect, f"systemctl enable {quote(daemon.unit)}", hint=hint)
     is_unknown = any(fact.what == DAEMONS for fact in host.unread)
     is_wanted = host.starts_at_boot or case.file in host.former_configurations
     if is_wanted and not (host.daemons or rivals(host) or is_unknown):

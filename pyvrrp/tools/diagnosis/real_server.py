@@ -153,12 +153,7 @@ def _tunnel(service: Service, host: Host, tunnels: list[Device]) -> Iterator[Con
 
 def _listeners(service: Service, host: Host) -> list[Listener]:
     """The sockets that accept packets to the address itself, or to all addresses."""
-    versions = (service.address.version, 6)  # a socket for all IPv6 addresses accepts IPv4, too
-    return [
-        one
-        for one in host.listeners
-        if one.address == service.address or (one.address.is_unspecified and one.address.version in versions)
-    ]
+    return [socket for socket in host.listeners if socket.accepts(service.address)]
 
 
 def _listens(service: Service, host: Host) -> Iterator[ConfigProblem]:

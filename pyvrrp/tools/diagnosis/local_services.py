@@ -1,0 +1,300 @@
+"""Examines whether a service on the director, such as HAProxy, serves clients on the VIPs: now, or after a takeover.
+
+The service's sockets are those that are bound to a VIP, and those of the programs that an instance tracks. A program
+can also have ports for its statistics or its peers, which may be closed on purpose. So if only an unusual port is
+unreachable, the finding is a notice.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator
+from shlex import quote
+from typing import Final, NamedTuple
+
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
+from pyvrrp.net import Address
+from pyvrrp.observe.summary import listed
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Listener, Process
+from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
+from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Chain, Firewall, Value
+from pyvrrp.tools.diagnosis.openings import UNREADABLE, accept, chain_name, has_unreadable_rules, zone
+from pyvrrp.tools.diagnosis.tracked_programs import Target, command_text, targets
+
+CLIENT_ROUTE: Final = "client-route"
+_ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953})
+"""Ports below 1024 that clients do not use through a VIP."""
+_SERVICE_PORTS: Final = frozenset(
+    {1194, 1433, 1521, 1812, 1883, 2049, 3128, 3306, 3389, 5060, 5432, 5672, 6033, 6379, 6432, 6443, 8443, 16443, 27017}
+)
+"""Well-known ports from 1024 on."""
+_EPHEMERAL: Final = 32768
+"""UDP sockets with such a port are for the program's own requests."""
+_FOLLOW_ADDRESSES: Final = frozenset({"named", "ntpd"})
+"""Programs that open a socket for each address as soon as the machine gets it."""
+_BINDS: Final = r"(?im)^[^#;\n]*(?:bind|listen|interface|address|virtualhost)[^#\n]*?(?<![\w.]){}(?!\w|\.\d)"
+"""A line with an address to listen on, in the configuration of any service."""
+_OUTSIDE: Final = {4: "198.18.0.1", 6: "2001:2::1"}
+"""Stands for a client in another network (RFC 2544, RFC 5180)."""
+
+
+class LocalService(NamedTuple):
+    name: str
+    sockets: list[Listener]
+    instances: list[VrrpInstance]
+    """Those that track it, or whose VIPs it has bound."""
+    is_tracked: bool
+
+    @property
+    def vips(self) -> list[VirtualAddress]:
+        return _vips(self.instances)
+
+
+def local_services(case: Case) -> Iterator[ConfigProblem]:
+    tracked = [(instance, list(targets(case, instance))) for instance in case.instances]
+    services = list(_find_services(case, tracked))
+    for service in services:
+        yield from list(_cannot_bind(case, service)) or _wrong_addresses(case, service, services)
+        if case.host.firewall is not None:
+            yield from _closed_ports(case, case.host.firewall, service)
+        yield from _after_a_failure_or_reboot(case, service)
+    for instance, found in tracked:
+        for target in found:
+            if target.name and not any(map(target.finds, case.host.programs)):
+                yield from _cannot_bind(case, LocalService(target.name, [], [instance], is_tracked=True))
+    yield from _client_routes(case, [vip for service in services for vip in service.vips])
+
+
+def _vips(instances: Iterable[VrrpInstance]) -> list[VirtualAddress]:
+    return [vip for instance in instances for vip in instance.addresses if not vip.address.is_link_local]
+
+
+def _is_for_clients(socket: Listener) -> bool:
+    return socket.port in _SERVICE_PORTS or (socket.port < 1024 and socket.port not in _ADMIN_PORTS)
+
+
+def _find_services(case: Case, tracked: list[tuple[VrrpInstance, list[Target]]]) -> Iterator[LocalService]:
+    by_name: dict[str, list[Listener]] = {}
+    for socket in case.host.listeners:
+        if socket.protocol == "tcp" or socket.port < _EPHEMERAL or not socket.address.is_unspecified:
+            names = [owner.name for owner in socket.owners if owner.name != "systemd"]
+            by_name.setdefault(names[0] if names else "a program", []).append(socket)
+    holders = {vip.address: instance for instance in case.instances for vip in _vips([instance])}
+    for name, sockets in by_name.items():
+
+        def owned(found: list[Target], sockets: list[Listener] = sockets) -> list[Listener]:
+            return [s for s in sockets if any(target.finds(owner) for target in found for owner in s.owners)]
+
+        owners = [(instance, owned(found)) for instance, found in tracked if found]
+        ours = list(dict.fromkeys(socket for _, some in owners for socket in some))
+        if ours:
+            yield LocalService(name, ours, [instance for instance, some in owners if some], is_tracked=True)
+        # A program such as ntpd binds all addresses of the machine one by one, and a VIP is only one of them.
+        everywhere = {(s.protocol, s.port) for s in sockets if s.address.is_loopback}
+        bound = [
+            s for s in sockets if s.address in holders and s not in ours and (s.protocol, s.port) not in everywhere
+        ]
+        if bound:
+            instances = {holders[socket.address].name: holders[socket.address] for socket in bound}
+            yield LocalService(name, bound, list(instances.values()), is_tracked=False)
+
+
+def _is_started_by_master(case: Case, service: LocalService) -> bool:
+    """Whether run_unit or a notify script starts or reloads it when this director becomes MASTER."""
+    names = {service.name, *(owner.unit.partition(".")[0] for owner in _owners(service))} - {""}
+    members = {instance.name for instance in service.instances}
+    groups = [group for group in case.config.vrrp_sync_groups if members.intersection(group.members)]
+    blocks: list[VrrpInstance | SyncGroup] = [*service.instances, *groups]
+    texts: list[str] = []
+    for block in blocks:
+        texts += block.options.run_unit if block.options else ()
+        commands = (block.notify.notify_master, block.notify.notify) if block.notify else ()
+        for text in (command_text(case, command) for command in commands if command):
+            texts += [line for line in text.splitlines() if re.search(r"start|reload|HUP|\bs?bin/", line)]
+    return any(name in text for name in names for text in texts)
+
+
+def _owners(service: LocalService) -> set[Process]:
+    return {owner for socket in service.sockets for owner in socket.owners if owner.name == service.name}
+
+
+def _follows_addresses(case: Case, service: LocalService) -> bool:
+    if service.name != "dnsmasq":
+        return service.name in _FOLLOW_ADDRESSES
+    texts = (*case.host.settings.get(service.name, {}).values(), *(owner.command for owner in _owners(service)))
+    return any(re.search(r"(?m)(?:^|--)bind-dynamic", text) for text in texts)
+
+
+def _cannot_bind(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+    """A service that binds a VIP does not start on a backup, unless the kernel allows that."""
+    host = case.host
+    for version in (4, 6):
+        setting = f"net/ipv{version}/ip_nonlocal_bind"
+        vips = [vip.address for vip in service.vips if vip.address.version == version]
+        if not vips or host.sysctls.get(setting) != 0:
+            continue
+        if _is_started_by_master(case, service) or _follows_addresses(case, service):
+            return
+        command, name = set_sysctls((setting, 1)), service.name
+        bound = [socket.address for socket in service.sockets if socket.address in vips and not socket.free_bind]
+        absent = [vip for vip in vips if vip not in host.own_addresses and not _accepting(service.sockets, [vip])]
+        files = host.settings.get(name, {}) if absent else {}
+        named = [
+            (v, path) for v in absent for path in files if re.search(_BINDS.format(re.escape(str(v))), files[path])
+        ]
+        if bound:
+            message = f"{name} binds the VIP {bound[0]}, but ip_nonlocal_bind is off"
+            effect = "it cannot start or reload while this director is a backup, as after a reboot"
+            severity = Severity.WARNING if service.is_tracked else Severity.NOTICE
+            yield finding("service-bind", message, effect, command, severity, "run this on both directors")
+        elif named:
+            message = f"{name} cannot bind {named[0][0]} ({named[0][1]}), because a backup does not have this VIP"
+            hint = f"run this on both directors, then restart {name}"
+            yield finding("service-bind", message, "this director cannot serve clients", command, hint=hint)
+        elif absent and not service.sockets and not files:
+            message = f"{name} does not run, and ip_nonlocal_bind is off"
+            effect = f"if {name} binds the VIP {absent[0]}, it cannot start on a backup"
+            hint = f"in that case, run this on both directors, then start {name}"
+            yield finding("service-bind", message, effect, command, Severity.NOTICE, hint)
+
+
+def _accepting(sockets: Iterable[Listener], vips: Collection[Address]) -> list[Listener]:
+    return [socket for socket in sockets if any(map(socket.accepts, vips))]
+
+
+def _wrong_addresses(case: Case, service: LocalService, services: list[LocalService]) -> Iterator[ConfigProblem]:
+    """A tracked service that listens on other addresses than the VIPs."""
+    host, name = case.host, service.name
+    if not service.is_tracked or _follows_addresses(case, service):
+        return
+    balanced = {key.endpoint.address for s in case.config.virtual_servers for key in s.services() if key.endpoint}
+    for version in (4, 6):
+        vips = [vip.address for vip in service.vips if vip.address.version == version and vip.address not in balanced]
+        if not vips or (host.own_addresses.isdisjoint(vips) and _is_started_by_master(case, service)):
+            continue
+        serving, reachable = _accepting(service.sockets, vips), _accepting(host.listeners, vips)
+        if not serving and any(_accepting(other.sockets, vips) for other in services):
+            continue  # it works behind that one
+        ports = {(socket.protocol, socket.port) for socket in reachable}
+        stray = [
+            s for s in service.sockets if (s.protocol, s.port) not in ports and not _is_redirected(case, s, vips[0])
+        ]
+        public = [socket for socket in stray if not socket.address.is_loopback]
+        severity = Severity.WARNING
+        if important := [socket for socket in public if _is_for_clients(socket)]:
+            stray = important
+        elif serving:
+            stray, severity = [] if any(map(_is_for_clients, serving)) else public, Severity.NOTICE
+        elif any(map(_is_for_clients, reachable)) or (
+            _is_router(case, version) and not any(map(_is_for_clients, stray))
+        ):
+            severity = Severity.NOTICE  # it may only help the real service
+        if stray:
+            message = f"{name} listens on {listed(dict.fromkeys(map(str, stray)))} only, not on the VIP {vips[0]}"
+            anywhere = "0.0.0.0" if version == 4 else "[::]"
+            hint = f"let {name} listen on all addresses ({anywhere}:{stray[0].port}) on both directors, and reload it"
+            command = f"ss -lntup 'sport = :{stray[0].port}'"
+            yield finding("service-address", message, "clients of the VIP are refused", command, severity, hint)
+        elif serving and (unused := [vip for vip in vips if not _accepting(reachable, [vip])]):
+            message = f"{name} listens on {listed(dict.fromkeys(map(str, serving)))}, but not on the VIP {unused[0]}"
+            hint = f"if clients use this VIP, add it to the configuration of {name}"
+            yield finding("service-address", message, "its clients are refused", "ss -lntup", Severity.NOTICE, hint)
+
+
+def _is_router(case: Case, version: int) -> bool:
+    return bool(case.host.sysctls.get(f"net/ipv{version}/conf/all/forwarding"))
+
+
+def _first_packet(socket: Listener, vip: Address) -> dict[str, Value]:
+    packet: dict[str, Value] = {"family": f"ipv{vip.version}", "protocol": PROTOCOLS[socket.protocol]}
+    return {**packet, "daddr": vip, "dport": socket.port, "state": "new"}
+
+
+def _is_redirected(case: Case, socket: Listener, vip: Address) -> bool:
+    return case.host.firewall is not None and case.host.firewall.redirects(_first_packet(socket, vip))
+
+
+def _closed_ports(case: Case, firewall: Firewall, service: LocalService) -> Iterator[ConfigProblem]:
+    """One finding for each chain that drops the packets of clients, or the answers."""
+    tried = [(s, vip) for s in service.sockets for vip in service.vips if s.accepts(vip.address)]
+    closed = {(s, vip): list(_dropping(case, firewall, s, vip)) for s, vip in tried}
+    passing = [(socket, vip) for (socket, vip), chains in closed.items() if not chains]
+    found: dict[tuple[str, Severity], dict[str, str]] = {}
+    for (socket, vip), chains in closed.items():
+        # A router can close a port on its outside.
+        is_open_elsewhere = any(s.port == socket.port and other.dev != vip.dev for s, other in passing)
+        is_needed = _is_for_clients(socket) or not socket.address.is_unspecified or not passing
+        for chain, packet, is_sure in chains:
+            severity = Severity.WARNING if is_needed and is_sure and not is_open_elsewhere else Severity.NOTICE
+            place = f"({chain_name(chain)})" + ("" if is_sure else f", {UNREADABLE}")
+            what = f"{'the answers from ' * ('sport' in packet)}{socket.protocol.upper()} port {socket.port}"
+            found.setdefault((place, severity), {})[f"{what} of {vip.address}"] = accept(chain, packet)
+    for (place, severity), commands in found.items():
+        command = " && ".join(dict.fromkeys(commands.values()))
+        effect = f"clients do not reach {'the service' if service.name == 'a program' else service.name} there"
+        hint = zone(command) if severity is Severity.WARNING else "run this only if clients need the port"
+        yield finding("firewall", f"the firewall drops {listed(commands)} {place}", effect, command, severity, hint)
+
+
+def _dropping(
+    case: Case, firewall: Firewall, socket: Listener, vip: VirtualAddress
+) -> Iterator[tuple[Chain, dict[str, Value], bool]]:
+    """The chains that drop the first packet of a client or its answer, this packet, and whether that is certain."""
+    if _is_redirected(case, socket, vip.address):
+        return
+    packet, device = _first_packet(socket, vip.address), case.host.devices.get(vip.dev)
+    if device is not None and device.is_asked:
+        packet["iifname"] = vip.dev
+    certain = list(firewall.dropping("input", packet))
+    for chain in certain or firewall.dropping("input", packet, everybody=True):
+        yield chain, packet, bool(certain) or not has_unreadable_rules(firewall, [chain])
+    answer = {key: packet[key] for key in ("family", "protocol")}
+    answer |= {"saddr": vip.address, "sport": socket.port, "state": "established"}
+    yield from ((chain, answer, True) for chain in firewall.dropping("output", answer))
+
+
+def _after_a_failure_or_reboot(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+    host, name = case.host, service.name
+    if _is_started_by_master(case, service):
+        return
+    if not service.is_tracked:
+        idle = [i for i in service.instances if not (i.track_script or i.track_process or i.track_unit or i.track_file)]
+        for instance in idle if _owners(service) and not name.startswith(("pyvrrp", "keepalived")) else ():
+            message, effect = f"{instance.name} does not track {name}", "if it dies, the VIP stays on this director"
+            command, hint = edit(case.file, case.line(instance).number), "`pyvrrp explain track_process` shows how"
+            yield finding("service-untracked", message, effect, command, Severity.NOTICE, hint)
+        return
+    for unit in sorted({owner.unit for owner in _owners(service)} & host.unit_files):
+        if unit.replace(".service", ".socket") not in host.boot_units and host.is_disabled(unit):
+            message, effect = f"{unit} does not start at the next boot", "this director then cannot take over"
+            severity = Severity.WARNING if host.starts_at_boot else Severity.NOTICE
+            yield finding("service", message, effect, f"systemctl enable {quote(unit)}", severity)
+
+
+def _client_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigProblem]:
+    """The answers need a route. Only the operator knows where the clients are, unless the kernel has dropped some."""
+    host, config = case.host, case.config
+    added = (*config.static_routes, *(route for instance in case.instances for route in instance.virtual_routes))
+    for version, vip in {vip.address.version: vip for vip in reversed(vips)}.items():
+        if any(route.destination.version == version and not route.destination.network.prefixlen for route in added):
+            continue
+        route = host.routes.get(type(vip.address)(_OUTSIDE[version]))
+        is_loop = route is not None and route.gateway in [other.address for other in _vips(case.instances)]
+        if version not in host.default_routes or is_loop:
+            cause = "the default gateway is a VIP" if is_loop else f"there is no default route for IPv{version}"
+            message = f"{cause}, so this director has no route to clients of {vip.address} in other networks"
+            is_sure = vip.address.is_global or (host.drops_unroutable_clients and version not in host.gateways)
+            command = f"ip {'-6 ' * (version == 6)}route replace default via GATEWAY dev {quote(vip.dev)}"
+            hint = "write the router of this network for GATEWAY"
+            severity = Severity.WARNING if is_sure else Severity.NOTICE
+            yield finding(CLIENT_ROUTE, message, "they get no answers from it", command, severity, hint)
+        elif (
+            version == 4 and route is not None and route.device != vip.dev and host.effective("rp_filter", vip.dev) == 1
+        ):
+            message = f"rp_filter drops clients of {vip.address} from other networks"
+            effect = f"they arrive on {vip.dev}, but the default route uses {route.device}"
+            command = set_sysctls((f"net/ipv4/conf/{vip.dev}/rp_filter", 2))
+            yield finding(CLIENT_ROUTE, message, effect, command, Severity.NOTICE)
