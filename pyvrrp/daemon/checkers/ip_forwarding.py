@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import socket
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from itertools import islice
 from typing import Final
 
+from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 
 _LOOPBACK: Final = 1
@@ -17,6 +20,17 @@ _LOOPBACK: Final = 1
 _HOST_BITS: Final = {4: 8, 6: 64}
 """Servers whose addresses differ only in these bits count as one subnet."""
 _MOST_LOOKUPS: Final = 64
+_MOST_POOLS: Final = 256
+_MOST_SERVERS: Final = 16
+"""Of each pool. Health checks wait meanwhile; `pyvrrp doctor` examines all servers."""
+
+
+def nat_servers(balancer: Balancer) -> Iterator[Address]:
+    """The addresses of the first real servers of each pool, if they use NAT."""
+    for virtual in islice(balancer.virtual_servers(), _MOST_POOLS):
+        for server in islice(virtual.servers.values(), _MOST_SERVERS):
+            if server.config.forwarding is Forwarding.NAT:
+                yield server.config.endpoint.address
 
 
 def disabled_forwarding(servers: Iterable[Address]) -> tuple[str, ...]:

@@ -88,6 +88,8 @@ def test_on_a_master_it_is_a_problem() -> None:
     assert first(status) == (text, Style.BAD)
     assert severities(status) == severities(status, "/bin/is-primary") == [Severity.WARNING]
     assert text.encode() in status_page(status, (), 2)
+    with_backup = with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=())
+    assert first(with_backup)[0] == f"{text} If 192.0.2.1 does not take over by itself, run: pyvrrp failover web."
 
 
 def test_on_a_backup_it_is_a_problem_only_if_the_master_fails_too() -> None:
