@@ -43,7 +43,8 @@ esac
 END
 printf '#!/bin/sh\necho "$@" >>/tmp/calls\n' >/usr/bin/deb-systemd-invoke
 chmod +x /usr/bin/systemctl /usr/bin/deb-systemd-invoke
-rm -f /usr/bin/pyvrrp* /usr/local/bin/pyvrrp* /usr/sbin/keepalived
+rm -f /usr/bin/pyvrrp* /usr/local/bin/pyvrrp* /usr/sbin/keepalived /usr/bin/genhash
+rm -f /etc/systemd/system/*.wants/keepalived.service
 rm -rf /etc/keepalived /var/lib/pyvrrp
 ! getent group pyvrrp || groupdel pyvrrp
 rm -f /var/lib/man-db/auto-update  # it would read all man pages
@@ -61,7 +62,7 @@ pyvrrp install --as-keepalived --yes
 keepalived --version
 systemctl enable pyvrrp
 systemctl is-enabled keepalived
-genhash --help
+genhash --help 2>&1 | grep 'Usage: genhash'
 test -x /etc/init.d/keepalived
 
 # The main job.
@@ -89,6 +90,17 @@ dpkg-deb -Znone -b /tmp/new /tmp/new.deb
 dpkg --force-unsafe-io -i /tmp/new.deb
 calls upgraded
 pyvrrp show web | grep MASTER
+
+# Earlier releases made keepalived.service an alias.
+rm /etc/systemd/system/keepalived.service /etc/systemd/system/*.wants/keepalived.service
+/usr/lib/pyvrrp/bin/python3 - <<END
+from pyvrrp.tools.install import *
+installed = Installed("/")
+installed.carry_out(installed.additions([SystemFile(KEEPALIVED_UNIT, link="/usr/lib/systemd/system/pyvrrp.service")]))
+END
+sh /var/lib/dpkg/info/pyvrrp.postinst configure 1
+calls migrated
+[ "$(systemctl is-enabled keepalived)" = enabled ]
 
 # With a configuration that cannot be used, systemctl restart would only stop the daemon.
 echo "vrrp_instance unfinished {" >>/tmp/web.conf
@@ -147,6 +159,7 @@ def test_install_use_upgrade_and_remove(name: str, package: Path, tmp_path: Path
     lines = said.splitlines()
     assert "installed: daemon-reload;" in lines, "no service is started"
     assert "upgraded: daemon-reload;" in lines, "no service is stopped"
+    assert "migrated: daemon-reload;start keepalived.service;" in lines
     assert "No state has changed." in said
     assert "removed: stop pyvrrp.service;daemon-reload;" in lines
 

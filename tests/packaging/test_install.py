@@ -40,6 +40,7 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
                 [ "$(systemctl is-enabled pyvrrp) $(systemctl is-enabled keepalived)" = "${{state}}d ${{state}}d" ]
             done
         done
+        pyvrrp doctor --listen 0 | grep 'keepalived.service' && exit 1
         systemd-analyze verify pyvrrp.service keepalived.service 2>&1 | grep -E 'pyvrrp|keepalived' && exit 1
 
         systemctl disable pyvrrp

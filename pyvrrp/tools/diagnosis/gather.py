@@ -43,6 +43,7 @@ from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
 from pyvrrp.tools.diagnosis.sockets import read_listeners
+from pyvrrp.tools.install import leads_to_pyvrrp
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
 T = TypeVar("T")
@@ -358,7 +359,7 @@ def _unit_files(pattern: str) -> Iterator[Path]:
 def _enabled_units() -> Iterator[str]:
     for name in OTHERS:
         for link in Path("/etc/systemd/system").glob(f"*.wants/{name}.service"):
-            if os.path.basename(os.path.realpath(link)) != "pyvrrp.service":
+            if not leads_to_pyvrrp(str(link)):
                 yield f"{name}.service"
 
 
