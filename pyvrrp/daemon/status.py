@@ -101,7 +101,7 @@ class StatusReader:
         with suppress(MemoryError):
             return self._encode(reading, answers, reports)
         for worker in workers:
-            if worker.traits.has_large_snapshot:
+            if worker.traits.is_large:
                 answers[worker.role] = worker.describe(TOO_LARGE), None
         return self._encode(reading, answers, reports)
 

@@ -24,7 +24,7 @@ machines. All live by one rule:
 | which rights each has | `process_settings` |
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
-| how another program or daemon continues | `restart`, `former_workers`, `kept_state` |
+| how another program or daemon continues | `restart`, `former_workers`, `former_supervisor`, `kept_state` |
 
 The program of a worker is `daemon.worker`, that of a helper uses `helper_process`.
 """

@@ -64,18 +64,18 @@ from pyvrrp.units import SECOND, Micros, format_seconds, seconds
 if TYPE_CHECKING:
     from pyvrrp.core.notes import Note
 
-_PREPARE_AFTER: Final[Micros] = 2 * SECOND
+_STANDBY_DELAY: Final[Micros] = 2 * SECOND
 """Time from Ready until a standby process is started."""
 FRESH_START: Final = 3
 """Number of early deaths in a row after which a worker starts without the state of the dead one, which may be the
 reason."""
-_START_AGAIN: Final[Micros] = SECOND
+_RETRY_INTERVAL: Final[Micros] = SECOND
 """Time between two attempts to start a process if the system has no room for one."""
-_DECISION: Final[Micros] = 10 * SECOND
+_DECISION_TIMEOUT: Final[Micros] = 10 * SECOND
 """Time in which a new VRRP worker decides whether it keeps the addresses."""
-_ANSWER: Final[Micros] = 15 * SECOND
+_HANDOVER_TIMEOUT: Final[Micros] = 15 * SECOND
 """Time in which a worker must hand over."""
-_EXIT: Final[Micros] = 5 * SECOND
+_EXIT_TIMEOUT: Final[Micros] = 5 * SECOND
 """Time in which a worker must exit after that."""
 
 
@@ -180,11 +180,12 @@ class Succession:
     @property
     def _has_decided(self) -> bool:
         """Whether the VRRP worker advertises for the addresses that it has. After a crash, it listens first."""
-        if not self.traits.advertises or self.worker is None or monotonic() - self.worker.started_at > _DECISION:
+        worker = self.worker
+        if not self.traits.advertises or worker is None or monotonic() - worker.started_at > _DECISION_TIMEOUT:
             return True
         from pyvrrp.daemon.takeover_time import has_decided
 
-        return self.worker.is_former or (self.worker.state.is_own and has_decided(self.snapshot))
+        return worker.is_former or (worker.state.is_own and has_decided(self.snapshot))
 
     # The next step
 
@@ -230,18 +231,18 @@ class Succession:
         if successor is None or successor.phase > Phase.WAITING:
             return
         if not self._needs_successor:
-            successor.leave(now + _EXIT)
+            successor.leave(now + _EXIT_TIMEOUT)
         elif worker is None:
             if self.traits.advertises or len(self._processes) == 1:  # the last one has left its ports
                 self._begin(successor)
         elif worker.must_be_replaced and successor.phase is Phase.WAITING:
             if worker.phase is Phase.WORKING and self._has_decided:
-                worker.hand_over(now + _ANSWER)
+                worker.hand_over(now + _HANDOVER_TIMEOUT)
             elif worker.phase is Phase.FROZEN and self.traits.advertises:
                 self._begin(successor)
             elif worker.phase is Phase.FROZEN:
                 self._left = worker.state
-                worker.leave(now + _EXIT)
+                worker.leave(now + _EXIT_TIMEOUT)
 
     def _start_process(self, started: StartedWorker | None = None) -> None:
         """Start a successor. If that fails, try again until it succeeds or `stop` is called."""
@@ -256,13 +257,13 @@ class Succession:
             self._add(process)
 
     def _start_failed(self, error: Exception) -> None:
-        self._start_at = monotonic() + _START_AGAIN
+        self._start_at = monotonic() + _RETRY_INTERVAL
         if self.worker is not None and not self.worker.must_be_replaced:  # it was a standby process
             return
         reason = error.strerror if isinstance(error, OSError) and error.strerror else repr(error)
         problem = f"cannot be started: {'there is not enough memory' if isinstance(error, MemoryError) else reason}"
         if problem != self._problem:
-            again = f"trying again every {format_seconds(_START_AGAIN)} s"
+            again = f"trying again every {format_seconds(_RETRY_INTERVAL)} s"
             self._workers.log(Level.ERROR, f"{self.role} worker {problem}; {again}")
             self._problem = problem
         self._loop.call_soon(self._workers.worker_missing, self, problem)
@@ -281,7 +282,7 @@ class Succession:
             ends = self._workers.session_lines.ends(self.role) + self._workers.starter.ends(self.role, self.config)
             process.begin(order, self.config, state, ends)
         except MemoryError as error:
-            process.leave(monotonic() + _EXIT)
+            process.leave(monotonic() + _EXIT_TIMEOUT)
             self._start_failed(error)
             return
         self._left, self._problem = State(), None
@@ -325,7 +326,7 @@ class Succession:
             if process is not worker:
                 if process.phase is Phase.STARTING:  # it may have added something to the kernel already
                     self._left = process.state
-                process.leave(now + _EXIT)
+                process.leave(now + _EXIT_TIMEOUT)
             elif process.phase < Phase.STOPPING:
                 process.stop(now + patience)
             process.signal(signal.SIGCONT)  # it may be suspended
@@ -343,8 +344,8 @@ class Succession:
         if self.worker is None or not self.is_settled or not self._has_decided:
             return None
         if self.successor is not None:  # it was started in advance
-            self.successor.leave(monotonic() + _EXIT)
-            self._start_at = monotonic() + _PREPARE_AFTER
+            self.successor.leave(monotonic() + _EXIT_TIMEOUT)
+            self._start_at = monotonic() + _STANDBY_DELAY
         return self.worker.prepare_replacement() if len(self._processes) == 1 else None
 
     def release(self) -> None:
@@ -367,7 +368,7 @@ class Succession:
         """The final snapshot, for the next daemon. EOFError if there is none."""
         if self.worker is None or not self.is_settled:
             raise EOFError
-        self.worker.hand_over(monotonic() + _ANSWER)
+        self.worker.hand_over(monotonic() + _HANDOVER_TIMEOUT)
         snapshot: bytes = await self.worker.answer(self._loop, 0)
         return snapshot
 
@@ -375,7 +376,7 @@ class Succession:
         """Have the processes exit without a change outside, for the next daemon."""
         self.is_stopping = True
         for process in self._processes:
-            process.leave(monotonic() + _EXIT)
+            process.leave(monotonic() + _EXIT_TIMEOUT)
         self.advance()
 
     def describe(self, problem: str | None = None) -> WorkerSnapshot:
@@ -410,7 +411,7 @@ class Succession:
             case SnapshotReport(answers, lateness):
                 process.lateness = lateness
                 # Answers of the checkers worker to clients may be parts, or have tens of megabytes.
-                if not answers or not self.traits.has_large_snapshot:
+                if not answers or not self.traits.is_large:
                     process.state.snapshot, process.state.is_own = snapshot, True
                 if answers == 0:
                     process.has_handed_over()
@@ -432,11 +433,11 @@ class Succession:
             self._record(process.pid)
         now = monotonic()
         for former in self._processes[: self._processes.index(process)]:
-            former.leave(now + _EXIT)
+            former.leave(now + _EXIT_TIMEOUT)
         if process.phase is Phase.STARTING:
             process.phase = Phase.WORKING
         if self.traits.has_standby:
-            self._start_at = now + _PREPARE_AFTER
+            self._start_at = now + _STANDBY_DELAY
         self._workers.worker_ready(self)
 
     # Time, signals and death
@@ -495,7 +496,7 @@ class Succession:
             self._died(process, death)
         else:  # it was started in advance, and nobody misses it
             has_loaded = process.phase is Phase.WAITING
-            self._start_at = monotonic() + (_PREPARE_AFTER if has_loaded else LONGEST_DELAY)
+            self._start_at = monotonic() + (_STANDBY_DELAY if has_loaded else LONGEST_DELAY)
 
     def _died(self, process: WorkerProcess, death: Death) -> None:
         """Have another process started, if the daemon continues."""
@@ -513,7 +514,7 @@ class Succession:
 TOO_LARGE: Final = "the daemon does not have enough memory for its status"
 _ANSWER_TIMEOUT: Final = 1.0
 """Time limit for a snapshot, in seconds."""
-_RATE: Final = 1_000_000
+_BYTES_PER_SECOND: Final = 1_000_000
 """The time limit is extended by one second for this number of bytes, because a worker with many instances needs
 longer."""
 _BUSY_TIMEOUT: Final = 5.0
@@ -523,9 +524,9 @@ _BUSY_POLL_SECONDS: Final = 0.1
 
 async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes | None]:
     """What is known of a worker, and its present snapshot as JSON; None if it does not answer."""
-    is_large = worker.traits.has_large_snapshot
+    is_large = worker.traits.is_large
     # It may have tens of thousands of checks to make meanwhile. If it is stuck, it is replaced.
-    timeout = None if is_large else _ANSWER_TIMEOUT + len(worker.snapshot or b"") / _RATE
+    timeout = None if is_large else _ANSWER_TIMEOUT + len(worker.snapshot or b"") / _BYTES_PER_SECOND
     request = asyncio.ensure_future(worker.request(lambda number: SendSnapshot(number, part if is_large else "")))
     request.add_done_callback(lambda done: done.cancelled() or done.exception())  # this task may be cancelled first
     try:

@@ -23,8 +23,8 @@ class Traits(NamedTuple):
     because their successors need their ports."""
     has_standby: bool = False
     """Its successor is started in advance, because its peers notice a silence that is shorter than a start."""
-    has_large_snapshot: bool = False
-    """Its snapshot can have tens of megabytes, so clients may ask for a part."""
+    is_large: bool = False
+    """It can have tens of thousands of objects, and a snapshot of tens of megabytes. Clients may ask for a part."""
     ping_interval: Micros = 5 * SECOND // 2
     answer_timeout: Micros = 10 * SECOND
     """It is replaced if it is silent for so long. What a helper has added to the kernel expires soon."""
@@ -46,7 +46,7 @@ _WORKER: Final = Traits(
 _HOLDER: Final = Traits(holds_resources=True, stop_timeout=10 * SECOND)
 
 TRAITS: Final = {
-    "checkers": _WORKER._replace(has_large_snapshot=True, busy_timeout=300 * SECOND),
+    "checkers": _WORKER._replace(is_large=True, busy_timeout=300 * SECOND),
     "vrrp": _WORKER._replace(advertises=True, ping_interval=2 * SECOND),
     "bfd": _WORKER._replace(has_standby=True),
     "cloud": _HOLDER._replace(keyword="cloud"),

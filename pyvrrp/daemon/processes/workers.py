@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.processes.kernel_cleanup import KernelCleanup
     from pyvrrp.daemon.processes.orphaned_addresses import OrphanedAddresses
 
-_TAKEOVER: Final = 20.0
+_HANDOVER_SECONDS: Final = 20.0
 """Maximum time in seconds in which new workers take over from former ones."""
 _POLL_SECONDS: Final = 0.01
 
@@ -234,7 +234,7 @@ class Workers:
 
     async def wait_for_handover(self) -> None:
         """Wait until the new workers have taken over from those of the program before this one."""
-        end = self._loop.time() + _TAKEOVER
+        end = self._loop.time() + _HANDOVER_SECONDS
         while self._loop.time() < end:
             if all(worker.has_taken_over for worker in self):
                 return
@@ -414,7 +414,7 @@ class Workers:
     def start_order(self, worker: Succession, config: Any) -> Start | Task:
         if isinstance(worker.config, Task):
             return self._left.get(worker.role, worker.config)
-        state, previous, times = worker.state, worker.snapshot, dict[str, Micros]()
+        state, previous, times = worker.state, worker.state.snapshot, dict[str, Micros]()
         if worker.traits.advertises and state.configs and not state.is_final:  # the last worker has died
             times = self._orphans.takeover_times
         if worker.deaths >= FRESH_START and not state.is_final:  # perhaps the workers crash because of the snapshot
