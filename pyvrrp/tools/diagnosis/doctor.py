@@ -48,7 +48,7 @@ from pyvrrp.tools.diagnosis.director import (
     return_paths,
 )
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
-from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, Service, Unread
+from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
 from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
@@ -215,7 +215,7 @@ def _report(
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
     case = Case("", Loaded(Config()), gather(), service=service)
     yield from real_server(case)
-    unread = [fact for fact in case.host.unread if fact.what == FIREWALL]
+    unread = [fact for fact in case.host.unread if fact.what in (FIREWALL, SOCKETS)]
     yield from unchecked(unread, f"pyvrrp doctor --real-server {service}")
 
 

@@ -18,6 +18,7 @@ if TYPE_CHECKING:
 
 NEEDS_ROOT: Final = "needs root"
 FIREWALL: Final = "the firewall"
+SOCKETS: Final = "the sockets"
 DAEMONS: Final = "the running pyvrrpd"
 _OPEN_VSWITCH: Final = "openvswitch"
 _WITH_PORTS: Final = frozenset({"bridge", "bond", "team", _OPEN_VSWITCH})
@@ -68,6 +69,7 @@ class Process:
     """Its systemd unit; empty if none."""
     command: str = ""
     """Its command line, with NUL after each word."""
+    is_stopped: bool = False
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -102,6 +104,10 @@ class Listener:
     """Otherwise a socket for all IPv6 addresses accepts IPv4, too."""
     free_bind: bool = False
     """It can bind an address that the machine does not have."""
+    device: str = ""
+    """The only device on which it receives; empty: all."""
+    is_stuck: bool = False
+    """Its queue of new connections is full, or a signal has stopped all its programs."""
     owners: tuple[Process, ...] = ()
 
     def accepts(self, address: Address) -> bool:
@@ -201,7 +207,7 @@ class Host:
     processes: tuple[Process, ...] = ()
     """Other VRRP programs, and conntrackd."""
     programs: tuple[Process, ...] = ()
-    """All processes in this network namespace."""
+    """All processes, also those in other network namespaces: trackers see them, too."""
     settings: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
     """By the name of a program: the paths and texts of its configuration files, if they are in the usual place."""
     is_disabled: Callable[[str], bool] = lambda unit: False

@@ -18,7 +18,8 @@ from typing import Final, TypeVar
 
 from pyroute2 import IPRoute
 
-from pyvrrp.kernel.processlist import process_command
+from pyvrrp.errors import reason_of
+from pyvrrp.kernel.processlist import process_command, process_ids
 from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
 from pyvrrp.observe.events import former_configurations
@@ -29,9 +30,11 @@ from pyvrrp.tools.diagnosis.facts import (
     FIREWALL,
     KUBE_PROXY,
     NEEDS_ROOT,
+    SOCKETS,
     Daemon,
     DhcpClient,
     Host,
+    Listener,
     Module,
     Process,
     Unread,
@@ -127,7 +130,7 @@ def gather() -> Host:
         unit_files=frozenset(path.name for path in _unit_files("*.*")),
         boot_units=frozenset(path.name for kind in ("wants", "requires") for path in _unit_files(f"*.{kind}/*")),
         has_dbus=find_spec("dbus_fast") is not None,
-        listeners=tuple(read_listeners(programs)),
+        listeners=ask(SOCKETS, lambda: _listeners(programs)) or (),
         networkd=() if managers is None else managers.networkd(),
         foreign_routes_managed=managers is not None and managers.foreign_routes_managed(),
         network_manager=frozenset() if managers is None else managers.network_manager(),
@@ -277,18 +280,28 @@ def _processes() -> Iterator[Process]:
 
 
 def _programs() -> Iterator[Process]:
-    for pid, _, name in _running(None):
-        if command := process_command(pid):  # threads of the kernel have none
-            yield Process(name=name, pid=pid, unit=_service_of(pid), command=os.fsdecode(command))
+    for pid in process_ids():
+        with suppress(OSError):  # it has ended
+            name, (state, *_) = _stat(Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape"))
+            command = os.fsdecode(process_command(pid) or b"")
+            if command and pid != os.getpid():  # zombies and threads of the kernel have none
+                yield Process(name=name, pid=pid, unit=_service_of(pid), command=command, is_stopped=state == "T")
 
 
-def _running(names: Collection[str] | None) -> Iterator[tuple[int, int, str]]:
-    """The programs with these names, or all, in this network namespace: process id, that of the parent, and name."""
+def _listeners(programs: Collection[Process]) -> tuple[Listener, ...]:
+    try:
+        return tuple(read_listeners(programs))
+    except OSError as error:
+        raise UnreadableError(reason_of(error), "ss -lntup") from error
+
+
+def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
+    """The programs with these names in this network namespace: process id, that of the parent, and name."""
     here = own_namespace()
     for entry in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError):  # it has ended
             name, (state, parent, *_) = _stat(Path("/proc", entry, "stat").read_text(errors="surrogateescape"))
-            if (names is not None and name not in names) or state == "Z":
+            if name not in names or state == "Z":
                 continue
             if os.geteuid() != 0 or os.stat(f"/proc/{entry}/ns/net").st_ino == here:
                 yield int(entry), int(parent), name

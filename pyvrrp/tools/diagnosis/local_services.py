@@ -60,11 +60,14 @@ def local_services(case: Case) -> Iterator[ConfigProblem]:
         yield from list(_cannot_bind(case, service)) or _wrong_addresses(case, service, services)
         if case.host.firewall is not None:
             yield from _closed_ports(case, case.host.firewall, service)
+        yield from _unusable_sockets(case, service)
         yield from _after_a_failure_or_reboot(case, service)
+    served = {instance.name for service in services if service.is_tracked for instance in service.instances}
     for instance, found in tracked:
-        for target in found:
-            if target.name and not any(map(target.finds, case.host.programs)):
-                yield from _cannot_bind(case, LocalService(target.name, [], [instance], is_tracked=True))
+        for target in (target for target in found if target.name and instance.name not in served):
+            service = LocalService(target.name, [], [instance], is_tracked=True)
+            runs = any(map(target.finds, case.host.programs))
+            yield from list(_cannot_bind(case, service)) or ([] if runs else _not_running(case, service))
     yield from _client_routes(case, [vip for service in services for vip in service.vips])
 
 
@@ -140,7 +143,8 @@ def _cannot_bind(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
             return
         command, name = set_sysctls((setting, 1)), service.name
         bound = [socket.address for socket in service.sockets if socket.address in vips and not socket.free_bind]
-        absent = [vip for vip in vips if vip not in host.own_addresses and not _accepting(service.sockets, [vip])]
+        present = {*host.own_addresses, *(socket.address for socket in host.listeners)}
+        absent = [vip for vip in vips if vip not in present and not _accepting(service.sockets, [vip])]
         files = host.settings.get(name, {}) if absent else {}
         named = [
             (v, path) for v in absent for path in files if re.search(_BINDS.format(re.escape(str(v))), files[path])
@@ -154,11 +158,42 @@ def _cannot_bind(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
             message = f"{name} cannot bind {named[0][0]} ({named[0][1]}), because a backup does not have this VIP"
             hint = f"run this on both directors, then restart {name}"
             yield finding("service-bind", message, "this director cannot serve clients", command, hint=hint)
-        elif absent and not service.sockets and not files:
-            message = f"{name} does not run, and ip_nonlocal_bind is off"
-            effect = f"if {name} binds the VIP {absent[0]}, it cannot start on a backup"
-            hint = f"in that case, run this on both directors, then start {name}"
-            yield finding("service-bind", message, effect, command, Severity.NOTICE, hint)
+
+
+def _not_running(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+    """A tracked program that is missing on a backup, or before the first start. A master has the daemon's finding."""
+    host, name, vips = case.host, service.name, [vip.address for vip in service.vips]
+    if not vips or not host.own_addresses.isdisjoint(vips) or _is_started_by_master(case, service):
+        return
+    # A script can also look for a process that only the primary of a database has.
+    is_installed = bool(host.settings.get(name))
+    setting = f"net/ipv{vips[0].version}/ip_nonlocal_bind"
+    unit = quote(f"{name}.service")
+    hint, command = None, f"systemctl status {unit}" if unit in host.unit_files else f"pgrep -a {quote(name)}"
+    if host.sysctls.get(setting) == 0:
+        hint = f"start it. If it binds the VIP {vips[0]}, a backup needs this first, on both directors"
+        command = set_sysctls((setting, 1))
+    if is_installed:
+        yield finding("service-down", f"{name} does not run", "this director cannot serve clients", command, hint=hint)
+    elif hint or case.status is None:
+        message, effect = f"{name} does not run", f"a tracker of {service.instances[0].name} fails"
+        yield finding("tracker", message, effect, command, Severity.NOTICE, hint)
+
+
+def _unusable_sockets(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+    """Sockets that have the right address, but accept no client of the VIPs."""
+    name, devices = service.name, {vip.dev for vip in service.vips}
+    devices |= {case.host.devices[device].master for device in devices if device in case.host.devices}  # a VRF
+    serving = _accepting(service.sockets, [vip.address for vip in service.vips])
+    if serving and all(socket.device and socket.device not in devices for socket in serving):
+        message = f"{name} listens on the interface {serving[0].device} only, and the VIP is on {service.vips[0].dev}"
+        hint = f"correct the interface in the configuration of {name}, and reload it"
+        yield finding("service-address", message, "clients of the VIP are refused", "ss -lntup", hint=hint)
+    stuck = next((socket for socket in serving if socket.is_stuck), None)
+    if stuck is not None:
+        message, effect = f"{name} hangs or is overloaded: it accepts no clients on {stuck}", "they get no answers"
+        hint = "restart it. A tracker that sends a request would notice this; one that looks for a process does not"
+        yield finding("service-stuck", message, effect, f"ss -lntup 'sport = :{stuck.port}'", hint=hint)
 
 
 def _accepting(sockets: Iterable[Listener], vips: Collection[Address]) -> list[Listener]:
@@ -182,7 +217,7 @@ def _wrong_addresses(case: Case, service: LocalService, services: list[LocalServ
         stray = [
             s for s in service.sockets if (s.protocol, s.port) not in ports and not _is_redirected(case, s, vips[0])
         ]
-        public = [socket for socket in stray if not socket.address.is_loopback]
+        public = [socket for socket in stray if not (socket.address.is_loopback or socket.address.is_link_local)]
         severity = Severity.WARNING
         if important := [socket for socket in public if _is_for_clients(socket)]:
             stray = important
@@ -195,7 +230,9 @@ def _wrong_addresses(case: Case, service: LocalService, services: list[LocalServ
         if stray:
             message = f"{name} listens on {listed(dict.fromkeys(map(str, stray)))} only, not on the VIP {vips[0]}"
             anywhere = "0.0.0.0" if version == 4 else "[::]"
-            hint = f"let {name} listen on all addresses ({anywhere}:{stray[0].port}) on both directors, and reload it"
+            hint = (
+                f"let {name} listen on {anywhere}:{stray[0].port}, or on the VIP with ip_nonlocal_bind, and reload it"
+            )
             command = f"ss -lntup 'sport = :{stray[0].port}'"
             yield finding("service-address", message, "clients of the VIP are refused", command, severity, hint)
         elif serving and (unused := [vip for vip in vips if not _accepting(reachable, [vip])]):
@@ -222,11 +259,12 @@ def _closed_ports(case: Case, firewall: Firewall, service: LocalService) -> Iter
     tried = [(s, vip) for s in service.sockets for vip in service.vips if s.accepts(vip.address)]
     closed = {(s, vip): list(_dropping(case, firewall, s, vip)) for s, vip in tried}
     passing = [(socket, vip) for (socket, vip), chains in closed.items() if not chains]
+    has_main_port = bool(passing) or any(_is_for_clients(socket) for socket, _ in tried)
     found: dict[tuple[str, Severity], dict[str, str]] = {}
     for (socket, vip), chains in closed.items():
         # A router can close a port on its outside.
         is_open_elsewhere = any(s.port == socket.port and other.dev != vip.dev for s, other in passing)
-        is_needed = _is_for_clients(socket) or not socket.address.is_unspecified or not passing
+        is_needed = _is_for_clients(socket) or not socket.address.is_unspecified or not has_main_port
         for chain, packet, is_sure in chains:
             severity = Severity.WARNING if is_needed and is_sure and not is_open_elsewhere else Severity.NOTICE
             place = f"({chain_name(chain)})" + ("" if is_sure else f", {UNREADABLE}")

@@ -17,6 +17,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.summary import listed
+from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
@@ -142,7 +143,10 @@ def _is_master(case: Case, instance: VrrpInstance) -> bool:
 def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     """Machines that have virtual addresses, although no advertisement of them arrives."""
     unheard = {} if case.status is None else case.status.unheard_masters
+    subnets = case.subnets
     for instance in case.instances:
+        if instance.interface in dict(misplaced_addresses(case, instance, subnets).values()):
+            continue  # `wrong_interfaces` names the cause
         name, cure = instance.name, "allow IP protocol 112 (VRRP) in the switch, hypervisor or security group"
         command = f"pyvrrp sniff {quote(instance.interface)}"
         if not instance.unicast_peer:
@@ -150,6 +154,7 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
         if name in unheard:
             message = f"{name} has several masters: this machine and {unheard[name]}"
             hint = f"the network of {instance.interface} drops their advertisements: {cure}"
+            hint += ". Run pyvrrp doctor on the other director first: it may use the wrong interface"
             yield finding("two-masters", message, _BOTH, command, hint=hint)
             continue
         for (device, address), mac in _taken(case.host.heard, instance).items():

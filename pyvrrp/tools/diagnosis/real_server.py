@@ -15,7 +15,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.observe.summary import listed
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, Device, Host, Listener, Service
+from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, SOCKETS, Device, Host, Listener, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 from pyvrrp.tools.diagnosis.openings import accept, zone
@@ -53,7 +53,8 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         hint = "write the router of this network for GATEWAY, not a director"
         command = f"ip {family}route add default via GATEWAY"
         yield finding("default-route", message, "clients in other networks get no answers", command, hint=hint)
-    yield from _listens(service, host)
+    if all(fact.what != SOCKETS for fact in host.unread):
+        yield from _listens(service, host)
     yield from _firewall(service, host)
 
 

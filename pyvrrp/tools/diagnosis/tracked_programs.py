@@ -63,7 +63,7 @@ def command_text(case: Case, command: Command) -> str:
     texts = [" ".join(words)]
     for path, text in texts_of(words, case.programs.read):
         texts.append(with_values(without_comments(text), words[words.index(path) + 1 :] if path else ()))
-    return "\n".join(texts)
+    return "\n".join(dict.fromkeys(texts))
 
 
 def _by_process(tracked: TrackProcess) -> Target:

@@ -1,0 +1,170 @@
+"""What `pyvrrp doctor` says about a service that runs on the director."""
+
+from __future__ import annotations
+
+import os
+import socket
+from dataclasses import replace
+from ipaddress import ip_address, ip_interface
+from typing import Any
+
+import pytest
+
+from pyvrrp.errors import Severity
+from pyvrrp.tools.diagnosis.doctor import render
+from pyvrrp.tools.diagnosis.facts import Listener, Process, Route
+from pyvrrp.tools.diagnosis.firewall import Firewall
+from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
+from pyvrrp.tools.diagnosis.local_services import local_services
+from pyvrrp.tools.diagnosis.sockets import read_listeners
+from tests.unit.cli.examined import examine
+from tests.unit.cli.test_doctor import ETH0, HOST, web
+
+HAPROXY = Process(name="haproxy", pid=7, unit="haproxy.service", command="/usr/sbin/haproxy\0-f\0/etc/lb.cfg\0")
+OTHER = Process(name="exporter", pid=8, command="exporter\0")
+NO_BIND = {"net/ipv4/ip_nonlocal_bind": 0}
+
+
+def by_script(command: str, vip: str = "192.0.2.10/24", more: str = "") -> str:
+    return f'vrrp_script chk {{\nscript "{command}"\n}}\n' + web(vip, "track_script {\nchk\n}\n" + more)
+
+
+TRACKED = by_script("/usr/bin/killall -0 haproxy")
+
+
+def listener(text: str, owner: Process = HAPROXY, protocol: str = "tcp", **more: Any) -> Listener:
+    address, _, port = text.rpartition(":")
+    return Listener(protocol=protocol, address=ip_address(address), port=int(port), owners=(owner,), **more)
+
+
+def allowing(*rules: str, nat: str = "") -> Firewall:
+    lines = "".join(f"-A INPUT {rule} -j ACCEPT\n" for rule in rules)
+    text = f"*nat\n:PREROUTING ACCEPT [0:0]\n{nat}\nCOMMIT\n*filter\n:INPUT DROP [0:0]\n{lines}COMMIT\n"
+    return Firewall((*read_iptables(text, "ip"), *read_iptables(text, "ip6")))
+
+
+def found(conf: str, *sockets: Listener | str, script: str = "", **facts: Any) -> list[str]:
+    """The names of the findings; those of notices end with a question mark."""
+    listeners = tuple(listener(item) if isinstance(item, str) else item for item in sockets)
+    programs = tuple({owner for item in listeners for owner in item.owners})
+    host = replace(HOST, listeners=listeners, programs=programs, **facts)
+    problems = examine(conf, host, (local_services,), {"/check": script}.get)
+    return [problem.check + "?" * (problem.severity is Severity.NOTICE) for problem in problems]
+
+
+@pytest.mark.parametrize(
+    ("script", "is_tracked"),
+    [
+        ("killall -0 haproxy", True),
+        ("pidof haproxy >/dev/null 2>&1", True),
+        ('[ -n "$(pgrep -x haproxy)" ]', True),
+        ("pgrep -f lb.cfg", True),
+        ('NAME=haproxy\nsystemctl is-active --quiet "$NAME.service"', True),
+        ("service $1 status", True),
+        ("n=`ps -C haproxy --no-header | wc -l`", True),
+        ("ps ax | grep -v grep | grep [h]aproxy", True),
+        ("kill -0 $(cat /run/haproxy.pid)", True),
+        ("curl -fs http://localhost/health", True),
+        ("nc -z 127.0.0.1 80", True),
+        ("ss -lnt | grep -q ':80 '", True),
+        ("# pidof haproxy\ntest -e /run/up", False),
+        ("pidof exporter || systemctl restart haproxy", False),
+        ("curl -f http://192.0.2.77/", False),
+    ],
+)
+def test_programs_that_a_script_tracks(script: str, *, is_tracked: bool) -> None:
+    checks = found(by_script("/check haproxy"), "0.0.0.0:80", script=f"#!/bin/sh\n{script}\n", firewall=allowing())
+    assert ("firewall" in checks) is is_tracked
+
+
+@pytest.mark.parametrize("kind", ["process", "unit"])
+def test_a_tracked_process_or_unit(kind: str) -> None:
+    conf = f"vrrp_track_{kind} lb {{\n{kind} haproxy\n}}\n" + web(more=f"track_{kind} {{\nlb\n}}")
+    assert found(conf, "0.0.0.0:80", firewall=allowing()) == ["firewall"]
+
+
+HTTP = "-p tcp --dport 80"
+
+
+@pytest.mark.parametrize(
+    ("sockets", "firewall", "expected"),
+    [
+        (["0.0.0.0:80", listener("0.0.0.0:443", OTHER)], allowing(HTTP), []),
+        (["0.0.0.0:80", listener("0.0.0.0:40000", protocol="udp")], allowing(HTTP), []),
+        (["0.0.0.0:80", "0.0.0.0:8404"], allowing(HTTP), ["firewall?"]),
+        (["0.0.0.0:80", ":::443"], allowing(HTTP), ["firewall"]),
+        (["0.0.0.0:8080"], allowing(HTTP), ["firewall"]),
+        ([listener("0.0.0.0:53", protocol="udp"), "0.0.0.0:53"], allowing("-p tcp --dport 53"), ["firewall"]),
+        (["0.0.0.0:80"], allowing("-i eth1", f"-d 192.0.2.1 {HTTP}"), ["firewall"]),
+        (["0.0.0.0:80", listener("192.0.2.10:9000", OTHER)], allowing(HTTP), ["firewall"]),
+        (["0.0.0.0:80", *(listener(f"{a}:123", OTHER) for a in ("192.0.2.10", "127.0.0.1"))], allowing(HTTP), []),
+        (["0.0.0.0:8080"], allowing(nat=f"-A PREROUTING {HTTP} -j REDIRECT --to-ports 8080"), []),
+    ],
+)
+def test_the_firewall(sockets: list[Listener | str], firewall: Firewall, expected: list[str]) -> None:
+    assert found(TRACKED, *sockets, firewall=firewall) == expected
+
+
+@pytest.mark.parametrize(
+    ("sockets", "expected"),
+    [
+        (["192.0.2.1:80"], ["service-address"]),
+        (["127.0.0.1:3306"], ["service-address"]),
+        (["192.0.2.1:80", "0.0.0.0:8404"], ["service-address"]),
+        ([listener(":::80", ipv6_only=True)], ["service-address"]),
+        ([listener("0.0.0.0:80", device="eth1")], ["service-address"]),
+        ([listener("0.0.0.0:80", is_stuck=True)], ["service-stuck"]),
+        ([":::80", "192.0.2.1:8404", "127.0.0.1:81"], []),
+        (["192.0.2.1:80", listener("192.0.2.10:443", OTHER)], []),
+    ],
+)
+def test_the_addresses_of_a_service(sockets: list[Listener | str], expected: list[str]) -> None:
+    assert found(TRACKED, *sockets) == expected
+
+
+def test_ipv6() -> None:
+    conf = by_script("/bin/pidof haproxy", "fd00::10/64", "version 3")
+    assert found(conf, "0.0.0.0:80") == ["service-address"]
+    assert found(conf, ":::80", firewall=allowing()) == ["firewall"]
+    assert found(conf, "fd00::10:80", sysctls={"net/ipv6/ip_nonlocal_bind": 0}) == ["service-bind"]
+
+
+def test_a_service_that_binds_the_vip() -> None:
+    master = {"eth0": replace(ETH0, addresses=(*ETH0.addresses, ip_interface("192.0.2.10/24")))}
+    assert found(TRACKED, "192.0.2.10:80", sysctls=NO_BIND, devices=master) == ["service-bind"]
+    assert found(TRACKED, listener("192.0.2.10:80", free_bind=True), sysctls=NO_BIND) == []
+    started = by_script("/bin/pidof haproxy", more='notify_master "/bin/systemctl start haproxy"')
+    assert found(started, "192.0.2.10:80", sysctls=NO_BIND, devices=master) == found(started, sysctls=NO_BIND) == []
+    for line, check in (("bind 192.0.2.10:80", "service-bind"), ("# bind 192.0.2.10:80\nbind :80", "service-down")):
+        assert found(TRACKED, sysctls=NO_BIND, settings={"haproxy": {"/etc/haproxy/haproxy.cfg": line}}) == [check]
+    assert found(TRACKED, sysctls=NO_BIND) == ["tracker?"]
+
+
+def test_the_route_to_clients() -> None:
+    assert found(TRACKED, "0.0.0.0:80", default_routes=frozenset()) == ["client-route?"]
+    assert found(TRACKED, "0.0.0.0:80", default_routes=frozenset(), drops_unroutable_clients=True) == ["client-route"]
+    loop = {ip_address("198.18.0.1"): Route(device="eth0", gateway=ip_address("192.0.2.10"))}
+    assert found(TRACKED, "0.0.0.0:80", routes=loop) == ["client-route?"]
+    routed = by_script("/bin/pidof haproxy", more="virtual_routes {\n0.0.0.0/0 via 192.0.2.254\n}")
+    assert found(routed, "0.0.0.0:80", default_routes=frozenset()) == []
+    host = replace(HOST, listeners=(listener("0.0.0.0:80"),), default_routes=frozenset())
+    assert "Clients behind a router get no answers" in render(examine(TRACKED, host, (local_services,)), "192.0.2.10")
+
+
+def test_a_service_that_is_missing_after_a_reboot_or_not_tracked() -> None:
+    units = {"unit_files": frozenset({"haproxy.service"}), "starts_at_boot": True}
+    assert found(TRACKED, "0.0.0.0:80", **units) == []
+    assert found(TRACKED, "0.0.0.0:80", is_disabled=lambda unit: True, **units) == ["service"]
+    assert found(web(), "192.0.2.10:80") == ["service-untracked?"]
+
+
+def test_real_sockets() -> None:
+    own = Process(name="pytest", pid=os.getpid())
+    with socket.create_server(("127.0.0.1", 0)) as tcp, socket.socket(type=socket.SOCK_DGRAM) as udp:
+        udp.setsockopt(socket.SOL_IP, 15, 1)  # IP_FREEBIND
+        udp.bind(("127.0.0.2", 0))
+        expected = {
+            listener(f"127.0.0.1:{tcp.getsockname()[1]}", own),
+            listener(f"127.0.0.2:{udp.getsockname()[1]}", own, "udp", free_bind=True),
+        }
+        assert expected <= set(read_listeners([own]))
