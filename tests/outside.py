@@ -16,16 +16,23 @@ _RULES = "Rules for `no_accept` and virtual MAC devices"
 _CONFLICT = "Another machine has an address of a master"
 _SETTINGS = "Kernel settings after a stop (`arp_ignore` and others)"
 _PEER = "A master gives up an IPv4 address with `peer` (2.2.7)"
+_UNUSED_IPV6 = "An IPv4 instance has excluded IPv6 addresses, but none on its virtual MAC device"
 KNOWN = {
     r"\w+ firewall: .* vmac_(map|set): type ": _RULES,
+    r"\w+ firewall: table ip6 .*(neighbor-discovery|nd-neighbor-solicit|(in|out)_link_local)": _RULES,
+    r"\w+ firewall: table ip6 .*vips_link_local( drop|: type )": _RULES,
     r"\w+ firewall: .*: (ip protocol igmp|icmpv6 type nd-router-solicit) .*@vmac_(map|set) drop": _RULES,
     r"\w+ firewall: .*mld2-listener-report.*@vmac_map drop": "IPv6 group reports on a virtual MAC device",
     r"pyvrrpd firewall: .*parent_link_local": "Neighbor solicitations for the parent's link-local address (2.2.7)",
     r"pyvrrpd packet: .*(ARP who has \S+ says 0.0.0.0|Neighbor Solicitation)": _CONFLICT,
-    r"\w+ stopped, setting: ipv4/conf/eth1/arp_(filter|ignore) ": _SETTINGS,
+    r"\w+ stopped, setting: ipv4/conf/eth./arp_(filter|ignore) ": _SETTINGS,
     r"keepalived (stopped, )?(address|route): .* 10\.3\.0\.1\b": _PEER,
     r"\w+ script (tracked|check)\S*: file 2 ": "A tracked script fails",
-    r"keepalived script \S+: file \d\d? socket": "Open files of scripts (2.2.7)",
+    r"\w+ rule: 7: .* proto ": "A rule with `no_track`",
+    r"\w+ (setting: \S+/vrrp.55/disable_ipv6|route: multicast ff00::/8 dev vrrp.55) ": _UNUSED_IPV6,
+    r'\w+ firewall: table ip6 .* vmac_(map|set): elements = { "vrrp.54"': _UNUSED_IPV6,
+    r"keepalived script \S+: file \d\d? socket": "What scripts inherit (2.2.7)",
+    r"\w+ script \S+: Max realtime timeout": "What scripts inherit (2.2.7)",
     r"pyvrrpd script \S+: variable VRRP_(CAUSE|OLD_STATE)=": "Environment of an instance's notify scripts",
 }
 """All differences that remain: a pattern for the lines of `differences`, and its row in docs/compatibility.md."""

@@ -31,6 +31,12 @@ global_defs {
     script_user root
     vrrp_garp_master_delay 1
     vrrp_priority -5
+    vrrp_rt_priority 20
+    vrrp_rlimit_rttime 1000000
+    vrrp_cpu_affinity 0
+    umask 027
+    startup_script "PROBE startup"
+    startup_script_timeout 60
 }
 static_ipaddress {
     203.0.113.1/24 dev eth1
@@ -77,6 +83,7 @@ INSTANCES = {
         virtual_rules {
             from 192.0.2.100 table 100 priority 1000
             fwmark 7 table 100
+            iif eth0 table 5 priority 7 no_track
         }
         track_script {
             as_root
@@ -100,10 +107,16 @@ INSTANCES = {
     ),
     "VMAC4": ("eth1", ("198.51.100.100/24",), "use_vmac\ntrack_script {\nas_nobody\n}"),
     "VMAC6": ("eth1", ("fe80::200/64", "2001:db8:1::100/64"), "use_vmac"),
-    "CLOSED": ("eth0", ("192.0.2.110/24",), "no_accept"),
+    "XMIT": (
+        "eth0",
+        ("192.0.2.120/24", "10.7.0.1/24 dev eth1 use_vmac"),
+        "use_vmac\nvmac_xmit_base\nvirtual_ipaddress_excluded {\n2001:db8:7::1/64\n}",
+    ),
+    "CLOSED4": ("eth0", ("192.0.2.110/24 noprefixroute",), "no_accept"),
+    "CLOSED6": ("eth0", ("fe80::300/64", "2001:db8:8::1/64 noprefixroute", "2001:db8:8::2/64 -nodad"), "no_accept"),
 }
 """Interface, addresses and further lines of each instance."""
-PROBES = {"tracked", "tracked-as-nobody", "group", "master", "backup", "notify INSTANCE V4 MASTER 100"}
+PROBES = {"startup", "tracked", "tracked-as-nobody", "group", "master", "backup", "notify INSTANCE V4 MASTER 100"}
 
 
 def configuration(*, is_peer: bool) -> str:
