@@ -142,7 +142,9 @@ def _effect(
         if change.how is How.REMOVED and instance.state == "MASTER":
             return "clients of this address lose their connections"
         if change.how is How.ADDED and _host(change.name) == instance.source_address:
-            return "this machine's own address: it stays here, and if the other director becomes master, both have it"
+            return (
+                "this machine's own address: if the other director becomes master, this one loses it, or both have it"
+            )
         return None
     if change.what == "virtual_server" and change.how is How.REMOVED and change.name in services:
         return _interrupted(services[change.name].real_servers)

@@ -100,7 +100,7 @@ def own_as_virtual(case: Case) -> Iterator[ConfigProblem]:
         for one in instance.virtual_ipaddress + instance.virtual_ipaddress_excluded:
             if one.address in instance.own_addresses:
                 message = f"{one.address} is this machine's own address on {one.dev}"
-                effect = "it stays here, and if the other director becomes master, both have it"
+                effect = "if the other director becomes master, this machine loses the address, or both have it"
                 cure = "delete it here and on the other director"
                 line = case.line_of_address(instance, one.address)
                 yield case.problem(line, message, effect, cure, word=0, check="own-address")
