@@ -23,6 +23,7 @@ import os
 import resource
 import select
 import sys
+import time
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -48,6 +49,11 @@ NOT_STARTED = 127
 
 _HIDDEN = (b"IFS", b"LD_PRELOAD", b"LD_LIBRARY_PATH", b"NOTIFY_SOCKET")
 """Environment variables that scripts do not get."""
+_BURST = 10
+_YIELD = 5.0
+"""A burst of more notifications than `_BURST` leaves the CPU to its client, for up to this many seconds."""
+_POLL = 0.005
+"""Seconds between two looks at another process."""
 _STDERR_KEPT = 2048
 _SPAWN_FLAGS = 2 | 4 | 8
 """POSIX_SPAWN_SETPGROUP, POSIX_SPAWN_SETSIGDEF and POSIX_SPAWN_SETSIGMASK."""
@@ -198,13 +204,29 @@ class _Script:
 
 
 class _Client:
-    def __init__(self, descriptor: int | None) -> None:
+    def __init__(self, descriptor: int | None, pid: int = 0) -> None:
+        self.pid = pid
         self.descriptor = descriptor
         """None after its end."""
         self.scripts: dict[int, _Script] = {}
         self.checks: list[_Script] = []
         """Mortal scripts that wait for their start. They do not wait behind thousands of notifications."""
         self.notifications: list[_Script] = []
+        self._burst_began: float | None = None
+
+    def needs_cpu(self) -> bool:
+        """Whether its notifications should wait. If many servers die, it must remove the others first."""
+        if len(self.notifications) <= _BURST or self.descriptor is None:
+            self._burst_began = None
+            return False
+        self._burst_began = self._burst_began or time.monotonic()
+        if time.monotonic() > self._burst_began + _YIELD:
+            return False
+        try:
+            with open(f"/proc/{self.pid}/stat", "rb", buffering=0) as file:
+                return file.read().rpartition(b") ")[2].startswith(b"R")
+        except OSError:
+            return False
 
     def reply(self, *values: Any) -> None:
         if self.descriptor is not None:
@@ -238,9 +260,9 @@ class _Server:
 
     def run(self) -> None:
         """Serve until all clients have ended, and their notifications have started."""
+        timeout = -1.0
         while self._door is not None or self._clients:
-            is_busy = any(client.checks or client.notifications for client in self._clients)
-            for descriptor, _ in self._epoll.poll(0 if is_busy else -1, 64):
+            for descriptor, _ in self._epoll.poll(timeout, 64):
                 if descriptor == self._woken:
                     os.read(descriptor, 4096)
                     self._collect()
@@ -250,16 +272,25 @@ class _Server:
                     self._read_stderr(self._pipes[descriptor])
                 elif descriptor == DOOR:
                     self._accept()
-            for client in list(self._clients):
-                for queue in (client.checks, client.notifications):
-                    if queue:
-                        self._start(queue.pop(0))
-                if client.descriptor is None and not client.notifications:
-                    self._clients.remove(client)
+            timeout = self._start_next()
         for script in list(self._pipes.values()):
             self._discard_stderr(script)
         for client in self._clients:
             self._start(client.notifications.pop())
+
+    def _start_next(self) -> float:
+        """Start a check and a notification of each client. Returns the seconds until the next call; -1 for no limit."""
+        has_started = False
+        for client in list(self._clients):
+            for queue in (client.checks, client.notifications):
+                if queue and (queue is client.checks or not client.needs_cpu()):
+                    self._start(queue.pop(0))
+                    has_started = True
+            if client.descriptor is None and not client.notifications:
+                self._clients.remove(client)
+        if not any(client.checks or client.notifications for client in self._clients):
+            return -1
+        return 0 if has_started else _POLL
 
     def _accept(self) -> None:
         assert self._door is not None
@@ -268,9 +299,10 @@ class _Server:
             self._epoll.unregister(DOOR)
             self._door = None
         for _, _, number in rights:
-            client = _Client(descriptor := int.from_bytes(number, sys.byteorder))
+            connection = _socket.socket(fileno=(descriptor := int.from_bytes(number, sys.byteorder)))
+            client = _Client(descriptor, connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED))  # its pid
             self._clients.append(client)
-            self._sockets[descriptor] = _socket.socket(fileno=descriptor), client
+            self._sockets[descriptor] = connection, client
             self._epoll.register(descriptor, select.EPOLLIN)
             client.reply(PING, 0, os.getpid())
 
@@ -332,7 +364,7 @@ class _Server:
             self._collect()
             return
         for _ in range(200):
-            if script.spawning.acquire(timeout=0.005):
+            if script.spawning.acquire(timeout=_POLL):
                 script.spawning.release()
                 break
             if pid := self._find_pid(script):

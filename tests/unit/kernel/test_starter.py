@@ -73,13 +73,25 @@ def ignore(level: Level, text: str) -> None:
 async def test_scripts_start_in_order_and_checks_do_not_wait_for_them(client: Client) -> None:
     pid = await client.starter_pid()
     os.kill(pid, signal.SIGSTOP)
-    notifications = [client.shell("") for _ in range(30)]
+    notifications = [client.shell("") for _ in range(8)]
     check = client.shell("", mortal=True)
     os.kill(pid, signal.SIGCONT)
     await eventually(lambda: all(process.has_ended for process in [*notifications, check]))
     began = [process.began or 0 for process in notifications]
     assert began == sorted(began)
     assert 0 < (check.began or 0) <= began[1]
+
+
+async def test_a_burst_of_notifications_leaves_the_cpu_to_a_busy_client(client: Client, tmp_path: Path) -> None:
+    pid = await client.starter_pid()
+    os.kill(pid, signal.SIGSTOP)
+    notifications = [client.shell(f"echo >> {tmp_path}/notes") for _ in range(30)]
+    os.kill(pid, signal.SIGCONT)
+    end = time.monotonic() + 0.3
+    while time.monotonic() < end:
+        pass
+    assert not (tmp_path / "notes").exists() or (tmp_path / "notes").stat().st_size < 15
+    await eventually(lambda: all(process.has_ended for process in notifications))
 
 
 async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
