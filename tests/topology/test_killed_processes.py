@@ -195,3 +195,24 @@ def test_a_stop_removes_everything(lab: Lab) -> None:
         assert sorted(lab.hosts[name].addresses()) == [held for held in before[name] if held != f"{VIP}/24"]
         assert not list(lab.directory.glob(f"{name}*.pid"))
         assert not Path(f"/run/pyvrrp/{lab.daemons[name].pid}.sock").exists()
+
+
+def test_the_workers_share_a_script_starter_and_survive_its_death(lab: Lab, tmp_path: Path) -> None:
+    def notify(name: str) -> str:
+        return f"\"/bin/sh -c 'echo $PPID > {tmp_path}/{name}'\" root"
+
+    def starter_of(name: str) -> int:
+        file = tmp_path / name
+        lab.until(lambda: file.exists() and file.read_text(), what=f"the script {name} has run")
+        return int(file.read_text())
+
+    server = f"real_server 192.0.2.1 81 {{\n notify_down {notify('down')}\n TCP_CHECK {{\n retry 0\n }}\n}}\n"
+    pool = f"virtual_server 192.0.2.50 80 {{\n delay_loop 1\n protocol TCP\n{server}}}\n"
+    lab.start("d1", OURS, instance(more=f"notify_master {notify('master')}\nnotify_stop {notify('stop')}"), pool)
+    first = starter_of("master")
+    assert starter_of("down") == first
+    os.kill(first, signal.SIGKILL)
+    lab.until(lambda: "The script starter has ended" in lab.daemons["d1"].log(), what="a worker logs it")
+    os.kill(lab.daemons["d1"].pid, signal.SIGTERM)
+    assert starter_of("stop") != first
+    lab.until(lambda: not lab.hosts["d1"].processes(), what="nothing of the daemon is left")

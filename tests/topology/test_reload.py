@@ -125,7 +125,7 @@ def test_many_reloads_leak_neither_memory_nor_files(lab: Lab) -> None:
 
     def look() -> bool:
         looks.append(belongings(lab))
-        return len(looks[-1]) == 3
+        return len(looks[-1]) == 4  # supervisor, two workers, script starter
 
     lab.start("d1", OURS, changing(0))
     lab.until_master("d1")
