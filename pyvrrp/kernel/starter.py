@@ -43,6 +43,8 @@ STARTED = "started"
 """Reply: the process id."""
 ENDED = "ended"
 """Reply: the exit status or negative signal, the error number if it could not start, the end of standard error."""
+FAILED = "failed"
+"""Reply: the error with which the starter ends."""
 
 NOT_STARTED = 127
 """The exit status of a script that could not start, as in a shell."""
@@ -270,13 +272,17 @@ class _Server:
                     self._read_requests(descriptor)
                 elif descriptor in self._pipes:
                     self._read_stderr(self._pipes[descriptor])
-                elif descriptor == DOOR:
-                    self._accept()
+                elif descriptor == DOOR and self._door is not None:  # otherwise a closed pipe had this number
+                    self._accept(self._door)
             timeout = self._start_next()
         for script in list(self._pipes.values()):
             self._discard_stderr(script)
         for client in self._clients:
             self._start(client.notifications.pop())
+
+    def report(self, error: Exception) -> None:
+        for client in self._clients:
+            client.reply(FAILED, 0, repr(error)[:200])
 
     def _start_next(self) -> float:
         """Start a check and a notification of each client. Returns the seconds until the next call; -1 for no limit."""
@@ -292,9 +298,8 @@ class _Server:
             return -1
         return 0 if has_started else _POLL
 
-    def _accept(self) -> None:
-        assert self._door is not None
-        data, rights, _, _ = self._door.recvmsg(1, _socket.CMSG_LEN(4), _socket.MSG_CMSG_CLOEXEC)
+    def _accept(self, door: _socket.socket) -> None:
+        data, rights, _, _ = door.recvmsg(1, _socket.CMSG_LEN(4), _socket.MSG_CMSG_CLOEXEC)
         if not data:
             self._epoll.unregister(DOOR)
             self._door = None
@@ -489,7 +494,11 @@ def main() -> None:
         _libc.setgroups(1, ctypes.byref(ctypes.c_uint32(os.getegid())))
     _thread.stack_size(256 * 1024)
     _limit_open_files(_MOST_FILES)
-    _Server().run()
+    server = _Server()
+    try:
+        server.run()
+    except Exception as error:
+        server.report(error)
     os._exit(0)
 
 

@@ -164,6 +164,20 @@ async def test_a_starter_that_dies_or_hangs_is_replaced(
     os.kill(notification.pid, signal.SIGKILL)
 
 
+async def test_many_short_checks(client: Client) -> None:
+    """Their pipes close while the starter still has events for them, and get the numbers of other descriptors."""
+    for _ in range(50):
+        process = await ended(client.shell("echo no >&2; exit 3", listen=True))
+        assert (process.status(), process.last_error_line) == (3, "no")
+    assert client.warnings == []
+
+
+async def test_an_error_of_the_starter_is_logged(client: Client) -> None:
+    client.starter.connect().send(b"\xff")
+    await eventually(lambda: client.warnings)
+    assert client.warnings[0].startswith("The script starter has failed with ")
+
+
 async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", "/no/such/python")
