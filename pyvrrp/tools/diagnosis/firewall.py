@@ -159,7 +159,7 @@ class Firewall:
 def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:
     """Add the properties that follow from the known ones, so that fewer rules depend on something unknown."""
     more: dict[str, Value] = {"helper": "", "fragment": 0}
-    destination, protocol = packet.get("daddr"), packet["protocol"]
+    destination, protocol = packet.get("daddr"), packet.get("protocol")
     if direction == "input":
         more["iiftype"] = "ether"
         is_multicast = getattr(destination, "is_multicast", protocol == PROTOCOLS["igmp"] or "type" in packet)
