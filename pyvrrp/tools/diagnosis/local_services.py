@@ -227,6 +227,8 @@ def _wrong_addresses(case: Case, service: LocalService, services: list[LocalServ
             _is_router(case, version) and not any(map(_is_for_clients, stray))
         ):
             severity = Severity.NOTICE  # it may only help the real service
+        if _ADMIN_PORTS.issuperset(socket.port for socket in stray):
+            severity = Severity.NOTICE
         if stray:
             message = f"{name} listens on {listed(dict.fromkeys(map(str, stray)))} only, not on the VIP {vips[0]}"
             anywhere = "0.0.0.0" if version == 4 else "[::]"
@@ -265,6 +267,7 @@ def _closed_ports(case: Case, firewall: Firewall, service: LocalService) -> Iter
         # A router can close a port on its outside.
         is_open_elsewhere = any(s.port == socket.port and other.dev != vip.dev for s, other in passing)
         is_needed = _is_for_clients(socket) or not socket.address.is_unspecified or not has_main_port
+        is_needed = is_needed and socket.port not in _ADMIN_PORTS
         for chain, packet, is_sure in chains:
             severity = Severity.WARNING if is_needed and is_sure and not is_open_elsewhere else Severity.NOTICE
             place = f"({chain_name(chain)})" + ("" if is_sure else f", {UNREADABLE}")
@@ -305,10 +308,11 @@ def _after_a_failure_or_reboot(case: Case, service: LocalService) -> Iterator[Co
             command, hint = edit(case.file, case.line(instance).number), "`pyvrrp explain track_process` shows how"
             yield finding("service-untracked", message, effect, command, Severity.NOTICE, hint)
         return
+    is_enabled = host.starts_at_boot or any(daemon.starts_at_boot for daemon in host.daemons)
     for unit in sorted({owner.unit for owner in _owners(service)} & host.unit_files):
         if unit.replace(".service", ".socket") not in host.boot_units and host.is_disabled(unit):
             message, effect = f"{unit} does not start at the next boot", "this director then cannot take over"
-            severity = Severity.WARNING if host.starts_at_boot else Severity.NOTICE
+            severity = Severity.WARNING if is_enabled else Severity.NOTICE
             yield finding("service", message, effect, f"systemctl enable {quote(unit)}", severity)
 
 

@@ -68,10 +68,11 @@ def _holders(host: Host, address: Address) -> list[tuple[Device, int]]:
     ]
 
 
-def _is_alone(address: Address, device: Device) -> bool:
-    """Whether the machine would have no address of this kind left on the device."""
+def _is_own(address: Address, device: Device) -> bool:
+    """Whether it is the device's primary IPv4 address, or its only IPv6 address of this kind."""
     kind = address.version, address.is_link_local
-    return all(one.ip == address for one in device.addresses if (one.version, one.ip.is_link_local) == kind)
+    held = [own.ip for own in device.addresses if (own.version, own.ip.is_link_local) == kind]
+    return held[0] == address and (address.version == 4 or len(held) == 1)
 
 
 def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
@@ -86,7 +87,7 @@ def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
     for device, prefix in holders:
         held = VirtualAddress(interface=ip_interface(f"{address}/{prefix}"), dev=device.name)
         remove = removal(held, promote=host.loses_others(held.interface, device.name))
-        if device.is_asked and _is_alone(address, device):
+        if device.is_asked and _is_own(address, device):
             message = f"{address} is this machine's own address on {device.name}"
             effect = "a virtual address must be free, so that the directors can have it"
             yield finding("own-address", message, effect)

@@ -94,6 +94,7 @@ HTTP = "-p tcp --dport 80"
         (["0.0.0.0:80", "0.0.0.0:8404"], allowing(HTTP), ["firewall?"]),
         (["0.0.0.0:80", ":::443"], allowing(HTTP), ["firewall"]),
         (["0.0.0.0:8080"], allowing(HTTP), ["firewall"]),
+        (["0.0.0.0:22"], allowing(HTTP), ["firewall?"]),
         ([listener("0.0.0.0:53", protocol="udp"), "0.0.0.0:53"], allowing("-p tcp --dport 53"), ["firewall"]),
         (["0.0.0.0:80"], allowing("-i eth1", f"-d 192.0.2.1 {HTTP}"), ["firewall"]),
         (["0.0.0.0:80", listener("192.0.2.10:9000", OTHER)], allowing(HTTP), ["firewall"]),

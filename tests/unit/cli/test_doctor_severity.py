@@ -4,14 +4,18 @@ from __future__ import annotations
 
 import sys
 from dataclasses import replace
+from ipaddress import ip_address, ip_interface
 
 import pytest
 
 from pyvrrp.errors import Severity
+from pyvrrp.kernel import ipvs
 from pyvrrp.terminal import protect, unprotect
 from pyvrrp.tools.diagnosis import addresses, doctor
+from pyvrrp.tools.diagnosis.answers import judge_return_path
+from pyvrrp.tools.diagnosis.facts import Route
 from tests.unit.cli.examined import case_of, examine
-from tests.unit.cli.test_doctor import ETH1, HOST, pool, web
+from tests.unit.cli.test_doctor import ETH0, ETH1, HOST, pool, web
 
 SCRIPT = "vrrp_script chk {\nscript /bin/check\n%s\n}\n"
 TRACK = "track_script {\n%s\n}"
@@ -83,6 +87,18 @@ def test_a_vip_in_the_subnet_of_another_interface(conf: str, cure: str | None) -
 def test_each_link_can_have_the_same_link_local_address(address: str, device: str, conflicts: int) -> None:
     conf = web(f"{address}/64", "version 3") + f"static_ipaddress {{\n{address}/64 dev {device}\n}}\n"
     assert len(examine(conf, replace(HOST, devices={"eth1": ETH1}), (addresses.static_addresses,))) == conflicts
+
+
+@pytest.mark.parametrize("state", ["SYN_RECV", "ESTABLISHED"])
+def test_the_gateway_of_a_nat_server_in_the_directors_network(state: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "C0000215", "0050", state]
+    monkeypatch.setattr(ipvs, "_connection_rows", lambda: [row] * 3)
+    master = replace(ETH0, addresses=(*ETH0.addresses, ip_interface("192.0.2.10/24")))
+    host = replace(HOST, devices={"eth0": master}, routes={ip_address("192.0.2.21"): Route(device="eth0")})
+    case = case_of(web() + pool(server="192.0.2.21"), host)
+    commands = [found.command for found in judge_return_path(case)]
+    assert commands == ["ip route replace default via 192.0.2.10"] * (state == "SYN_RECV")
+    assert {found.severity for found in doctor._of_file(case)} == {Severity.NOTICE}
 
 
 def test_the_progress_line_is_erased(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
