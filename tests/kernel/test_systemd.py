@@ -19,7 +19,7 @@ from tests.topology.net import Host, Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 80
+COST = 105
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")
