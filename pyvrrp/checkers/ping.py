@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import os
 import socket
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.checkers.connection import connect, connection_error
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.waiting import Socket
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.checkers import ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.wire.icmp import echo_reply, echo_request

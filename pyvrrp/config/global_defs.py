@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from dataclasses import fields
 from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING, Any, Final
 
@@ -11,7 +12,6 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import Values, fill, flag, integer, scalars, text
 from pyvrrp.errors import ProblemClass, Severity
-from pyvrrp.lazy_dataclasses import fields
 from pyvrrp.model.config import FlushOnStop, GlobalDefs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import ScriptRules

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.config.language.arguments import IFNAME_MAX, TOO_LONG, can_be_device
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
-from pyvrrp.lazy_dataclasses import dataclass
 
 WAITED_FOR: Final = "the daemon waits for it at a start, and refuses a reload that adds it"
 LISTED_MAX: Final = 60

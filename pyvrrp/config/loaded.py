@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, fields, is_dataclass, replace
 from operator import is_not
 from typing import TYPE_CHECKING, Any
 
@@ -10,7 +11,6 @@ from pyvrrp.config.host_names import HostUse
 from pyvrrp.config.interfaces import InterfaceUse
 from pyvrrp.config.language.causes import join_causes
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.lazy_dataclasses import dataclass, fields, is_dataclass, replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from typing import Final, TypeAlias
 
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.words import word_spans
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.config import Config
 
 LOADS_MAX: Final = 200

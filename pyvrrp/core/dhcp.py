@@ -18,6 +18,7 @@ was: for some servers, another one is another customer. An identifier of the con
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
+from dataclasses import dataclass
 from enum import Enum, IntFlag
 from ipaddress import IPv4Address, IPv4Network
 from math import ceil
@@ -25,7 +26,6 @@ from random import Random
 from typing import Final, NamedTuple
 
 from pyvrrp.core.notes import Level
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.units import SECOND, format_age
 from pyvrrp.wire import dhcp
 from pyvrrp.wire.dhcp import NOBODY, Answer, Kind, Lease

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.notes import Kind, Note
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.core.vrrp.timing import master_down_interval, skew_time
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import State, VrrpInstance
 from pyvrrp.observe.codec import from_json
 from pyvrrp.units import Micros

@@ -17,6 +17,7 @@ import errno
 import fcntl
 import socket
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
 from struct import Struct
 from typing import Final, TypeAlias
 
@@ -24,7 +25,6 @@ from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.timer import monotonic
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.units import MILLISECOND
 
 NETLINK_ROUTE: Final = 0

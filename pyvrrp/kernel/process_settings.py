@@ -6,12 +6,12 @@ import ctypes
 import os
 import resource
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.process_title import set_name
-from pyvrrp.lazy_dataclasses import dataclass
 
 _MCL_CURRENT_AND_FUTURE: Final = 3
 _NICE: Final = os.getpriority(os.PRIO_PROCESS, 0)

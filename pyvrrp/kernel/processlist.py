@@ -12,6 +12,7 @@ import select
 import socket
 import struct
 import time
+from dataclasses import dataclass
 from enum import Enum
 from typing import Final
 
@@ -19,7 +20,6 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.bpf import DROP, JUMP_EQUAL, KEEP, Instruction, attach
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.netns import namespace_path, visit
-from pyvrrp.lazy_dataclasses import dataclass
 
 _NETLINK_CONNECTOR: Final = 11
 _CN_IDX_PROC: Final = 1

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntEnum
 from ipaddress import IPv4Address
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import Address, Interface
 
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Self
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import Address
 
 

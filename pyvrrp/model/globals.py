@@ -5,7 +5,8 @@ If the argument of a keyword is optional, the metadata of the field has the valu
 
 from __future__ import annotations
 
-from pyvrrp.lazy_dataclasses import dataclass, field
+from dataclasses import dataclass, field
+
 from pyvrrp.model.scripts import Command
 from pyvrrp.net import Address
 from pyvrrp.units import SECOND, Micros

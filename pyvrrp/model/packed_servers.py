@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from array import array
 from collections.abc import Callable, Iterable, Iterator, MutableSequence, Sequence
+from dataclasses import fields
 from functools import partial
 from ipaddress import IPv4Address
 from itertools import repeat
 from operator import attrgetter
 from typing import Final, Generic, TypeAlias, TypeVar, overload
 
-from pyvrrp.lazy_dataclasses import fields
 from pyvrrp.model.checkers import Checker, ConnectOptions, NetworkCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import RealServer

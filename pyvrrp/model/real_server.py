@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from enum import IntEnum
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.checkers import Checker, TrackedCheckConfig
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command

@@ -5,10 +5,10 @@ All numbers are those of the kernel (rtnetlink, fib_rules). Names of tables, sco
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import Address, Interface
 
 MAIN: Final = 254

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from pyvrrp.lazy_dataclasses import dataclass
+from dataclasses import dataclass
+
 from pyvrrp.units import SECOND, Micros
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import Address
 from pyvrrp.units import MILLISECOND, Micros
 

@@ -18,11 +18,11 @@ import json
 import os
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from io import BufferedReader
 from itertools import islice
 from typing import Any, Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import SOCKET_DIRECTORY, NoDaemonError, NotAllowedError, VersionError, socket_path
 from pyvrrp.observe.selection import NAMESPACES, AmbiguousError, describe_daemon, namespace_inode, own_namespace

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, fields, is_dataclass
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any, Final, get_args, get_type_hints
 
-from pyvrrp.lazy_dataclasses import dataclass, fields, is_dataclass
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.status import Status
 from pyvrrp.units import Micros

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
+from dataclasses import dataclass, replace
 from typing import Final
 
 from pyvrrp.core.notes import Kind
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import Event, last_lines, read_event

@@ -8,11 +8,11 @@ Only ASCII is used, because the output is copied into mails and tickets.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, fields
 from enum import StrEnum
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
-from pyvrrp.lazy_dataclasses import dataclass, fields
 from pyvrrp.observe.status import Status
 from pyvrrp.terminal import printable, text_width
 from pyvrrp.units import SECOND

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator
+from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum
 from typing import Any, Final, TypeVar
 
 from pyvrrp.config.effective_values import FIELDS
 from pyvrrp.core.lvs.check_schedule import identity
 from pyvrrp.core.vrrp.index import instances_by_key
-from pyvrrp.lazy_dataclasses import MISSING, fields, is_dataclass
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.checkers import BY_CLASS, BfdCheck, Checker, FileCheck, MiscCheck, TrackedCheckConfig
 from pyvrrp.model.config import Config

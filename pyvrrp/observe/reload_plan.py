@@ -7,10 +7,9 @@ masters and connections.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
-
-from pyvrrp.lazy_dataclasses import dataclass, replace
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot

@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from bisect import bisect
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from itertools import chain, pairwise
 from operator import attrgetter
 from typing import Final, TypeVar
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.net import is_address
 from pyvrrp.observe.events import Event, read_event
 from pyvrrp.observe.known_directors import own_changes, read_known_directors

@@ -11,13 +11,13 @@ import os
 import re
 import subprocess
 from collections.abc import Iterator
+from dataclasses import dataclass
 from difflib import get_close_matches
 from importlib.util import find_spec
 from shutil import which
 from typing import Final
 
 from pyvrrp.kernel import processlist
-from pyvrrp.lazy_dataclasses import dataclass
 
 _PROXIES: Final = {
     **{name: (name,) for name in ("haproxy", "nginx", "caddy", "traefik", "envoy", "squid", "pgbouncer", "proxysql")},

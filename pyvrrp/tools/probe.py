@@ -9,6 +9,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import ip_address
 from typing import Final
@@ -19,7 +20,6 @@ from pyvrrp.daemon.configuration import check_machine, log_lines, read, start_st
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.options import Options
 from pyvrrp.kernel.processes import Programs, Starter
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.checkers import BY_CLASS, Checker, CheckTiming, HttpCheck, MiscCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint

@@ -11,10 +11,10 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.observe.status import Status
 
 LIMIT: Final = 3.0

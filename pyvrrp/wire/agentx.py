@@ -7,12 +7,12 @@ machine. A message with inconsistent lengths is refused (WireError).
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, field
 from enum import IntEnum
 from struct import Struct
 from typing import Final, TypeAlias
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.lazy_dataclasses import dataclass, field
 
 Oid: TypeAlias = tuple[int, ...]
 

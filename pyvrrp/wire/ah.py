@@ -16,12 +16,12 @@
 from __future__ import annotations
 
 import hmac
+from dataclasses import dataclass
 from ipaddress import IPv4Address
 from struct import Struct
 from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_TTL
 from pyvrrp.wire.vrrp import AH_LENGTH
 

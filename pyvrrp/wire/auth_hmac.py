@@ -16,11 +16,11 @@
 from __future__ import annotations
 
 import hmac
+from dataclasses import dataclass
 from struct import Struct
 from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import Address
 from pyvrrp.units import SECOND, Micros
 from pyvrrp.wire.vrrp import TRAILER_LENGTH, without_checksum

@@ -5,12 +5,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from enum import IntEnum
 from struct import Struct
 from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.units import Micros
 
 VERSION: Final = 1

@@ -5,11 +5,11 @@ Invalid packets are decoded too, as far as possible, so that `pyvrrp sniff` and 
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from ipaddress import IPv6Address
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import WireError
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
 from pyvrrp.units import CENTISECOND, SECOND, Micros
 from pyvrrp.wire import neighbors

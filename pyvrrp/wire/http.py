@@ -6,9 +6,8 @@ As in keepalived, a response ends when the server closes the connection, whateve
 from __future__ import annotations
 
 import re
+from dataclasses import dataclass, field
 from typing import Final
-
-from pyvrrp.lazy_dataclasses import dataclass, field
 
 REQUEST_MAX: Final = 2047
 """Maximum length in bytes."""

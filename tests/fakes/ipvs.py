@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import fields
 
 from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, Settings, StartSync, StopSync, SyncRole
 from pyvrrp.core.lvs.ipvs_table import (
@@ -25,7 +26,6 @@ from pyvrrp.core.lvs.ipvs_table import (
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error
-from pyvrrp.lazy_dataclasses import fields
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import IpvsTimeouts, SyncDaemon
 from pyvrrp.model.lvs import ServiceKey

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import printable
 

@@ -8,9 +8,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
-
-from pyvrrp.lazy_dataclasses import dataclass, field
 
 if TYPE_CHECKING:
     from random import Random

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass
 from typing import Final
-
-from pyvrrp.lazy_dataclasses import dataclass
 
 # Few files have repeats: the patterns are compiled when first used, not when the daemon starts.
 FORM: Final = r"(?s)~(SEQx?|LST)[ \t]*\(([^)]*)\)[ \t]*(.*)"

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import MISSING, fields
 from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.config.language.arguments import BARE
 from pyvrrp.config.language.statement import Statement
-from pyvrrp.lazy_dataclasses import MISSING, fields
 from pyvrrp.model.scripts import Command
 
 Values: TypeAlias = Mapping[str, object]

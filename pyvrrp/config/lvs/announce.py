@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.config.interfaces import InterfaceUse
@@ -12,7 +13,6 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement, last_line
 from pyvrrp.config.language.values import integer, scalars
 from pyvrrp.config.vrrp.addresses import host_interface, parse_prefix
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.lvs import AnnouncedAddress, ServiceKey, VirtualServer
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Interface

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from pyvrrp.config.language.arguments import IFNAME_MAX, parse_integer, read_host
@@ -11,7 +12,6 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.lvs.forwarding import check_timeout
 from pyvrrp.errors import ProblemClass, Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.model.globals import IpvsGlobals, IpvsTimeouts, SyncDaemon
 from pyvrrp.model.vrrp import VrrpInstance

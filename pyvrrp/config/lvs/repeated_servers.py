@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from pyvrrp.config.language.statement import BlockPattern, RepeatedBlock, Statement
 from pyvrrp.config.language.values import Values
 from pyvrrp.config.lvs.forwarding import Method, is_server_address
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.packed_servers import ServerPattern
 from pyvrrp.model.real_server import RealServer

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 
 from pyvrrp.config.language.arguments import parse_integer
 from pyvrrp.config.language.parser import parse
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.checkers import Checker, NetworkCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServerChange, ServiceKey, VirtualServer

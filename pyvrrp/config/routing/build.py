@@ -7,6 +7,7 @@ track_group that is defined before it.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 
 from pyvrrp.config.interfaces import InterfaceUse
 from pyvrrp.config.language.line_reader import Words
@@ -16,7 +17,6 @@ from pyvrrp.config.routing.routes import read_route
 from pyvrrp.config.routing.rules import Priorities, read_rule
 from pyvrrp.config.vrrp.addresses import read_virtual_address
 from pyvrrp.errors import ProblemClass
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.routing import Route, Rule
 from pyvrrp.model.tracked import TrackGroup

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
 from pyvrrp.config.language.arguments import PUNCTUATION, parse_integer
@@ -11,7 +12,6 @@ from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import integer, scalars, text
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.auth_hmac import Hmac, HmacKey, HmacMode
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Authentication, AuthType, VrrpInstance

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any, Final
 
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import fill
 from pyvrrp.config.vrrp.tracked_blocks import is_reversed
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.tracked import BfdInstance
 from pyvrrp.net import Address
 from pyvrrp.units import MILLISECOND

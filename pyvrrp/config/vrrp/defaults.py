@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass, field
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
@@ -10,7 +11,6 @@ from pyvrrp.config.global_defs import GROUP_WORDS, is_group
 from pyvrrp.config.language.values import Values, flag, integer, text
 from pyvrrp.config.vrrp.garp import garp_extra
 from pyvrrp.config.vrrp.vmacs import DeviceNames
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.vrrp import Garp, GarpExtra
 from pyvrrp.net import VRRP_GROUP4, VRRP_GROUP6, Address
 from pyvrrp.units import SECOND

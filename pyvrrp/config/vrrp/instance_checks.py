@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import math
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.units import SECOND

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.config.language.arguments import parse_seconds
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import ProblemClass
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.tracked import (
     LinkBeat,
     LinkDelay,

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import fill
 from pyvrrp.config.vrrp.tracked_blocks import read_unit
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import InstanceOptions
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from pyvrrp.config.language.arguments import PUNCTUATION, parse_integer
@@ -12,7 +13,6 @@ from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement, last_line
 from pyvrrp.config.language.values import fill
 from pyvrrp.errors import ProblemClass, Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.tracked import (
     UNIT_TYPES,
     InitFile,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.config.interfaces import InterfaceUse
@@ -13,7 +14,6 @@ from pyvrrp.config.language.values import flag, integer, scalars
 from pyvrrp.config.scripts import command_of
 from pyvrrp.config.vrrp.tracked_blocks import is_reversed
 from pyvrrp.errors import ProblemClass, Severity
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.model.tracked import (

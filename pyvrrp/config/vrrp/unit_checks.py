@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any
 
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.model.tracked import (
     TRACKER_KINDS,

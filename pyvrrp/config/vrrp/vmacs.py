@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Final
 
@@ -12,7 +13,6 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.vrrp.addresses import read_interface
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, virtual_mac
 from pyvrrp.net import Interface

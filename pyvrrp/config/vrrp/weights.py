@@ -7,12 +7,12 @@ they be used with priority 255, because the priority of an address owner never c
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement, last_line
 from pyvrrp.errors import ProblemClass
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.tracked import (
     Tracked,
     Tracker,

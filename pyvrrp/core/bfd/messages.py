@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TypeAlias
 
 from pyvrrp.core.bfd.snapshot import BfdSnapshot, SessionTransition
 from pyvrrp.core.notes import Log
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.units import Micros

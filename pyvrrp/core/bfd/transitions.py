@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.wire.bfd import Diagnostic, SessionState
 
 ADMIN_DOWN: Final = SessionState.ADMIN_DOWN

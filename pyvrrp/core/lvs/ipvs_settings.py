@@ -6,10 +6,10 @@ The functions compare the wanted settings with the present ones, and return the 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
 from enum import IntEnum
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.globals import IpvsTimeouts, SyncDaemon
 
 BACKUP_MAXLEN_MIN: Final = 1024

@@ -7,12 +7,12 @@ by other programs, and the stop.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass, fields, replace
 from ipaddress import IPv4Address
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, StartSync, StopSync
 from pyvrrp.core.lvs.snapshot import Traffic
-from pyvrrp.lazy_dataclasses import dataclass, fields, replace
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, Tunnel

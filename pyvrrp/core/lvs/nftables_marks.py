@@ -7,11 +7,11 @@ mark for each protocol. It keeps its marks over reloads, so that no connection i
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from itertools import count
 from typing import Final
 
 from pyvrrp.core.nft import FAMILIES, removal, table_name
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.globals import Firewall
 from pyvrrp.model.lvs import AddressRange, Protocol, VirtualServer
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import replace
 from ipaddress import ip_address
 from itertools import islice
 from typing import Final
@@ -17,7 +18,6 @@ from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.net import Address

@@ -8,11 +8,11 @@ sees only whether clients have confirmed an answer.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass, replace
 from typing import Final
 
 from pyvrrp.core.lvs.ipvs_table import Dump, ServiceState
 from pyvrrp.kernel.ipvs import HALF_OPEN, connection_states
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros

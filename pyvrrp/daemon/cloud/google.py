@@ -11,6 +11,7 @@ import json
 import os
 import time
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from ipaddress import IPv4Network, ip_network
 from typing import Any, Final, TypeAlias
 from urllib.parse import quote, urlencode
@@ -27,7 +28,6 @@ from pyvrrp.daemon.cloud.provider import (
     reading,
     request,
 )
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.net import IPPROTO_VRRP, Address
 
 JSON: TypeAlias = dict[str, Any]

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.auth_hmac import HmacMode
 from pyvrrp.model.dhcp import DhcpAddress
 

@@ -10,6 +10,7 @@ import re
 import sys
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 from dbus_fast import BusType, ErrorType, NameFlag, PropertyAccess, RequestNameReply
@@ -26,7 +27,6 @@ from pyvrrp.daemon.processes.workers import Workers
 from pyvrrp.daemon.reload.running_config import RunningConfig
 from pyvrrp.daemon.signals import Request
 from pyvrrp.errors import reason_of
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
 from pyvrrp.model.vrrp import State, VrrpInstance

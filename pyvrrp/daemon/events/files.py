@@ -12,6 +12,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
+from dataclasses import MISSING, fields, replace
 from itertools import islice
 from typing import Final
 
@@ -19,7 +20,6 @@ from pyvrrp import __version__
 from pyvrrp.core.notes import Level, hide_url_passwords
 from pyvrrp.daemon.files import make_directories, write_file
 from pyvrrp.errors import reason_of
-from pyvrrp.lazy_dataclasses import MISSING, fields, replace
 from pyvrrp.observe.codec import to_json, to_json_text
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import (

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, replace
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.observe.events import (
     Event,
 )

@@ -11,6 +11,7 @@ import json
 import pickle
 import socket
 from collections.abc import Sequence
+from dataclasses import MISSING, fields, replace
 from functools import cache
 from io import BytesIO
 from typing import Any, Final
@@ -20,7 +21,6 @@ from pyvrrp.daemon.processes.messages import HAND_OVER, LEAVE, AwaitsState, Star
 from pyvrrp.daemon.processes.process_settings import ALL
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.former_names import ATTRIBUTES, PACKAGE, class_rows, present_name, read_rows
-from pyvrrp.lazy_dataclasses import MISSING, fields, replace
 
 _REPORTS: Final = {
     "Ready": (),

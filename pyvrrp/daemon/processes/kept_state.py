@@ -13,6 +13,7 @@ import os
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -24,7 +25,6 @@ from pyvrrp.daemon.service_unit import RELEASE, is_restart, is_watched, unit_nam
 from pyvrrp.daemon.takeover_time import has_decided, takeover_time
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.timer import monotonic
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.units import SECOND, Micros, format_seconds
 

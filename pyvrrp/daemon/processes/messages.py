@@ -14,12 +14,12 @@ from __future__ import annotations
 import json
 import pickle
 from collections.abc import Mapping
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import HistogramSnapshot, Note
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.compact_pickle import compact_pickle
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json, to_json
 

@@ -7,12 +7,12 @@ import signal
 import socket
 import sys
 from collections.abc import Sequence
+from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.daemon.processes import own_program
 from pyvrrp.daemon.signals import DUMPS
 from pyvrrp.kernel.child import start_program
-from pyvrrp.lazy_dataclasses import dataclass
 
 WORKER_FD: Final = 3
 """File descriptor of the channel to the supervisor, in a worker."""

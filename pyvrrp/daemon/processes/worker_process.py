@@ -8,6 +8,7 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from enum import IntEnum, auto
 from typing import TYPE_CHECKING, Any, Final
 
@@ -35,7 +36,6 @@ from pyvrrp.daemon.processes.spawn import StartedWorker
 from pyvrrp.daemon.processes.stall import POLL_INTERVAL, Stall
 from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.kernel.timer import monotonic
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.config import Config
 from pyvrrp.units import HANDOVER_LIMIT, SECOND, Micros, format_seconds
 

@@ -7,6 +7,7 @@ import gc
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
 from typing import Final
@@ -26,7 +27,6 @@ from pyvrrp.daemon.systemd import ServiceManager, reloading
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.child import in_child, is_silent
 from pyvrrp.kernel.system import return_free_memory
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Places
 from pyvrrp.observe.codec import JSON

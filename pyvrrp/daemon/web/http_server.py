@@ -14,12 +14,12 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass, field
 from functools import cached_property
 from http import HTTPStatus
 from ipaddress import IPv6Address, ip_address
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, is_address
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, Traffic, VirtualServerSnapshot
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.model.globals import IpvsTimeouts
 from pyvrrp.model.lvs import AddressRange, GroupMark, Protocol, ServiceFlag, SorryServer, VirtualServer

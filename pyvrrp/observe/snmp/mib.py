@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Address
 from typing import Any, Final, TypeAlias
 
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.net import Address
 from pyvrrp.wire.agentx import Error, Oid, SearchRange, Type, Value, VarBind
 

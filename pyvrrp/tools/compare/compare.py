@@ -6,10 +6,10 @@ The span of a problem is in the first configuration. The last item of its `origi
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from itertools import combinations
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair, difference

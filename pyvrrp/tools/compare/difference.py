@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import NamedTuple, TypeAlias
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.tools.diagnosis.case import Case
 

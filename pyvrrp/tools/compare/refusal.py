@@ -6,6 +6,7 @@ The code of the daemon makes and checks it, so every setting counts that can mak
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from ipaddress import ip_address
 from itertools import product
 from typing import Final
@@ -14,7 +15,6 @@ from pyvrrp.core.vrrp.advertiser import Advertiser, addresses_that_fit
 from pyvrrp.core.vrrp.authenticators import make_authenticator
 from pyvrrp.core.vrrp.messages import DatagramReceived
 from pyvrrp.core.vrrp.receiver import Clock, Reason, Rejected, validate
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 

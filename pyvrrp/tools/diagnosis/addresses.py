@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from itertools import groupby
 from typing import Final
 
 from pyvrrp.config.language.arguments import parse_address, read_host
 from pyvrrp.config.language.source import Line
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Network

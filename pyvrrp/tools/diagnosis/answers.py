@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass
 from shlex import quote
 from typing import Final
 
@@ -12,7 +13,6 @@ from pyvrrp.checkers.ping import check
 from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.ipvs import half_open_connections
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding

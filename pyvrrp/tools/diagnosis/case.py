@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from pyvrrp.config.language.arguments import read_host
@@ -14,7 +15,6 @@ from pyvrrp.config.loaded import Loaded
 from pyvrrp.config.lvs.blocks import service_blocks, service_name
 from pyvrrp.core.vrrp.own_addresses import with_own_addresses
 from pyvrrp.errors import ConfigProblem, Severity, Span
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import RealServer

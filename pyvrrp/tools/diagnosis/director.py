@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from shlex import quote
 from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import left_addresses, removal
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address

@@ -10,6 +10,7 @@ import time
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from ipaddress import ip_address
 from shlex import quote
 from typing import Any, Final, TextIO
@@ -24,7 +25,6 @@ from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.netns import namespace_path, visit
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.control import DAEMON as DAEMON_PART

@@ -10,6 +10,7 @@ import os
 import stat
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from functools import cache
 from shutil import which
 from typing import Final, TypeAlias
@@ -18,7 +19,6 @@ from pyvrrp.config.language.source import Source
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import check_machine, read_key_files
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.tools.diagnosis import addresses, definitions, failover, scripts, virtual_servers
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.facts import Host

@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address, Interface, Network
 from pyvrrp.tools.diagnosis.firewall import Firewall

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from shlex import join, quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, NOWHERE, Host, Module, Unread
 
 SYSCTL_FILE: Final = "/etc/sysctl.d/60-pyvrrp.conf"

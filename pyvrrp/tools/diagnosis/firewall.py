@@ -8,10 +8,10 @@ address of an administrator: most packets come from others. It also leaves out r
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Any, Final, TypeAlias
 
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.net import Address, Network
 
 Value: TypeAlias = "int | str | Address | tuple[Network, ...]"

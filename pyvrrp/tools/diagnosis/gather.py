@@ -10,6 +10,7 @@ import shutil
 import subprocess
 from collections.abc import Callable, Collection, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
@@ -20,7 +21,6 @@ from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.processlist import process_command, process_ids
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import own_namespace

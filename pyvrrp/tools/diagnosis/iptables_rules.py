@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Callable
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.tools.diagnosis.firewall import (
     _SENDER,
     PROTOCOLS,

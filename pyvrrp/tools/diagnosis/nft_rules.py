@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 from typing import Any, Final
 
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.tools.diagnosis.firewall import (
     _SENDER,
     PROTOCOLS,

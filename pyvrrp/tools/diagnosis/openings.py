@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, replace
 from shlex import quote
 from typing import Final
 
 from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import Forwarding

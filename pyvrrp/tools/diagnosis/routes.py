@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.config.language.statement import last_line
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address, Network

@@ -6,12 +6,12 @@ Other texts, other names of classes and attributes, and additional attributes do
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import fields, is_dataclass
 from typing import Any, Final
 
 from pyvrrp.core.lvs.messages import ReportIpvs, ReportRealServer, ReportVirtualServer
 from pyvrrp.core.notes import Log
 from pyvrrp.core.vrrp.snapshot import Transition
-from pyvrrp.lazy_dataclasses import fields, is_dataclass
 from pyvrrp.record.object_json import JSON, GraphError, read_recorded, to_graph
 
 _EXPLANATIONS: Final[Mapping[type, str]] = {

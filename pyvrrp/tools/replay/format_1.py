@@ -11,13 +11,13 @@ in different releases. Values that a release did not have are left out.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass, replace
 from typing import Any, Final, TypeAlias
 
 from pyvrrp.core.bfd.sessions import Sessions
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.vrrp.messages import DatagramReceived
 from pyvrrp.core.vrrp.router import Router
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import from_graph
 from pyvrrp.record.recorder import Machine

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
 from typing import IO, Any, Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.observe.codec import parse_json
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import JSON, GraphError, from_graph

@@ -5,6 +5,7 @@ recorded ones.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import dataclass
 from typing import Any, Final
 
 from pyvrrp.core.bfd.messages import ReportTransition as SessionChange
@@ -17,7 +18,6 @@ from pyvrrp.core.vrrp.instance import Context, Trigger
 from pyvrrp.core.vrrp.messages import DatagramReceived, ReportTransition, SendAdvert
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.tools.replay.compare import find_difference
 from pyvrrp.tools.replay.descriptions import bfd_action, bfd_event, lvs_action, lvs_event, vrrp_action, vrrp_event
 from pyvrrp.tools.replay.format_1 import handle

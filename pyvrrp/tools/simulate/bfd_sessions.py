@@ -7,6 +7,7 @@ session are not simulated while it is up and no packet can be lost.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from pyvrrp.core.bfd.messages import (
@@ -20,7 +21,6 @@ from pyvrrp.core.bfd.messages import (
 )
 from pyvrrp.core.bfd.sessions import TTL, Sessions
 from pyvrrp.core.vrrp.messages import TrackerChanged
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import BfdInstance, Tracker
 from pyvrrp.net import Address

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass, field, replace
+
 from pyvrrp.core.vrrp.conditions import without_virtual
 from pyvrrp.core.vrrp.messages import Event, InterfaceFacts
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
-from pyvrrp.lazy_dataclasses import dataclass, field, replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker

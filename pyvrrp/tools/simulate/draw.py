@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
 from html import escape
 from textwrap import wrap
 from typing import Final
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.tools.simulate.results import Change, ExecutedStep, Results
 from pyvrrp.tools.simulate.summary import clock_text, describe_violations, label, length_text, measure
 from pyvrrp.units import Micros

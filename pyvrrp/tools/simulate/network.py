@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, replace
 from random import Random
 
-from pyvrrp.lazy_dataclasses import dataclass, replace
 from pyvrrp.net import Address
 from pyvrrp.tools.simulate.steps import Partition, Quality
 from pyvrrp.tools.simulate.topology import Port

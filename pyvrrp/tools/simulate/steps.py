@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import ClassVar, TypeAlias
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
 from pyvrrp.units import Micros

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict
+from dataclasses import asdict, dataclass
 from typing import Any
 
-from pyvrrp.lazy_dataclasses import dataclass
 from pyvrrp.observe.summary import listed
 from pyvrrp.tools.simulate.results import Results, Service
 from pyvrrp.units import MILLISECOND, Micros

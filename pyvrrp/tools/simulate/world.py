@@ -7,6 +7,7 @@ handled before the timer, and packets that are read late have the time at which 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
 from heapq import heappop
 from typing import Final, assert_never
 
@@ -15,7 +16,6 @@ from pyvrrp.core.vrrp.messages import Action, AddAddresses, RemoveAddresses, Rep
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.core.vrrp.vmacs import without_vmacs
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.vrrp import State

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass, field
 
-from pyvrrp.lazy_dataclasses import dataclass, field
 from pyvrrp.net import Address
 from pyvrrp.units import Micros
 from pyvrrp.wire.frames import Advert, Carp

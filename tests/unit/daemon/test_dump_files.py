@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import time
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,6 @@ from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.daemon import dump_files
 from pyvrrp.daemon.dump_files import VrrpDumpFiles
 from pyvrrp.daemon.signals import Request
-from pyvrrp.lazy_dataclasses import replace
 from tests.conformance.play import Director, director, instance, vip
 from tests.waiting import eventually
 

@@ -6,13 +6,13 @@ Each list of the configuration passes through a start, a takeover, reloads, faul
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from ipaddress import ip_interface
 from typing import Any
 
 import pytest
 
 from pyvrrp.core.vrrp.messages import AddressRemoved, KernelRefused, Reconfigured, RoutingRemoved, StopRequested
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.routing import Route, Rule, RuleAction

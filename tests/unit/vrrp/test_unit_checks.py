@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.messages import InterfaceChanged, InterfaceFacts, TrackerChanged
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracked, Tracker
 from pyvrrp.model.vrrp import Failover, InstanceOptions, State

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import ip_interface
 
 from pyvrrp.core.vrrp.vmacs import FoundDevice, choose_names, device_settings, is_usable, vmac_settings
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind, Vmac, virtual_mac

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from ipaddress import ip_address
 
 import pytest
@@ -10,7 +11,6 @@ import pytest
 from pyvrrp.core.lvs.ipvs_table import Dump, RemoveDestination, RemoveService, Table
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.daemon.checkers.status import pieces
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import RealServer
