@@ -18,7 +18,6 @@ from pyvrrp import __version__
 from pyvrrp.observe.events import last_events
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
-from pyvrrp.version import describe, own_commit
 from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
 from tests.topology.daemons import BIN, OURS, pyvrrp
@@ -138,7 +137,8 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
             done = subprocess.run(command, capture_output=True, text=True, timeout=100)
         assert done.returncode == 0, done.stderr
         if not has_own_program:  # that daemon cannot load the command from new files
-            assert f"pyvrrpd {describe(__version__, own_commit())} runs instead of 0.1.0" in done.stderr
+            # A copy of the package knows its commit only if it comes from an archive.
+            assert re.search(rf"pyvrrpd {__version__}( \(commit \w+\))? runs instead of 0\.1\.0", done.stderr)
         assert {advert.priority for advert in lab.adverts("d1", vrid=51)} == {150}, "no advertisement of priority 0"
         assert restart(lab).endswith("No state has changed.\n")
     else:
