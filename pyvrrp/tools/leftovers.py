@@ -7,7 +7,7 @@ import os
 from contextlib import closing
 from shlex import quote
 
-from pyvrrp.core.vrrp.own_addresses import has_secondaries, left_addresses, removal, with_own_addresses
+from pyvrrp.core.vrrp.own_addresses import has_secondaries, left_addresses, removal
 from pyvrrp.daemon.configuration import read
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.stray_addresses import added_before
@@ -27,12 +27,14 @@ def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:
         place = netns or owner.get("net_namespace")
         with visit(namespace_path(place)), closing(LinuxLinks()) as links:
             devices = {name: facts.addresses for name, facts in links.dump().items()}
-            config = with_own_addresses(config, devices, added_before)
+            added = added_before()
     except (ControlError, KernelError, OSError, ValueError, KeyError, TypeError):  # this is only additional advice
         return []
     enter = f"ip netns exec {quote(place)} " if place else ""
     found = []
     for _, one in left_addresses(config.vrrp_instances, devices):
+        if (one.dev, one.address) not in added:  # the file may have changed, and now name the machine's own address
+            continue
         command = removal(one, promote=has_secondaries(one.interface, devices[one.dev]))
         found.append(
             f"{one.address} is still on {one.dev}, and another director may have it too."

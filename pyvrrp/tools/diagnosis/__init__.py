@@ -2,9 +2,10 @@
 
 All findings are a `ConfigProblem`, and all examinations are functions from a `Case`, which has the facts.
 
-- `facts` describes a host as data. `own_network` and `gather` collect it; `firewall` reads the rules of the firewall.
+- `facts` describes a host as data. `own_network`, `sockets` and `gather` collect it; `firewall` reads the rules.
 - `examinations` lists what both commands find, in the modules that it imports. `check` prints it.
 - `director`, `running` and `network` examine more for `doctor`: the machine, its daemon, and other directors.
+- `local_services` examines a service on the director, such as HAProxy; `tracked_programs` finds it.
 - `load_balancing` also judges a real server.
-- `doctor` prints the findings.
+- `doctor` prints the findings. `severity` says which of `check` are only notices there.
 """

@@ -55,6 +55,19 @@ def unused_trackers(case: Case) -> Iterator[ConfigProblem]:
             yield case.problem(one.line, message, "it has no effect", cure, Severity.NOTICE, word=1)
 
 
+def unused_fifo_scripts(case: Case) -> Iterator[ConfigProblem]:
+    """The daemon does not start them, so nothing else checks their files and the words behind them."""
+    users = {"vrrp_notify_fifo_script": "vrrp_instance", "lvs_notify_fifo_script": "virtual_server"}
+    for line in case.find({"notify_fifo_script", *users}):
+        needed = (line.word.removesuffix("_script"), users.get(line.word))
+        missing = next((word for word in needed if word and not any(case.find({word}))), None)
+        if missing is not None:
+            message, cure = f"{line.word} needs a {missing}", None
+            if len(line.words) > 2:
+                cure = f"`{line.words[2]}` is read as a user. If it is an argument, put the whole command in quotes"
+            yield case.problem(line.line, message, "the script is not started", cure, Severity.NOTICE, word=0)
+
+
 def _contents(block: Statement) -> Iterator[Statement]:
     for child in block.children:
         yield child

@@ -43,6 +43,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     addresses.impossible_hosts,
     definitions.idle_files,
     definitions.unused_trackers,
+    definitions.unused_fifo_scripts,
     definitions.joined_lines,
     definitions.mail_addresses,
     failover.shared_segments,
@@ -65,6 +66,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     direct_answers,
     scripts.other_names,
     scripts.foreign_changes,
+    scripts.private_interpreters,
     scripts.useless_scripts,
     master_only,
 )

@@ -163,7 +163,12 @@ def _listens(service: Service, host: Host) -> Iterator[ConfigProblem]:
     if service.port is None:
         if not any(one.protocol == "tcp" for one in fitting):
             yield finding("service", f"no service listens on {service.address}", effect, "ss -lntup")
-    elif not any(one.port == service.port for one in fitting):
+    elif any(socket.port == service.port for socket in fitting):
+        return
+    elif any(s.port == service.port and s.ipv6_only and s.address.is_unspecified for s in host.listeners):
+        message, hint = f"the service on port {service.port} accepts only IPv6", "let it listen on 0.0.0.0 too"
+        yield finding("service-address", message, effect, f"ss -lntup 'sport = :{service.port}'", hint=hint)
+    else:
         others = sorted({str(one.address) for one in host.listeners if one.port == service.port})
         where = f", only on {', '.join(others)}" if others else ""
         message = f"no service listens on port {service.port} of {service.address}{where}"

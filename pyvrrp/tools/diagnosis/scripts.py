@@ -34,6 +34,8 @@ _LASTING: Final = {
 """What to use instead. Virtual servers are changed in the configuration."""
 _SHELL: Final = r"(?:ba|da|a|k|z)?sh"
 _SHELL_SCRIPT: Final = rf"#!.*\b{_SHELL}\b"
+_BY_ENV: Final = r"#! *\S*/env +(?:-S *)?(\w[\w.+-]*)(?!\S)"
+_SERVICE_PATH: Final = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 _OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
 """Commands that can notice a dead service although a search for its process cannot."""
 _SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
@@ -54,6 +56,19 @@ def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"
         cure = f"use `{_LASTING.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, cure)
+
+
+def private_interpreters(case: Case) -> Iterator[ConfigProblem]:
+    """Scripts with `#!/usr/bin/env` whose interpreter is in the PATH of this shell, but not in that of a service."""
+    find = case.programs.find
+    for use in (use for use in case.loaded.scripts if use.command.words):
+        first_line = re.match(_BY_ENV, case.programs.read(use.command.words[0]) or "")
+        if first_line is None or (path := find(name := first_line[1])) is None:
+            continue
+        if not any(find(f"{directory}/{name}") for directory in _SERVICE_PATH):
+            message = f"{use.user}: {name}, which its first line names, is only in the PATH of this shell"
+            effect = "the script always fails if systemd starts pyvrrpd"
+            yield ConfigProblem(use.span, Severity.WARNING, message, effect, f"write `#!{path}` in its first line")
 
 
 def _commands(case: Case, pattern: str) -> Iterator[tuple[ScriptUse, str, re.Match[str]]]:

@@ -1,4 +1,4 @@
-"""`pyvrrp check` says which scripts find themselves in the list of processes. Each one is also run, as the oracle."""
+"""`pyvrrp check` names scripts that find themselves among the processes, and scripts that never start."""
 
 from __future__ import annotations
 
@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools.diagnosis.scripts import useless_scripts
-from tests.unit.cli.examined import examine
+from pyvrrp.tools.diagnosis.case import Programs
+from pyvrrp.tools.diagnosis.definitions import unused_fifo_scripts
+from pyvrrp.tools.diagnosis.scripts import private_interpreters, useless_scripts
+from tests.unit.cli.examined import case_of, examine
 from tests.unit.cli.test_doctor import web
 
 COUNT = '#!/bin/sh\nn=$(%s)\nif [ "$n" -eq 0 ]; then\n  exit 1\nfi\n'
@@ -44,6 +46,7 @@ CASES = [
 @pytest.mark.skipif(shutil.which("pgrep") is None, reason="needs ps and pgrep")
 @pytest.mark.parametrize(("command", "text", "finds_itself"), CASES)
 def test_a_search_for_a_dead_service(tmp_path: Path, command: str, text: str, *, finds_itself: bool) -> None:
+    """The script is also run, as the oracle."""
     name = f"d{uuid.uuid4().hex[:7]}"
     file, *arguments = command.replace("NAME", name).split()
     path = tmp_path / file
@@ -56,3 +59,24 @@ def test_a_search_for_a_dead_service(tmp_path: Path, command: str, text: str, *,
     conf += web(more="track_script {\nchk\n}")
     found = examine(conf, None, (useless_scripts,), {str(path): path.read_text()}.get)
     assert ["cannot fail" in problem.message for problem in found] == [True] * finds_itself
+
+
+@pytest.mark.parametrize(("paths", "count"), [({"py": "/opt/py"}, 1), ({"py": "/opt/py", "/bin/py": "/bin/py"}, 0)])
+def test_an_interpreter_that_a_service_does_not_find(paths: dict[str, str], count: int) -> None:
+    programs = Programs(find=paths.get, read={"/notify": "#!/usr/bin/env py\n"}.get)
+    found = private_interpreters(case_of(web(more="notify /notify"), None, programs))
+    assert [problem.suggestion for problem in found] == ["write `#!/opt/py` in its first line"] * count
+
+
+@pytest.mark.parametrize(
+    ("lines", "missing"),
+    [
+        ("lvs_notify_fifo /f\nlvs_notify_fifo_script /x -v", ["virtual_server"]),
+        ("notify_fifo_script /x -v", ["notify_fifo"]),
+        ("vrrp_notify_fifo /f\nvrrp_notify_fifo_script /x", []),
+    ],
+)
+def test_the_script_of_a_fifo_that_is_not_started(lines: str, missing: list[str]) -> None:
+    found = examine(f"global_defs {{\n{lines}\n}}\n{web()}", None, (unused_fifo_scripts,))
+    assert [problem.message.split()[-1] for problem in found] == missing
+    assert all("`-v` is read as a user" in str(problem.suggestion) for problem in found)
