@@ -67,7 +67,7 @@ def _virtual_servers(status: Status) -> list[str]:
 def _real_servers(status: Status) -> list[str]:
     return list(
         dict.fromkeys(
-            one.address for service in status.virtual_servers for one in service.real_servers if not one.sorry
+            server.address for service in status.virtual_servers for server in service.real_servers if not server.sorry
         )
     )
 

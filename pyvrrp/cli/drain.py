@@ -63,7 +63,7 @@ def drain(
             "To send their new connections to other servers: sysctl -w net.ipv4.vs.expire_quiescent_template=1",
         )
     path = find_daemon(path=socket, netns=netns, part=DAEMON).path
-    return _wait(path, name, [str(one) for one in virtual_servers], wait)
+    return _wait(path, name, [str(service) for service in virtual_servers], wait)
 
 
 def warn_of_lost_services(alone: JSON) -> None:
@@ -86,7 +86,7 @@ def drain_director(*, wait: Micros | None, socket: str | None, netns: str | None
         if instance.state == State.MASTER.name:
             advice = f"To hand over its addresses: pyvrrp failover {quote(instance.name)}"
             print_error(f"{instance.name} is still MASTER here", 0, advice)
-    return _wait_for_silence(found.path, [str(one) for one in names], wait)
+    return _wait_for_silence(found.path, [str(text) for text in names], wait)
 
 
 @prints_errors
@@ -133,9 +133,9 @@ def _wait_for_silence(path: str, virtual_servers: Collection[str], limit: Micros
 def _packets(status: Status, virtual_servers: Collection[str]) -> int:
     """The number of packets from clients to these virtual servers."""
     return sum(
-        one.traffic.in_packets
-        for one in status.virtual_servers
-        if one.name in virtual_servers and one.traffic is not None
+        service.traffic.in_packets
+        for service in status.virtual_servers
+        if service.name in virtual_servers and service.traffic is not None
     )
 
 
@@ -179,23 +179,23 @@ def _wait_for_stateless(path: str, server: str, virtual_servers: Collection[str]
 
 
 def _stateless_packets(status: Status, server: str, virtual_servers: Collection[str]) -> int | None:
-    found = [each for protocol, each in _drained(status, server, virtual_servers) if protocol in _STATELESS]
-    if not any(each.inactive_connections for each in found):
+    found = [real for protocol, real in _drained(status, server, virtual_servers) if protocol in _STATELESS]
+    if not any(real.inactive_connections for real in found):
         return None
-    return sum(each.traffic.in_packets for each in found if each.traffic is not None)
+    return sum(real.traffic.in_packets for real in found if real.traffic is not None)
 
 
 def _active(status: Status, server: str, virtual_servers: Collection[str]) -> int:
-    return sum(each.active_connections for _, each in _drained(status, server, virtual_servers))
+    return sum(real.active_connections for _, real in _drained(status, server, virtual_servers))
 
 
 def _drained(status: Status, server: str, virtual_servers: Collection[str]) -> Iterator[tuple[str, RealServerSnapshot]]:
     """The real server in each of these virtual servers, with their protocol."""
     for service in status.virtual_servers:
         if service.name in virtual_servers:
-            for each in service.real_servers:
-                if is_address_of(server, each.address) and not each.sorry:
-                    yield service.protocol, each
+            for real in service.real_servers:
+                if is_address_of(server, real.address) and not real.sorry:
+                    yield service.protocol, real
 
 
 def _progress(total: int) -> AbstractContextManager[Show]:

@@ -21,7 +21,7 @@ def _only_name(status: Status) -> str:
     """The only sync group, or the only instance. CommandFailedError if there are several that change separately."""
     from pyvrrp.daemon.commands import describe_known
 
-    names = dict.fromkeys(one.sync_group or one.name for one in status.instances)
+    names = dict.fromkeys(instance.sync_group or instance.name for instance in status.instances)
     if len(names) == 1:
         return next(iter(names))
     text = f"choose an instance or a sync group; {describe_known(names)}"
@@ -31,10 +31,14 @@ def _only_name(status: Status) -> str:
 def _refuse_failing_successor(status: Status, name: str) -> None:
     """CommandFailedError if the other director fails a check that succeeds here."""
     failures = status.other_failures
-    for one in status.instances:
-        there = failures.get(one.name) if one.state == "MASTER" and name == (one.sync_group or one.name) else None
-        if there is not None and there.fail_only_there(one):
-            text = f"{name} stays master here. {status.successors[one.name].text}"
+    for instance in status.instances:
+        there = (
+            failures.get(instance.name)
+            if instance.state == "MASTER" and name == (instance.sync_group or instance.name)
+            else None
+        )
+        if there is not None and there.fail_only_there(instance):
+            text = f"{name} stays master here. {status.successors[instance.name].text}"
             advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."
             raise CommandFailedError(print_error(text, REFUSED, advice))
 

@@ -99,17 +99,17 @@ def _wait_for_successor(path: str, before: Status) -> Status:
 
 def compare_states(before: Status, after: Status) -> str:
     """Whether the VRRP instances are in the same states as before. The new configuration may give them other names."""
-    by_name = {one.name: one.state for one in after.instances}
-    by_router = {_router(one): one.state for one in after.instances}
+    by_name = {instance.name: instance.state for instance in after.instances}
+    by_router = {_router(instance): instance.state for instance in after.instances}
     changed = []
-    for one in before.instances:
-        state = by_name.get(one.name) or by_router.get(_router(one), "gone")
-        if state != one.state:
-            changed.append(f"{one.name} was {one.state} and is {state}")
+    for instance in before.instances:
+        state = by_name.get(instance.name) or by_router.get(_router(instance), "gone")
+        if state != instance.state:
+            changed.append(f"{instance.name} was {instance.state} and is {state}")
     return f"States that changed meanwhile: {'; '.join(changed)}" if changed else "No state has changed."
 
 
 def _router(instance: InstanceSnapshot) -> tuple[str, int, bool]:
     """What identifies a virtual router: its interface, its id, and whether its addresses are of IPv6."""
-    first = next((one.address for one in instance.addresses), "")
+    first = next((vip.address for vip in instance.addresses), "")
     return instance.interface, instance.virtual_router_id, ":" in first

@@ -21,12 +21,14 @@ ALONE: Final = 13
 
 def exit_status_of(status: Status) -> int:
     """The exit status for the worst state of all instances in `status`. SilentError if their states are unknown."""
-    return max((STATES.get(one.state, NOT_MASTER) for one in status.instances), default=0) or _no_instance(status)
+    return max((STATES.get(instance.state, NOT_MASTER) for instance in status.instances), default=0) or _no_instance(
+        status
+    )
 
 
 def takeover_status_of(status: Status) -> int:
     """The exit status for whether another director would take over. SilentError if this is unknown."""
-    masters = {one.name for one in status.instances if one.state == "MASTER"}
+    masters = {instance.name for instance in status.instances if instance.state == "MASTER"}
     followed = {name for name, successor in status.successors.items() if successor.address is not None}
     return ALONE if masters - followed else _no_instance(status)
 

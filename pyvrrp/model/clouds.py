@@ -46,4 +46,4 @@ PROVIDERS: Final[Mapping[str, CloudProvider]] = {
 
 def usages() -> list[str]:
     """How the keyword is written for each provider."""
-    return [f"cloud {name}{' /PATH/OF/TOKEN' * one.needs_token}" for name, one in PROVIDERS.items()]
+    return [f"cloud {name}{' /PATH/OF/TOKEN' * provider.needs_token}" for name, provider in PROVIDERS.items()]

@@ -87,13 +87,13 @@ class ServerPattern:
         endpoint, checkers = server.endpoint, server.checkers
         if not self._server.matches(server) or len(checkers) != len(self._checkers):
             return False
-        for one, (checker, connect, target) in zip(checkers, self._checkers, strict=True):
-            if not checker.matches(one):
+        for actual, (checker, connect, target) in zip(checkers, self._checkers, strict=True):
+            if not checker.matches(actual):
                 return False
-            assert isinstance(one, NetworkCheck)
-            if not connect.matches(one.connect):
+            assert isinstance(actual, NetworkCheck)
+            if not connect.matches(actual.connect):
                 return False
-            found, wanted = one.connect.target, aim(target, self.server.endpoint, endpoint)
+            found, wanted = actual.connect.target, aim(target, self.server.endpoint, endpoint)
             if found is not wanted and (found is endpoint or wanted is endpoint or found != wanted):
                 return False
         return True

@@ -80,7 +80,10 @@ def segment_path(directory: str, number: int) -> str:
 
 def last_lines(directory: str, count: int, is_wanted: Callable[[bytes], bool]) -> list[bytes]:
     """The last `count` lines with wanted events. Those of merged events are at the end. ControlError."""
-    paths = [os.path.join(directory, MERGED), *(segment_path(directory, one) for one in reversed(segments(directory)))]
+    paths = [
+        os.path.join(directory, MERGED),
+        *(segment_path(directory, number) for number in reversed(segments(directory))),
+    ]
     wanted = (line for path in paths for line in reversed(_lines(path)) if is_wanted(line))
     return list(islice(wanted, count))[::-1]
 

@@ -56,7 +56,7 @@ def _fields(cls: type) -> dict[str, _Field]:
 
 def _with_times(cls: type, value: JSON, offset: Micros) -> JSON:
     if isinstance(value, list):
-        return [_with_times(cls, one, offset) for one in value]
+        return [_with_times(cls, element, offset) for element in value]
     if not isinstance(value, dict):
         return value
     known = _fields(cls)

@@ -69,7 +69,7 @@ class KnownDirector:
 
     def with_events(self, lines: Iterable[str], clock_ahead: Micros) -> KnownDirector:
         """The same with these events. Those that are known already have the time of their first arrival."""
-        found = {one.line: one for one in self.events}
+        found = {event.line: event for event in self.events}
         for line in lines:
             if len(line) <= _LONGEST_LINE:
                 found.setdefault(line, HeardEvent(line=line, clock_ahead=clock_ahead))

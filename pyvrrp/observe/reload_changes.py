@@ -72,13 +72,13 @@ def compare(old: Config, new: Config) -> tuple[tuple[Change, ...], tuple[Kept, .
 def _pairs(old: Iterable[T], new: Iterable[T], key: Callable[[T], Hashable]) -> Iterator[tuple[T | None, T | None]]:
     """Pairs of an old and a new value with the same key, in the order of `new`. Other old values come last."""
     before: defaultdict[Hashable, list[T]] = defaultdict(list)
-    for one in old:
-        before[key(one)].append(one)
-    for one in new:
-        same = before[key(one)]
-        yield (same.pop(0) if same else None), one
+    for entry in old:
+        before[key(entry)].append(entry)
+    for entry in new:
+        same = before[key(entry)]
+        yield (same.pop(0) if same else None), entry
     for rest in before.values():
-        yield from ((one, None) for one in rest)
+        yield from ((entry, None) for entry in rest)
 
 
 def _block(
@@ -191,12 +191,12 @@ def _check_name(check: Checker | TrackedCheckConfig) -> tuple[str, str]:
     return BY_CLASS[type(check)].keyword, str(check.command if isinstance(check, MiscCheck) else check.connect.target)
 
 
-def _name(one: Any) -> str:
+def _name(entry: Any) -> str:
     """The name of a line or a block, without the options that can change."""
-    if isinstance(one, VirtualAddress):
-        return f"{one.interface} dev {one.dev}"
-    name = getattr(one, "name", None) or getattr(one, "interface", None) or getattr(one, "text", None)
-    return name if isinstance(name, str) else _text(one)
+    if isinstance(entry, VirtualAddress):
+        return f"{entry.interface} dev {entry.dev}"
+    name = getattr(entry, "name", None) or getattr(entry, "interface", None) or getattr(entry, "text", None)
+    return name if isinstance(name, str) else _text(entry)
 
 
 # Settings

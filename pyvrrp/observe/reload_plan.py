@@ -99,7 +99,7 @@ _NONE: Final = (None, "none")
 def with_effects(changes: tuple[Change, ...], status: Status) -> tuple[Change, ...]:
     """The changes, with what they mean for the masters and connections of this status."""
     instances = {instance.name: instance for instance in status.instances}
-    services = {service_name(one): one for one in status.virtual_servers}
+    services = {service_name(service): service for service in status.virtual_servers}
     replaced = {name for name, instance in instances.items() if _has_other_addresses(instance, changes)}
     found = []
     for change in changes:
@@ -116,9 +116,9 @@ def _two_masters(keyword: str) -> str:
 
 def _has_other_addresses(instance: InstanceSnapshot, changes: tuple[Change, ...]) -> bool:
     """Whether none of the advertised addresses is left. The other directors then ignore the advertisements."""
-    ours = [one for one in changes if one.what == "virtual_ipaddress" and one.within == (instance.name,)]
-    added, removed = ({_host(one.name) for one in ours if one.how is how} for how in (How.ADDED, How.REMOVED))
-    before = {_host(one.address) for one in instance.addresses if one.advertised}
+    ours = [change for change in changes if change.what == "virtual_ipaddress" and change.within == (instance.name,)]
+    added, removed = ({_host(change.name) for change in ours if change.how is how} for how in (How.ADDED, How.REMOVED))
+    before = {_host(vip.address) for vip in instance.addresses if vip.advertised}
     return bool(added and before) and before <= removed - added
 
 
@@ -148,11 +148,11 @@ def _effect(
     if change.what == "virtual_server" and change.how is How.REMOVED and change.name in services:
         return _interrupted(services[change.name].real_servers)
     if change.what == "real_server" and change.within[0] in services:
-        servers = tuple(one for one in services[change.within[0]].real_servers if one.address == change.name)
+        servers = tuple(server for server in services[change.within[0]].real_servers if server.address == change.name)
         if change.how is How.REMOVED:
             return _interrupted(servers)
-        active = sum(one.active_connections for one in servers)
-        if active and any(one.keyword == "weight" and one.new == "0" for one in change.settings):
+        active = sum(server.active_connections for server in servers)
+        if active and any(setting.keyword == "weight" and setting.new == "0" for setting in change.settings):
             return f"it gets no new connections; {_connections(active)} continue"
     return None
 
@@ -166,7 +166,7 @@ def _instance_effects(change: Change, instance: InstanceSnapshot) -> Iterator[st
     if change.restarts:
         lost = ", so its addresses leave until a master is elected" if is_master else ""
         yield f"it starts again as BACKUP{lost}"
-    yield from _election_effect(instance, {one.keyword: one for one in change.settings})
+    yield from _election_effect(instance, {setting.keyword: setting for setting in change.settings})
     for setting in change.settings:
         if setting.keyword in _MUST_BE_EQUAL or (setting.keyword == "advert_int" and instance.version == 2):
             yield _two_masters(setting.keyword)
@@ -219,6 +219,6 @@ def unfinished(status: Status) -> tuple[str, ...]:
             found += [f"{instance.name}: {address} is not on its interface" for address in missing]
     if status.lvs is not None and status.lvs.ipvs_problem:
         found.append(f"no load balancing: {status.lvs.ipvs_problem}")
-    found += dict.fromkeys(str(one) for service in status.virtual_servers for one in service.drift)
+    found += dict.fromkeys(str(difference) for service in status.virtual_servers for difference in service.drift)
     found += [f"{worker.role} worker: {worker.problem}" for worker in status.daemon.workers if worker.problem]
     return tuple(found)

@@ -103,12 +103,12 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline
     ended = last[0].at if last and last[0].state == OFF else end  # since then, nobody has told this daemon anything
     lost: dict[str, Micros] = {}
     heard: dict[str, Micros] = {}
-    for one in read_known_directors(directory):
-        events = filter(None, (each.read() for each in one.events))
-        found[one.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
-        lost[one.address] = ended if one.is_there else min(one.since, ended)
-        if one.is_there and one.since < ended - _ARRIVAL:
-            heard[one.address] = ended - _ARRIVAL
+    for director in read_known_directors(directory):
+        events = filter(None, (stored.read() for stored in director.events))
+        found[director.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
+        lost[director.address] = ended if director.is_there else min(director.since, ended)
+        if director.is_there and director.since < ended - _ARRIVAL:
+            heard[director.address] = ended - _ARRIVAL
     if begin is None:
         times = [event.at for some in found.values() for event in some if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)
@@ -120,12 +120,16 @@ def with_present_names(timeline: Timeline, instances: Iterable[InstanceSnapshot]
 
     Events have only the first addresses, and those before a reload do not know what it has changed.
     """
-    present = {one.name: tuple(own_addresses(one)) for one in instances}
+    present = {instance.name: tuple(own_addresses(instance)) for instance in instances}
     by_address = {address: name for name, addresses in present.items() for address in addresses}
     histories = []
-    for one in timeline.histories:
-        name = one.instance if one.instance in present else next(filter(None, map(by_address.get, one.addresses)), "")
-        found = replace(one, instance=name, addresses=present[name] or one.addresses) if name else one
+    for history in timeline.histories:
+        name = (
+            history.instance
+            if history.instance in present
+            else next(filter(None, map(by_address.get, history.addresses)), "")
+        )
+        found = replace(history, instance=name, addresses=present[name] or history.addresses) if name else history
         histories.append(found)
     return replace(timeline, histories=tuple(histories))
 
@@ -152,7 +156,7 @@ def make_timeline(
         same = [track for track in tracks if track is tracks[0] or _is_same(track, tracks[0])]
         tracks = [track for track in tracks if track not in same]
         histories.append(_history(same, begin, end))
-    known = (one for one in histories if any(spans for _, spans in one.directors))
+    known = (history for history in histories if any(spans for _, spans in history.directors))
     return Timeline(begin=begin, end=end, histories=tuple(known))
 
 
@@ -182,9 +186,13 @@ def _tracks(director: str, events: Sequence[Event], last: Micros, heard: Micros)
             states.setdefault(event.subject, []).append(event)
     tracks: list[_Track] = []
     for name, changes in states.items():
-        addresses = next((found for one in reversed(changes) if (found := tuple(filter(is_address, one.names)))), ())
+        addresses = next(
+            (found for change in reversed(changes) if (found := tuple(filter(is_address, change.names)))), ()
+        )
         new = _Track(director, name, addresses, changes, last, heard)
-        former = next((one for one in tracks if one.changes[-1].at <= changes[0].at and one.shares_address(new)), None)
+        former = next(
+            (track for track in tracks if track.changes[-1].at <= changes[0].at and track.shares_address(new)), None
+        )
         if former is None:
             tracks.append(new)
         else:  # a reload has given it another name
@@ -196,13 +204,13 @@ def _tracks(director: str, events: Sequence[Event], last: Micros, heard: Micros)
     return tracks
 
 
-def _is_same(one: _Track, other: _Track) -> bool:
+def _is_same(track: _Track, other: _Track) -> bool:
     """Whether both are for the same addresses. Their names can differ."""
-    if one.director == other.director:
+    if track.director == other.director:
         return False
-    if one.addresses and other.addresses:
-        return one.shares_address(other)
-    return one.instance == other.instance
+    if track.addresses and other.addresses:
+        return track.shares_address(other)
+    return track.instance == other.instance
 
 
 def _history(tracks: Sequence[_Track], begin: Micros, end: Micros) -> AddressHistory:
@@ -223,18 +231,18 @@ def _history(tracks: Sequence[_Track], begin: Micros, end: Micros) -> AddressHis
 def _extend_master(tracks: Sequence[_Track]) -> None:
     """Of two directors, one that was MASTER when the connection was lost stays it while this one hears a master."""
     here = next((track for track in tracks if track.director == HERE), None)
-    for one in tracks:
-        if here is None or one is here or len(tracks) > 2 or one.changes[-1].state != MASTER:
+    for candidate in tracks:
+        if here is None or candidate is here or len(tracks) > 2 or candidate.changes[-1].state != MASTER:
             continue
-        before = [event for event in here.changes if event.at <= one.last]
+        before = [event for event in here.changes if event.at <= candidate.last]
         if before and before[-1].state == "BACKUP":
-            one.last = next((event.at for event in here.changes[len(before) :]), here.last)
+            candidate.last = next((event.at for event in here.changes[len(before) :]), here.last)
 
 
 def _all_known_until(tracks: Sequence[_Track], spans: Mapping[str, Sequence[StateSpan]], end: Micros) -> Micros:
     """Until when the changes of the other directors have arrived."""
     last = {name: some[-1].state for name, some in spans.items() if some and name != HERE}
-    running = (one.changes[-1].at for one in tracks if last.get(one.director, OFF) != OFF)
+    running = (track.changes[-1].at for track in tracks if last.get(track.director, OFF) != OFF)
     return min((max(at, end - _ARRIVAL) for at in running), default=end)
 
 
@@ -267,7 +275,9 @@ def _spans(track: _Track, silences: Sequence[tuple[Micros, Micros]]) -> Iterator
             # Nobody has written when a killed director ended, but another one has noticed it.
             # If it had ended and were back, it would have said so. Otherwise, only its advertisements were lost.
             heard = track.heard if following is None else 0
-            noticed, replaced = next((one for one in silences if max(event.at, heard) < one[0] < end), (None, end))
+            noticed, replaced = next(
+                (silence for silence in silences if max(event.at, heard) < silence[0] < end), (None, end)
+            )
             if noticed is not None:
                 yield StateSpan(begin=event.at, end=noticed, state=state)
                 yield StateSpan(begin=noticed, end=replaced if following is None else end, state=OFF)
@@ -279,7 +289,7 @@ def _spans(track: _Track, silences: Sequence[tuple[Micros, Micros]]) -> Iterator
 def _causes(tracks: Sequence[_Track]) -> dict[Micros, tuple[str, ...]]:
     """What happened at each time. A takeover is more important than what ended."""
     changes = sorted(
-        ((event, track.director) for track in tracks for event in track.changes), key=lambda one: one[0].at
+        ((event, track.director) for track in tracks for event in track.changes), key=lambda entry: entry[0].at
     )
     found: dict[Micros, tuple[str, ...]] = {}
     takeovers: dict[Micros, tuple[str, ...]] = {}
@@ -295,7 +305,7 @@ def _causes(tracks: Sequence[_Track]) -> dict[Micros, tuple[str, ...]]:
         if (
             end is not None
             and event.at - end.at < _ELECTION
-            and any(one.startswith(Cause.PRIORITY_ZERO) for one in event.causes)
+            and any(cause.startswith(Cause.PRIORITY_ZERO) for cause in event.causes)
         ):
             why += why_ended  # the other director has told only that it stops
         takeovers[event.at] = why
@@ -327,7 +337,7 @@ def _ownerships(
     directors may not have arrived yet.
     """
     times = sorted(
-        {*chain(*vacancies), *(at for some in spans.values() for one in some for at in (one.begin, one.end))}
+        {*chain(*vacancies), *(at for some in spans.values() for span in some for at in (span.begin, span.end))}
     )
     last: Ownership | None = None
     for begin, end in pairwise(times):

@@ -19,34 +19,34 @@ _COLUMNS: Final = (Column("ADDRESS"), Column("DEV"), Column("STATE"))
 
 
 def addresses(lvs: LvsSnapshot, taken: Micros) -> Table:
-    return Table(_COLUMNS, [_row(one, taken) for one in lvs.announcements])
+    return Table(_COLUMNS, [_row(announcement, taken) for announcement in lvs.announcements])
 
 
-def _row(one: AnnouncementSnapshot, taken: Micros) -> Row:
-    age = format_age(taken - one.since)
-    state = Piece(f"announced {age}", Style.GOOD) if one.announced else Piece(f"WITHDRAWN {age}", Style.BAD)
+def _row(announcement: AnnouncementSnapshot, taken: Micros) -> Row:
+    age = format_age(taken - announcement.since)
+    state = Piece(f"announced {age}", Style.GOOD) if announcement.announced else Piece(f"WITHDRAWN {age}", Style.BAD)
     notes: list[list[Piece]] = []
-    if one.reason:
-        notes.append(words(one.reason, Style.BAD))
-    if one.served and not one.announced:
-        rest = "" if one.serves_until is None else f" for {format_age(one.serves_until - taken)}"
+    if announcement.reason:
+        notes.append(words(announcement.reason, Style.BAD))
+    if announcement.served and not announcement.announced:
+        rest = "" if announcement.serves_until is None else f" for {format_age(announcement.serves_until - taken)}"
         notes.append(words(f"IPVS serves clients that still arrive{rest}", Style.FAINT))
-    if one.foreign:
+    if announcement.foreign:
         notes.append(words("not added by this daemon, which cannot withdraw it", Style.WARN))
-    if one.route is not None:
-        notes.append(_route(one.route, one))
-    return Row([Piece(one.address, Style.HEAD), Piece(one.dev), state], notes)
+    if announcement.route is not None:
+        notes.append(_route(announcement.route, announcement))
+    return Row([Piece(announcement.address, Style.HEAD), Piece(announcement.dev), state], notes)
 
 
-def _route(route: RouteSnapshot, one: AnnouncementSnapshot) -> list[Piece]:
+def _route(route: RouteSnapshot, announcement: AnnouncementSnapshot) -> list[Piece]:
     """Describe what the routing daemon does with the address."""
     if route.problem is not None:
         return words(f"{route.daemon} does not report the state of the address: {route.problem}", Style.WARN)
     if route.sent:
-        style = Style.FAINT if one.announced else Style.BAD
+        style = Style.FAINT if announcement.announced else Style.BAD
         return words(f"{route.daemon} announces it: {', '.join(route.sent)}", style)
-    if not one.announced:
+    if not announcement.announced:
         return words(f"{route.daemon} does not announce it", Style.FAINT)
     if route.known:
         return words(f"{route.daemon} has a route to it, but announces it to no router", Style.BAD)
-    return words(f"{route.daemon} has no route to it: let it use the addresses of {one.dev}", Style.BAD)
+    return words(f"{route.daemon} has no route to it: let it use the addresses of {announcement.dev}", Style.BAD)

@@ -100,8 +100,13 @@ def detail(session: SessionSnapshot, status: Status, clock: Callable[[Micros], s
         (
             "transitions",
             [
-                [Piece(when(one.at)), Piece(f"{one.old} ->"), Piece(one.new, _STATE[one.new]), *words(one.reason)]
-                for one in session.transitions
+                [
+                    Piece(when(transition.at)),
+                    Piece(f"{transition.old} ->"),
+                    Piece(transition.new, _STATE[transition.new]),
+                    *words(transition.reason),
+                ]
+                for transition in session.transitions
             ],
         ),
     ]

@@ -31,23 +31,23 @@ _MOST: Final = 20
 def view(timeline: Timeline, clock: Callable[[Micros], str], width: int | None = None) -> list[Line]:
     """The time line. `clock` formats a time since 1970."""
     shown = timeline.histories[:_MOST]
-    labels = [name for one in shown for name, _ in one.directors]
+    labels = [name for history in shown for name, _ in history.directors]
     margin = 2 + max(map(text_width, labels), default=0) + 2
     columns = max(_NARROWEST, (_WIDEST if width is None else width) - margin)
     lines: list[Line] = [
         flow(words(f"from {clock(timeline.begin)} to {clock(timeline.end)}", Style.FAINT), width, 0)[0]
     ]
-    for one in shown:
-        lines += [[], [Piece(one.title, Style.HEAD)], *_drawing(one, timeline, columns, margin)]
+    for history in shown:
+        lines += [[], [Piece(history.title, Style.HEAD)], *_drawing(history, timeline, columns, margin)]
     if hidden := len(timeline.histories) - len(shown):
         lines += [[], words(f"{hidden} more instances; one of them: pyvrrp events NAME --timeline", Style.FAINT)]
     lines += [[], *flow(words(_LEGEND, Style.FAINT), width, 0), []]
-    for one in shown:
-        lines += _changes(one, timeline, clock, width)
+    for history in shown:
+        lines += _changes(history, timeline, clock, width)
     return lines
 
 
-def _drawing(one: AddressHistory, timeline: Timeline, columns: int, margin: int) -> Iterator[Line]:
+def _drawing(history: AddressHistory, timeline: Timeline, columns: int, margin: int) -> Iterator[Line]:
     step = max(1, (timeline.end - timeline.begin) / columns)
 
     def cells(spans: Sequence[StateSpan] | Sequence[Ownership]) -> Iterator[tuple[int, int]]:
@@ -56,13 +56,13 @@ def _drawing(one: AddressHistory, timeline: Timeline, columns: int, margin: int)
             begin = min(int((span.begin - timeline.begin) / step), columns - 1)
             yield begin, max(begin + 1, int((span.end - timeline.begin) / step))
 
-    for name, spans in one.directors:
+    for name, spans in history.directors:
         row = [_SIGNS[OFF]] * columns
         for span, (begin, end) in zip(spans, cells(spans), strict=True):
             row[begin:end] = [_SIGNS.get(span.state, _OTHER)] * (end - begin)
         yield [Piece(f"  {name}".ljust(margin)), *_joined(row[:columns])]
     marks = [_SIGNS[OFF]] * columns
-    for owned, (begin, end) in zip(one.owners, cells(one.owners), strict=True):
+    for owned, (begin, end) in zip(history.owners, cells(history.owners), strict=True):
         if (sign := _WRONG.get(min(2, len(owned.owners)))) is not None:
             marks[begin:end] = [(sign, Style.BAD)] * (end - begin)
     if any(sign != " " for sign, _ in marks):
@@ -78,12 +78,14 @@ def _joined(row: Sequence[tuple[str, Style]]) -> Iterator[Piece]:
             begin = at
 
 
-def _changes(one: AddressHistory, timeline: Timeline, clock: Callable[[Micros], str], width: int | None) -> list[Line]:
+def _changes(
+    history: AddressHistory, timeline: Timeline, clock: Callable[[Micros], str], width: int | None
+) -> list[Line]:
     """Who had the addresses since when, and why."""
     lines: list[Line] = []
-    for owned in one.owners:
+    for owned in history.owners:
         if owned.begin > timeline.begin:
-            text, style = describe(owned, one.title, is_over=owned.end < timeline.end)
+            text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
             lines += flow([Piece(clock(owned.begin)), *words(text, style)], width, 0)
             lines += [line for cause in owned.causes for line in flow(words(f"because {cause}"), width, 4)]
     return lines

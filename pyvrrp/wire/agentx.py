@@ -176,7 +176,9 @@ def _oid(oid: Oid, include: bool = False) -> bytes:
 
 
 def _varbinds(varbinds: tuple[VarBind, ...]) -> bytes:
-    return b"".join(_SHORTS.pack(one.value.type, 0) + _oid(one.name) + _data(one.value) for one in varbinds)
+    return b"".join(
+        _SHORTS.pack(varbind.value.type, 0) + _oid(varbind.name) + _data(varbind.value) for varbind in varbinds
+    )
 
 
 def _data(value: Value) -> bytes:
@@ -194,7 +196,7 @@ def _data(value: Value) -> bytes:
 
 
 def _ranges(ranges: tuple[SearchRange, ...]) -> bytes:
-    return b"".join(_oid(one.start, one.include) + _oid(one.end) for one in ranges)
+    return b"".join(_oid(search.start, search.include) + _oid(search.end) for search in ranges)
 
 
 def _region(message: Message) -> bytes:

@@ -25,8 +25,8 @@ def with_own_addresses(
     If a device has only virtual addresses, apart from those that daemons have added, the first one is the machine's.
     `devices` has the addresses in the kernel's order. `added` returns those that daemons have added.
     """
-    named = {(one.dev, one.address) for instance in config.vrrp_instances for one in _listed(instance)}
-    static = {(one.dev, one.address) for one in config.static_ipaddress} - named
+    named = {(vip.dev, vip.address) for instance in config.vrrp_instances for vip in _listed(instance)}
+    static = {(static.dev, static.address) for static in config.static_ipaddress} - named
     has_static = {(dev, address.version, address.is_link_local) for dev, address in static}
     own: set[DeviceAddress] = set()
     before: Collection[DeviceAddress] | None = None
@@ -37,15 +37,15 @@ def with_own_addresses(
         for kind, present in kinds.items():
             if (dev, *kind) not in has_static and not named.isdisjoint(present):
                 before = added() if before is None else before
-                rest = [one for one in present if one not in before]
+                rest = [address for address in present if address not in before]
                 own.update(rest[:1] if named.issuperset(rest) else ())
 
     def marked(instance: VrrpInstance) -> VrrpInstance:
         is_owner = instance.priority == OWNER_PRIORITY
-        found = () if is_owner else tuple(one.address for one in _listed(instance) if (one.dev, one.address) in own)
+        found = () if is_owner else tuple(vip.address for vip in _listed(instance) if (vip.dev, vip.address) in own)
         return instance if found == instance.own_addresses else replace(instance, own_addresses=found)
 
-    if not own and not any(one.own_addresses for one in config.vrrp_instances):
+    if not own and not any(instance.own_addresses for instance in config.vrrp_instances):
         return config
     return replace(config, vrrp_instances=tuple(map(marked, config.vrrp_instances)))
 
@@ -54,28 +54,28 @@ def as_virtual(config: Config, addresses: Collection[DeviceAddress]) -> Config:
     """Undo `with_own_addresses` for these addresses."""
 
     def unmarked(instance: VrrpInstance) -> VrrpInstance:
-        kept = tuple(one.address for one in marked_as_own(instance) if (one.dev, one.address) not in addresses)
+        kept = tuple(vip.address for vip in marked_as_own(instance) if (vip.dev, vip.address) not in addresses)
         return replace(instance, own_addresses=kept) if instance.own_addresses else instance
 
     return replace(config, vrrp_instances=tuple(map(unmarked, config.vrrp_instances)))
 
 
 def marked_as_own(instance: VrrpInstance) -> list[VirtualAddress]:
-    return [one for one in _listed(instance) if one.address in instance.own_addresses]
+    return [vip for vip in _listed(instance) if vip.address in instance.own_addresses]
 
 
 def _devices_with_own_addresses(config: Config) -> set[str]:
     """The devices with virtual addresses that probably have an address of their own, too."""
-    instances = [one for one in config.vrrp_instances if one.priority != OWNER_PRIORITY]
-    found = {one.interface for one in instances if _needs_address(one)}
-    found.update(one.dev for instance in instances for one in _listed(instance) if one.dev != instance.interface)
+    instances = [instance for instance in config.vrrp_instances if instance.priority != OWNER_PRIORITY]
+    found = {instance.interface for instance in instances if _needs_address(instance)}
+    found.update(vip.dev for instance in instances for vip in _listed(instance) if vip.dev != instance.interface)
     return found.difference(vmac.name for instance in instances for vmac in instance.vmacs)
 
 
 def _needs_address(instance: VrrpInstance) -> bool:
     """Whether its interface must have an address of its own, to advertise from."""
     source = instance.mcast_src_ip
-    return source is None or any(one.address == source for one in _listed(instance))
+    return source is None or any(vip.address == source for vip in _listed(instance))
 
 
 def _listed(instance: VrrpInstance) -> tuple[VirtualAddress, ...]:
@@ -89,7 +89,7 @@ def left_addresses(
     """The virtual addresses that are on their devices before any instance is MASTER. An address owner keeps its own."""
     for instance in instances:
         if instance.priority != OWNER_PRIORITY:
-            yield from ((instance, one) for one in instance.addresses if one.address in devices.get(one.dev, ()))
+            yield from ((instance, vip) for vip in instance.addresses if vip.address in devices.get(vip.dev, ()))
 
 
 def removal(address: VirtualAddress, *, promote: bool = False) -> str:
@@ -108,5 +108,5 @@ def has_secondaries(interface: Interface, present: Collection[Address]) -> bool:
 
     `present`: the addresses of its device, in the kernel's order.
     """
-    near = [one for one in present if one.version == 4 and one in interface.network]
+    near = [address for address in present if address.version == 4 and address in interface.network]
     return len(near) > 1 and near[0] == interface.ip

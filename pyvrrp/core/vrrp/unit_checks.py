@@ -30,7 +30,7 @@ Check: TypeAlias = tuple[Tracker, str]
 
 def unit_checks(config: VrrpInstance) -> tuple[Check, ...]:
     """All checks that may count only while the instance is MASTER. Each device that it needs is one of them."""
-    named = {one.name: None for one in config.track_interface if not one.reverse} | required_devices(config)
+    named = {tracked.name: None for tracked in config.track_interface if not tracked.reverse} | required_devices(config)
     others = {config.interface, *(vmac.name for vmac in config.vmacs)}
     devices = named.keys() - others if config.runs_unit else ()
     return config.unit_checks + tuple((Tracker.INTERFACE, dev) for dev in sorted(devices))

@@ -13,22 +13,22 @@ def bfd_data_text(config: Config, status: Status) -> str:
     if config.bfd_instances:
         lines.append("------< BFD Topology >------")
     sessions = {} if status.bfd is None else {session.name: session for session in status.bfd.sessions}
-    for one in config.bfd_instances:
+    for instance in config.bfd_instances:
         lines += [
-            f" BFD Instance = {one.name}",
-            f"   Neighbor IP = {one.neighbor_ip}",
-            *([] if one.source_ip is None else [f"   Source IP = {one.source_ip}"]),
-            f"   Required min RX interval = {one.min_rx} us",
-            f"   Desired min TX interval = {one.min_tx} us",
-            f"   Desired idle TX interval = {one.idle_tx} us",
-            f"   Detection multiplier = {one.multiplier}",
-            f"   TTL = {one.ttl or 255}",
-            f"   max_hops = {one.max_hops or 0}",
-            f"   passive = {true(one.passive)}",
-            f"   send event to VRRP process = {'Yes' if one.vrrp else 'No'}",
-            f"   send event to checker process = {'Yes' if one.checker else 'No'}",
+            f" BFD Instance = {instance.name}",
+            f"   Neighbor IP = {instance.neighbor_ip}",
+            *([] if instance.source_ip is None else [f"   Source IP = {instance.source_ip}"]),
+            f"   Required min RX interval = {instance.min_rx} us",
+            f"   Desired min TX interval = {instance.min_tx} us",
+            f"   Desired idle TX interval = {instance.idle_tx} us",
+            f"   Detection multiplier = {instance.multiplier}",
+            f"   TTL = {instance.ttl or 255}",
+            f"   max_hops = {instance.max_hops or 0}",
+            f"   passive = {true(instance.passive)}",
+            f"   send event to VRRP process = {'Yes' if instance.vrrp else 'No'}",
+            f"   send event to checker process = {'Yes' if instance.checker else 'No'}",
         ]
-        if (now := sessions.get(one.name)) is None:
+        if (now := sessions.get(instance.name)) is None:
             continue
         remote = now.remote
         lines += indented(

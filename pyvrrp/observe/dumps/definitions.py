@@ -85,9 +85,9 @@ def _reload(defs: GlobalDefs) -> Iterator[str]:
         yield "Use instance name in data dumps"
     rules = defs.scripts or ScriptRules()
     for word in ("startup", "shutdown"):
-        if (one := getattr(rules, f"{word}_script")) is not None:
+        if (command := getattr(rules, f"{word}_script")) is not None:
             timeout = getattr(rules, f"{word}_script_timeout") // SECOND
-            yield f"{word.capitalize()} script = {script(rules, one)}, timeout {timeout}"
+            yield f"{word.capitalize()} script = {script(rules, command)}, timeout {timeout}"
 
 
 def _interfaces(defs: GlobalDefs) -> Iterator[str]:
@@ -127,8 +127,8 @@ def _fifos(defs: GlobalDefs) -> Iterator[str]:
     for word, title in _FIFOS.items():
         if fifo := getattr(fifos, word):
             yield f"{title} notify fifo = {fifo[0]}"
-        if (one := getattr(fifos, f"{word}_script")) is not None:
-            yield f"{title} notify fifo script = {script(defs.scripts, one)}"
+        if (command := getattr(fifos, f"{word}_script")) is not None:
+            yield f"{title} notify fifo script = {script(defs.scripts, command)}"
     yield f"FIFO write vrrp states on reload = {true(fifos.fifo_write_vrrp_states_on_reload)}"
     yield f"VRRP notify priority changes = {true(fifos.vrrp_notify_priority_changes)}"
     yield f"Gratuitous ARP interval = {seconds(defs.garp_interval):f}"

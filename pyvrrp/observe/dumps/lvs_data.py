@@ -57,9 +57,13 @@ def _group(group: VirtualServerGroup) -> Iterator[str]:
     yield "------< Virtual server group >------"
     families = {f"IPv{number}": yes(kind in group.families) for number, kind in ((4, AF_INET), (6, AF_INET6))}
     yield f"Virtual Server Group = {group.name}, {', '.join(f'{name} = {has}' for name, has in families.items())}"
-    for one in group.ranges:
-        addresses = f"VIP = {one.first}" if one.first == one.last else f"VIP Range = {one.first}-{one.last}"
-        yield f"  {addresses}, VPORT = {one.port}"
+    for vip_range in group.ranges:
+        addresses = (
+            f"VIP = {vip_range.first}"
+            if vip_range.first == vip_range.last
+            else f"VIP Range = {vip_range.first}-{vip_range.last}"
+        )
+        yield f"  {addresses}, VPORT = {vip_range.port}"
     for mark in group.marks:
         version = "" if mark.family is None else " IPv4" if mark.family == AF_INET else " IPv6"
         yield f"  FWMARK = {mark.mark}{version}"
@@ -79,7 +83,7 @@ def _virtual_server(config: Config, virtual: VirtualServer, now: VirtualServerSn
         lines.append(f"VirtualHost = {virtual.virtualhost}")
     if virtual.snmp_name is not None:
         lines.append(f"SNMP name = '{virtual.snmp_name}'")
-    families = {key.family} if key.family else {family(one.endpoint.address) for one in virtual.real_servers}
+    families = {key.family} if key.family else {family(server.endpoint.address) for server in virtual.real_servers}
     named = "unknown" if not families else "IPv4 & IPv6" if len(families) > 1 else _FAMILIES[families.pop()]
     lines += [
         f"Address family = {named}",
@@ -148,7 +152,7 @@ def _real_server(
     yield f"initial weight = {server.weight}"
     yield f"effective weight = {weight}"
     yield f"alive = {int(now is not None and now.alive)}"
-    yield f"num failed checkers = {sum(not one.up for one in now.checkers) if now is not None else 0}"
+    yield f"num failed checkers = {sum(not checker.up for checker in now.checkers) if now is not None else 0}"
     yield f"RS set = {int(now is not None and now.in_pool)}"
 
 

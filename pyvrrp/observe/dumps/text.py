@@ -160,22 +160,22 @@ def named_values(values: Mapping[str, object]) -> list[str]:
     return [f"{name} {value}" for name, value in values.items() if value is not None]
 
 
-def _prefix(one: Interface) -> str:
+def _prefix(prefix: Interface) -> str:
     """An address, with its prefix length unless that is the whole address."""
-    return str(one.ip) if one.network.prefixlen == one.max_prefixlen else str(one)
+    return str(prefix.ip) if prefix.network.prefixlen == prefix.max_prefixlen else str(prefix)
 
 
-def _via(one: Address) -> str:
-    return f"{_FAMILIES[one.version]} {one}"
+def _via(gateway: Address) -> str:
+    return f"{_FAMILIES[gateway.version]} {gateway}"
 
 
-def _range(one: tuple[int, int]) -> str:
-    return f"{one[0]}-{one[1]}"
+def _range(bounds: tuple[int, int]) -> str:
+    return f"{bounds[0]}-{bounds[1]}"
 
 
-def _protocol(one: Route | Rule) -> int | None:
+def _protocol(entry: Route | Rule) -> int | None:
     """The protocol. keepalived has none for a route or rule that it does not track, unless it is configured."""
-    return one.protocol if one.track or one.protocol != KEEPALIVED else None
+    return entry.protocol if entry.track or entry.protocol != KEEPALIVED else None
 
 
 def _realms(both: int) -> str:
@@ -189,16 +189,16 @@ def _locked(name: str, value: object, metrics: Metrics) -> object:
     return f"lock {value}" if value is not None and name in metrics.lock else value
 
 
-def _encap(one: Encap | None) -> list[str]:
-    if one is None:
+def _encap(encap: Encap | None) -> list[str]:
+    if encap is None:
         return []
-    words = ["encap", one.type.name.lower()]
-    if one.type is EncapType.MPLS:
-        return [*words, "/".join(map(str, one.labels))]
-    if one.type is EncapType.ILA:
-        return [*words, (one.locator or b"").hex(":", 2)]
-    tos, ttl = ("tc", "hoplimit") if one.type is EncapType.IP6 else ("tos", "ttl")
-    return words + named_values({"id": one.id, "dst": one.dst, "src": one.src, tos: one.tos, ttl: one.ttl})
+    words = ["encap", encap.type.name.lower()]
+    if encap.type is EncapType.MPLS:
+        return [*words, "/".join(map(str, encap.labels))]
+    if encap.type is EncapType.ILA:
+        return [*words, (encap.locator or b"").hex(":", 2)]
+    tos, ttl = ("tc", "hoplimit") if encap.type is EncapType.IP6 else ("tos", "ttl")
+    return words + named_values({"id": encap.id, "dst": encap.dst, "src": encap.src, tos: encap.tos, ttl: encap.ttl})
 
 
 def command(script: Command) -> str:

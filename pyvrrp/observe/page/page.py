@@ -110,8 +110,8 @@ def _content(
         return
     facts = " ".join(piece.text for piece in daemon_facts(status))
     sentences = summarize(status)
-    worst = {"class_": "bad"} if any(one.style is Style.BAD for one in sentences) else {}
-    answers = (tag("p", one.text, class_=f"answer {_class(one.style)}") for one in sentences)
+    worst = {"class_": "bad"} if any(sentence.style is Style.BAD for sentence in sentences) else {}
+    answers = (tag("p", sentence.text, class_=f"answer {_class(sentence.style)}") for sentence in sentences)
     yield tag("header", tag("h1", name, **worst), *answers, tag("p", facts, class_="faint"))
     if status.other_directors is not None:
         yield pair.boxes(status, status.other_directors)
@@ -137,9 +137,9 @@ def _content(
 
 def _tiles(status: Status) -> list[tuple[str, str, Style]]:
     """Number, words and style: ``2 MASTER``, ``41/42 servers up``, ``no load balancing``."""
-    states = Counter(one.state for one in status.instances)
+    states = Counter(instance.state for instance in status.instances)
     tiles = [(str(states[state]), state, view_vrrp.state_style(state)) for state in _STATE_ORDER if states[state]]
-    doubled = sum(one.second_master is not None for one in status.instances) + len(status.unheard_masters)
+    doubled = sum(instance.second_master is not None for instance in status.instances) + len(status.unheard_masters)
     if doubled:
         tiles.append((str(doubled), "with two masters", Style.BAD))
     tiles += [("no", f"answer from {role}", Style.BAD) for role in sorted(missing_workers(status))]

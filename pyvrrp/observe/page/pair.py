@@ -27,19 +27,21 @@ _SHORTEST: Final = 4
 
 def boxes(status: Status, others: Sequence[OtherDirector]) -> Html:
     """A box for this director, and for each other one a line and a box."""
-    address = next((one.source_address for one in status.instances if one.source_address), None) or ""
-    found = [_box(status.daemon.router_id, address, [one.state for one in status.instances], "this director")]
-    masters = {one.second_master_address or one.master_address for one in status.instances}
-    is_split = any(one.second_master for one in status.instances) or status.unheard_masters
-    for one in others:
-        age = format_age(status.taken - one.since)
-        if one.is_there and not is_split:
+    address = next((instance.source_address for instance in status.instances if instance.source_address), None) or ""
+    found = [_box(status.daemon.router_id, address, [instance.state for instance in status.instances], "this director")]
+    masters = {instance.second_master_address or instance.master_address for instance in status.instances}
+    is_split = any(instance.second_master for instance in status.instances) or status.unheard_masters
+    for director in others:
+        age = format_age(status.taken - director.since)
+        if director.is_there and not is_split:
             found.append(tag("div", f"connected for {age}", class_="line good"))
         else:
-            text = "they do not hear each other" if one.is_there else f"no connection for {age}"
+            text = "they do not hear each other" if director.is_there else f"no connection for {age}"
             found.append(tag("div", text, class_="line bad"))
-        heard = ["MASTER"] if one.problem and one.address in masters else []
-        found.append(_box(one.name, one.address, [each.state for each in one.instances] or heard))
+        heard = ["MASTER"] if director.problem and director.address in masters else []
+        found.append(
+            _box(director.name, director.address, [instance.state for instance in director.instances] or heard)
+        )
     if not others:
         found += [tag("div", "no connection", class_="line bad"), _box("another director", "", [])]
     return tag("section", *found, class_="pair")
@@ -58,18 +60,23 @@ def _box(name: str, address: str, states: Sequence[str], note: str = "") -> Html
 def time_line(timeline: Timeline) -> Html:
     """Who had the addresses, as bars, and the last changes with their causes."""
     parts: list[Html] = []
-    for one in timeline.histories[:_MOST_HISTORIES]:
-        parts.append(tag("h3", one.title))
-        parts += [_row(name, _states(spans, timeline)) for name, spans in one.directors]
-        if wrong := list(_wrong_times(one, timeline)):
+    for history in timeline.histories[:_MOST_HISTORIES]:
+        parts.append(tag("h3", history.title))
+        parts += [_row(name, _states(spans, timeline)) for name, spans in history.directors]
+        if wrong := list(_wrong_times(history, timeline)):
             parts.append(_row("nobody, or two", wrong))
     times = (timeline.begin, (timeline.begin + timeline.end) // 2, timeline.end)
     axis = tag("div", *(tag("time", _minute(at)) for at in times), class_="axis")
     changes = sorted(
-        ((owned, one) for one in timeline.histories for owned in one.owners if owned.begin > timeline.begin),
+        (
+            (owned, history)
+            for history in timeline.histories
+            for owned in history.owners
+            if owned.begin > timeline.begin
+        ),
         key=lambda found: -found[0].begin,
     )
-    items = (_change(owned, one, timeline) for owned, one in changes[:_MOST_CHANGES])
+    items = (_change(owned, history, timeline) for owned, history in changes[:_MOST_CHANGES])
     return tag("section", tag("h2", "Who had the addresses"), *parts, axis, tag("ol", *items), class_="timeline events")
 
 
@@ -85,11 +92,11 @@ def _states(spans: Iterable[StateSpan], timeline: Timeline) -> Iterator[Html]:
             yield _bar(span.begin, span.end, timeline, state_style(span.state), title)
 
 
-def _wrong_times(one: AddressHistory, timeline: Timeline) -> Iterator[Html]:
+def _wrong_times(history: AddressHistory, timeline: Timeline) -> Iterator[Html]:
     """The times in which nobody had the addresses, or two directors."""
-    for owned in one.owners:
+    for owned in history.owners:
         if len(owned.owners) != 1:
-            text, style = describe(owned, one.title, is_over=owned.end < timeline.end)
+            text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
             yield _bar(owned.begin, owned.end, timeline, style, f"{local_time(owned.begin)}: {text}")
 
 
@@ -101,8 +108,8 @@ def _bar(begin: Micros, end: Micros, timeline: Timeline, style: Style, title: st
     return tag("rect", tag("title", title), x=str(x), width=str(width), height="10", class_=style.name.lower())
 
 
-def _change(owned: Ownership, one: AddressHistory, timeline: Timeline) -> Html:
-    text, style = describe(owned, one.title, is_over=owned.end < timeline.end)
+def _change(owned: Ownership, history: AddressHistory, timeline: Timeline) -> Html:
+    text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
     causes = (tag("div", f"because {cause}", class_="faint") for cause in owned.causes)
     number = {0: "nobody", 1: "one director"}.get(len(owned.owners), "two directors")
     badge = tag("span", number, class_=f"badge {'good' if style is not Style.BAD else 'bad'}")

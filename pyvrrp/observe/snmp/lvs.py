@@ -202,7 +202,7 @@ def _tunnel(first: int, of: Callable[[Row], RealServer | SorryServer]) -> tuple[
 
 def _alive(row: Service) -> int:
     servers = row.state.real_servers if row.state else ()
-    return sum(one.alive for one in servers if not one.sorry)
+    return sum(server.alive for server in servers if not server.sorry)
 
 
 def _quorum_up(row: Service) -> bool:
@@ -326,7 +326,7 @@ def _new_weight(row: Server, value: int) -> Change | None:
 def _failed_checks(row: Server) -> int | None:
     if row.real is None:
         return None
-    return 0 if row.state is None else sum(not one.up for one in row.state.checkers)
+    return 0 if row.state is None else sum(not checker.up for checker in row.state.checkers)
 
 
 def _inhibit(row: Server) -> int | None:
@@ -375,7 +375,9 @@ REAL_SERVER: Final = (
     text(56, "NotifyUpPath", lambda row: row.real and row.real.notify_up and row.real.notify_up.words[0]),
     text(57, "NotifyDownPath", lambda row: row.real and row.real.notify_down and row.real.notify_down.words[0]),
     *_wide_rates(58),
-    gauge(63, "NotRunCheckers", lambda row: sum(not one.checked for one in row.state.checkers) if row.state else 0),
+    gauge(
+        63, "NotRunCheckers", lambda row: sum(not checker.checked for checker in row.state.checkers) if row.state else 0
+    ),
 )
 
 
@@ -419,7 +421,7 @@ _TIMEOUTS: Final = (
 
 def servers(service: Service) -> Iterator[Server]:
     """The servers of a virtual server. The sorry server comes first, as in keepalived."""
-    states = {(one.address, one.sorry): one for one in service.state.real_servers} if service.state else {}
+    states = {(server.address, server.sorry): server for server in service.state.real_servers} if service.state else {}
     sorry = service.config.sorry_server
     if sorry is not None:
         yield Server(sorry, states.get((str(sorry.endpoint), True)), service)

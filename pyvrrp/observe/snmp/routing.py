@@ -241,9 +241,9 @@ def tables(source: Source) -> Iterator[Table]:
     rules: dict[Oid, object] = {}
     config, vrrp = source.config, source.status.vrrp
     owners = [(0, config.static_routes, config.static_rules, _present(vrrp.static if vrrp is not None else ()))]
-    for number, one in source.instances:
-        present = _present(one.state.routing if one.state is not None else ())
-        owners.append((number, one.config.virtual_routes, one.config.virtual_rules, present))
+    for number, instance in source.instances:
+        present = _present(instance.state.routing if instance.state is not None else ())
+        owners.append((number, instance.config.virtual_routes, instance.config.virtual_rules, present))
     for number, own_routes, own_rules, present in owners:
         routes |= per_entry((number,), [(route, present.get(route.text, False), source) for route in own_routes])
         for place, route in enumerate(own_routes, 1):
@@ -256,4 +256,4 @@ def tables(source: Source) -> Iterator[Table]:
 
 def _present(entries: Iterable[RoutingSnapshot]) -> Mapping[str, bool]:
     """Whether each route and rule exists in the kernel, by its text."""
-    return {one.text: one.present for one in entries}
+    return {entry.text: entry.present for entry in entries}

@@ -84,8 +84,8 @@ def _sync_daemon(row: Instance) -> str | None:
 def _own(row: Instance, kind: Tracker) -> list[Tracked]:
     """The trackers of the instance itself, without those of its sync group."""
     groups = row.source.config.vrrp_sync_groups
-    shared = {one.name for group in groups if row.config.name in group.members for one in getattr(group, kind)}
-    return [one for one in getattr(row.config, kind) if one.name not in shared]
+    shared = {tracked.name for group in groups if row.config.name in group.members for tracked in getattr(group, kind)}
+    return [tracked for tracked in getattr(row.config, kind) if tracked.name not in shared]
 
 
 def _addresses_set(row: Instance) -> bool:
@@ -174,20 +174,20 @@ ADDRESS: Final = (
 
 
 def _addresses(row: Instance) -> list[_Address]:
-    present = {(one.address, one.dev) for one in row.state.addresses if one.present} if row.state else set()
+    present = {(vip.address, vip.dev) for vip in row.state.addresses if vip.present} if row.state else set()
     return [
-        (one, number < len(row.config.virtual_ipaddress), (str(one.interface), one.dev) in present, row.source)
-        for number, one in enumerate(row.config.addresses)
+        (vip, number < len(row.config.virtual_ipaddress), (str(vip.interface), vip.dev) in present, row.source)
+        for number, vip in enumerate(row.config.addresses)
     ]
 
 
 def _static_addresses(source: Source) -> list[_Address]:
     """The addresses that exist while the daemon runs. They are not advertised."""
     vrrp = source.status.vrrp
-    present = {one.text for one in vrrp.static if one.present} if vrrp is not None else set()
+    present = {entry.text for entry in vrrp.static if entry.present} if vrrp is not None else set()
     return [
-        (one, False, f"address {one.interface} dev {one.dev}" in present, source)
-        for one in source.config.static_ipaddress
+        (static, False, f"address {static.interface} dev {static.dev}" in present, source)
+        for static in source.config.static_ipaddress
     ]
 
 
@@ -268,14 +268,14 @@ def _state_text(row: tuple[object, TrackerSnapshot | None]) -> str:
 def tables(source: Source) -> Iterator[Table]:
     groups = list(enumerate(source.config.vrrp_sync_groups, 1))
     vrrp = source.status.vrrp
-    states = {one.name: one for one in vrrp.sync_groups} if vrrp is not None else {}
+    states = {group.name: group for group in vrrp.sync_groups} if vrrp is not None else {}
     yield _table(1, GROUP, {(number,): (group, states.get(group.name), source.config) for number, group in groups})
     yield _table(2, MEMBER, _entries((number, group.members) for number, group in groups))
     instances = list(source.instances)
     yield _table(3, INSTANCE, {(number,): instance for number, instance in instances})
     addresses = ((number, _addresses(instance)) for number, instance in instances)
     yield _table(6, ADDRESS, _entries([(0, _static_addresses(source)), *addresses]))
-    known = {(one.kind, one.name): one for one in vrrp.trackers} if vrrp is not None else {}
+    known = {(tracker.kind, tracker.name): tracker for tracker in vrrp.trackers} if vrrp is not None else {}
     config = source.config
     objects_of: tuple[tuple[Tracker, int, Sequence[Column], Sequence[Any]], ...] = (
         (Tracker.SCRIPT, 9, SCRIPT, config.vrrp_scripts),
@@ -284,20 +284,22 @@ def tables(source: Source) -> Iterator[Table]:
         (Tracker.PROCESS, 21, PROCESS, config.track_processes),
     )
     # As in keepalived, these tables show the weight of the object itself, also if the instance has another one.
-    own_weight = {kind: {one.name: one for one in objects} for kind, _, _, objects in objects_of[1:]}
+    own_weight = {
+        kind: {definition.name: definition for definition in objects} for kind, _, _, objects in objects_of[1:]
+    }
     columns: Sequence[Column]
     for kind in _OF_INSTANCES:
         columns = TRACKED_INTERFACE if kind is Tracker.INTERFACE else TRACKED
         shown = own_weight.get(kind, {})
         for table, owners in (
-            (_OF_INSTANCES[kind], [(number, _own(one, kind)) for number, one in instances]),
+            (_OF_INSTANCES[kind], [(number, _own(instance, kind)) for number, instance in instances]),
             (_OF_GROUPS[kind], [(number, getattr(group, kind)) for number, group in groups]),
         ):
             yield _table(
                 table, columns, _entries((n, [shown.get(t.name, t) for t in tracked]) for n, tracked in owners)
             )
     for kind, table, columns, objects in objects_of:
-        rows = [(one, known.get((kind.value, one.name))) for one in objects]
+        rows = [(definition, known.get((kind.value, definition.name))) for definition in objects]
         yield _table(table, columns, per_entry((), rows))
 
 
