@@ -33,12 +33,12 @@ class _Sockets:
         self._due = 0.0
         loop.add_reader(self._epoll.fileno(), self._report)
 
-    def add(self, one: Socket) -> None:
-        self._sockets[one.fileno()] = one
-        self._epoll.register(one, _EVENTS)  # until it is closed
+    def add(self, sock: Socket) -> None:
+        self._sockets[sock.fileno()] = sock
+        self._epoll.register(sock, _EVENTS)  # until it is closed
 
-    def remove(self, one: Socket) -> None:
-        del self._sockets[one.fileno()]
+    def remove(self, sock: Socket) -> None:
+        del self._sockets[sock.fileno()]
         if not self._sockets and self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -59,10 +59,10 @@ class _Sockets:
     def _check_limits(self) -> None:
         self._timer = None
         now = self._loop.time()
-        for one in list(self._sockets.values()):
-            one.check_limit(now)
+        for sock in list(self._sockets.values()):
+            sock.check_limit(now)
         if self._sockets:
-            self.look_at(max(now + _PRECISION, min(one.end for one in self._sockets.values())))
+            self.look_at(max(now + _PRECISION, min(sock.end for sock in self._sockets.values())))
 
 
 _sockets_of = lru_cache(maxsize=1)(_Sockets)  # a process has one event loop

@@ -47,7 +47,7 @@ def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros]
     def released(instance: InstanceSnapshot) -> InstanceSnapshot:
         return replace(instance, addresses=tuple(replace(address, present=False) for address in instance.addresses))
 
-    instances = tuple(released(one) if expired(one) else one for one in snapshot.instances)
+    instances = tuple(released(instance) if expired(instance) else instance for instance in snapshot.instances)
     return replace(snapshot, instances=instances)
 
 
@@ -55,13 +55,15 @@ def without_masters(snapshot: bytes, names: set[str]) -> tuple[bytes, list[Note]
     """The snapshot of a dead worker, as JSON, after these instances have lost their addresses, and notes about it."""
     status, fault = json.loads(snapshot), State.FAULT.name
     notes, why = [], "no VRRP worker could advertise in time"
-    for one in status["instances"]:
-        if one["name"] in names:
-            if any(address["present"] for address in one["addresses"]):
+    for instance in status["instances"]:
+        if instance["name"] in names:
+            if any(address["present"] for address in instance["addresses"]):
                 text, after = f"{State.MASTER.name} to {fault}", ((Kind.WORKER, "vrrp"),)
-                notes.append(Note(kind=Kind.STATE, subject=one["name"], text=text, why=why, after=after, state=fault))
-            one["state"] = fault
-            one["addresses"] = [address | {"present": False} for address in one["addresses"]]
+                notes.append(
+                    Note(kind=Kind.STATE, subject=instance["name"], text=text, why=why, after=after, state=fault)
+                )
+            instance["state"] = fault
+            instance["addresses"] = [address | {"present": False} for address in instance["addresses"]]
     for group in status["sync_groups"]:
         if not names.isdisjoint(group["members"]):
             group["state"] = fault

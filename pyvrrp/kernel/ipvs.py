@@ -196,7 +196,7 @@ class LinuxIpvs:
             # The kernel lists the newest entry first.
             bodies = zip(reversed(self._destinations(key)), chain(known.values(), repeat(None)), strict=False)
             several = [self._reader.read(raw, key.family, expected) for raw, expected in bodies]
-            found[key] = (state, {one.destination.endpoint: one for one in several})
+            found[key] = (state, {entry.destination.endpoint: entry for entry in several})
         return found
 
     def table(self, keys: Iterable[ServiceKey] | None = None) -> Table:
@@ -278,8 +278,8 @@ class LinuxIpvs:
         requests = [header + attribute(ip_vs.SERVICE, ip_vs.encode_key(key)) for key in keys]
         found: list[bytes | None] = []
         for start in range(0, len(requests), _TOGETHER):
-            some = requests[start : start + _TOGETHER]
-            found += self._socket().get_each(self._known_family(), some, "read the IPVS table")
+            batch = requests[start : start + _TOGETHER]
+            found += self._socket().get_each(self._known_family(), batch, "read the IPVS table")
         return found
 
     def _get(self, command: int, body: bytes, operation: str) -> list[bytes]:

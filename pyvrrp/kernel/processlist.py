@@ -55,8 +55,8 @@ class ProcessChange(Enum):
 def _filter() -> list[Instruction]:
     """Create a filter that keeps the confirmation and the four events, without those of threads."""
 
-    def same(one: int, other: int) -> list[Instruction]:
-        first, second = ((_LOAD_WORD, 0, 0, _HEADER.size + 16 + 4 * number) for number in (one, other))
+    def same(left: int, right: int) -> list[Instruction]:
+        first, second = ((_LOAD_WORD, 0, 0, _HEADER.size + 16 + 4 * number) for number in (left, right))
         return [first, (_COPY, 0, 0, 0), second, (_JUMP_EQUAL_INDEX, 0, 1, 0), KEEP, DROP]
 
     of_itself, of_child = same(0, 1), same(2, 3)

@@ -34,7 +34,7 @@ class Ruleset:
         before, self._generation = self._generation, []
         with suppress(KernelError):  # the kernel has no nftables
             body = self._netlink.get(_GETGEN, 0, _HEADER.pack(0, 0, 0), "ask for changes of the firewall")
-            self._generation = [attributes(one, _HEADER.size).get(1, b"") for one in body]
+            self._generation = [attributes(message, _HEADER.size).get(1, b"") for message in body]
         return self._generation != before
 
     def named(self, devices: Collection[str]) -> set[str]:
@@ -54,5 +54,5 @@ class Ruleset:
             while kinds and kinds & ((1 << _BITS) - 1) != _DEVICE_NAME:
                 kinds >>= _BITS
             if kinds:
-                name = b"".join(attribute(each, parts[each]) for each in (_TABLE, _SET))
+                name = b"".join(attribute(part, parts[part]) for part in (_TABLE, _SET))
                 yield from self._netlink.dump(_GETSETELEM, 0, body[: _HEADER.size] + name, "read a set of the firewall")

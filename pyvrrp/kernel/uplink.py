@@ -56,8 +56,8 @@ class Uplink:
         self._save(_PORT, port)
 
     def close(self) -> None:
-        for one in (self._netlink, self._vmacs, self._rules, self._link_changes):
-            one.close()
+        for resource in (self._netlink, self._vmacs, self._rules, self._link_changes):
+            resource.close()
 
     def prepare(self, *, use: bool) -> bool:
         """Give the interface the MAC address, and let packets pass, or none. Returns whether it has a connection."""
@@ -224,9 +224,11 @@ def _set_down_if_unused(netlink: Netlink, port: rt.LinkMessage) -> None:
     with closing(LinuxVmacs()) as vmacs:
         devices = vmacs.dump()
     # The parent of a veth is its peer, whose index may be that of another namespace.
-    has_children = any(one.parent == port.name and one.kind != "veth" for one in devices.values())
-    is_member = any(one.index == port.index and one.master for one in devices.values())
-    has_address = any(one.index == port.index and not one.address.is_link_local for one in rt.dump_addresses(netlink))
+    has_children = any(device.parent == port.name and device.kind != "veth" for device in devices.values())
+    is_member = any(device.index == port.index and device.master for device in devices.values())
+    has_address = any(
+        entry.index == port.index and not entry.address.is_link_local for entry in rt.dump_addresses(netlink)
+    )
     if not (has_children or is_member or has_address):
         _set_up(netlink, port, up=False)
 

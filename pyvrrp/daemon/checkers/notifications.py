@@ -41,7 +41,7 @@ class LvsNotifications:
         """The options of a real server: those of one that may differ in its endpoint."""
         if service not in self._servers:
             both = (services[service] for services in (self._removed, self._services) if service in services)
-            self._servers[service] = dict(place for one in both for place in one.real_servers.places())
+            self._servers[service] = dict(place for version in both for place in version.real_servers.places())
         return self._servers[service].get(endpoint)
 
     def real_server(self, report: ReportRealServer, otherwise: str = "Removing") -> None:

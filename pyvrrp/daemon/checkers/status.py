@@ -79,10 +79,10 @@ def _virtual_servers(
 ) -> Iterator[Iterable[str]]:
     """The pieces of each wanted virtual server. `chosen`: the keys among which they are; None: all."""
     virtuals = balancer.virtual_servers(chosen)
-    while some := list(islice(virtuals, _TOGETHER)):
-        some = [virtual for virtual in some if is_wanted(virtual)]
+    while batch := list(islice(virtuals, _TOGETHER)):
+        batch = [virtual for virtual in batch if is_wanted(virtual)]
         # One may be removed before its counters are read, so its wanted entries are needed first.
-        wanted = {key: balancer.entry(key) for virtual in some for key in virtual.services}
+        wanted = {key: balancer.entry(key) for virtual in batch for key in virtual.services}
         found: dict[ServiceKey, tuple[ServiceState, Mapping[Endpoint, DestinationState]]] = {}
         kernel: Dump | None = found
         yield ("",)
@@ -93,7 +93,7 @@ def _virtual_servers(
                 break
             found |= counters
             yield ("",)
-        for virtual in some:
+        for virtual in batch:
             yield _virtual(virtual, kernel, wanted, part)
 
 

@@ -60,25 +60,27 @@ class UnansweredClients:
         """Compare the numbers of packets of a service with earlier ones."""
         if key.protocol not in (Protocol.TCP, None):
             return
-        one = self._seen.get(key)
+        seen = self._seen.get(key)
         if (
-            one is None
-            or sent != one.sent
-            or received < one.latest
-            or (received == one.latest and at - one.at > _FORGET)
+            seen is None
+            or sent != seen.sent
+            or received < seen.latest
+            or (received == seen.latest and at - seen.at > _FORGET)
         ):
             self._seen[key] = _Counters(sent, received, at, received, at)
             self.missing.pop(key, None)
             return
-        if received > one.latest:
-            one.latest, one.at = received, at
-        if received - one.received >= _PACKETS and at - one.answered >= _PATIENCE and self._is_counted(key):
-            self.missing.setdefault(key, one.answered)
+        if received > seen.latest:
+            seen.latest, seen.at = received, at
+        if received - seen.received >= _PACKETS and at - seen.answered >= _PATIENCE and self._is_counted(key):
+            self.missing.setdefault(key, seen.answered)
 
     def judge(self, dump: Dump, at: Instant) -> Dump:
         """The same services, with what is known of their answers."""
         connections = sum(
-            one.active_connections + one.inactive_connections for _, some in dump.values() for one in some.values()
+            destination.active_connections + destination.inactive_connections
+            for _, destinations in dump.values()
+            for destination in destinations.values()
         )
         for key, (state, destinations) in dump.items():
             self.look(key, state.traffic.in_packets, state.traffic.out_packets, at)

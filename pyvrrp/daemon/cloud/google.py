@@ -150,7 +150,7 @@ class Google(Provider):
             rules = [rule for rule in answer.get("firewalls", ()) if _allows_vrrp(rule)]
             if any("sourceTags" in rule or "sourceServiceAccounts" in rule for rule in rules):
                 return []
-            allowed = [ip_network(one) for rule in rules for one in rule.get("sourceRanges", ("0.0.0.0/0", "::/0"))]
+            allowed = [ip_network(cidr) for rule in rules for cidr in rule.get("sourceRanges", ("0.0.0.0/0", "::/0"))]
         name = own.network.rpartition("/")[2]
         create = f"gcloud compute firewall-rules create pyvrrp --network={quote(name)} --allow={IPPROTO_VRRP}"
         closed = [peer for peer in peers if not any(peer in network for network in allowed)]
@@ -174,14 +174,20 @@ class Google(Provider):
             name = await self._ask("instance/name")
             self._own = f"/projects/{project}/zones/{zone.rpartition('/')[2]}/instances/{name}"
         with reading("network-interfaces"):
-            present = {one["mac"]: one["ip"] for one in json.loads(await self._ask("instance/network-interfaces/"))}
+            present = {
+                interface["mac"]: interface["ip"]
+                for interface in json.loads(await self._ask("instance/network-interfaces/"))
+            }
             if mac not in present:
                 mac, *_ = present
             if mac not in self._interfaces:
                 found = _interfaces(await self._describe(), "networkIP")[present[mac]]
                 subnet = await self._call("GET", _path(found["subnetwork"]))
-                others = ((one["ipCidrRange"], one["rangeName"]) for one in subnet.get("secondaryIpRanges", ()))
-                ranges = tuple((IPv4Network(one), name) for one, name in ((subnet["ipCidrRange"], ""), *others))
+                others = (
+                    (secondary["ipCidrRange"], secondary["rangeName"])
+                    for secondary in subnet.get("secondaryIpRanges", ())
+                )
+                ranges = tuple((IPv4Network(cidr), name) for cidr, name in ((subnet["ipCidrRange"], ""), *others))
                 self._interfaces[mac] = Interface(found["name"], found["network"], ranges)
         return mac
 
@@ -206,10 +212,10 @@ class Google(Provider):
                         and (instance is not here or interface["name"] != ours.name)
                     ]
                     await self._change(instance, interface, remove=others, add=[])
-            for name in {one.name for one in own.values()}:
+            for name in {interface.name for interface in own.values()}:
                 # Perhaps an instance is no longer MASTER.
-                left = [one for one in own if own[one].name == name and one in self._wanted]
-                added = [alias for one in left if (alias := own[one].find_range(one)) is not None]
+                left = [address for address in own if own[address].name == name and address in self._wanted]
+                added = [alias for address in left if (alias := own[address].find_range(address)) is not None]
                 await self._change(here, _interfaces(here)[name], remove=left, add=added)
         for address in own:
             self._wanted.pop(address, None)
@@ -218,7 +224,7 @@ class Google(Provider):
         self, instance: JSON, interface: JSON, *, remove: list[Address], add: list[dict[str, str]]
     ) -> None:
         aliases = interface.get("aliasIpRanges", [])
-        kept = [one for one in aliases if not any(_is_host(one, address) for address in remove)]
+        kept = [alias for alias in aliases if not any(_is_host(alias, address) for address in remove)]
         if kept + add != aliases:
             path = f"{_path(instance['selfLink'])}/updateNetworkInterface?networkInterface={interface['name']}"
             change = {"aliasIpRanges": kept + add, "fingerprint": interface["fingerprint"]}
@@ -231,11 +237,11 @@ class Google(Provider):
         """
 
         def found(answer: JSON) -> list[JSON]:
-            return [one for zone in answer.get("items", {}).values() for one in zone.get("instances", ())]
+            return [instance for zone in answer.get("items", {}).values() for instance in zone.get("instances", ())]
 
         path = f"{self._own.partition('/zones/')[0]}/aggregated/instances"
         instances = await self._list(path, found, fields=_INSTANCES, returnPartialSuccess="true")
-        return {_path(one["selfLink"]): one for one in instances}
+        return {_path(instance["selfLink"]): instance for instance in instances}
 
     # ---- Routes. They cannot be changed, only replaced.
 
@@ -245,8 +251,8 @@ class Google(Provider):
         wanted = f'destRange = "{_host(address)}"'
         with reading(path):
             routes = await self._list(path, lambda answer: answer.get("items", []), filter=wanted)
-            routes = [one for one in routes if _path(one["network"]) == _path(own.network)]
-            if found := [one for one in routes if "nextHopInstance" in one or "nextHopIp" in one]:
+            routes = [route for route in routes if _path(route["network"]) == _path(own.network)]
+            if found := [route for route in routes if "nextHopInstance" in route or "nextHopIp" in route]:
                 return found
         subnet = "" if address.version == 6 else f"it is in no range of the subnet {own.ranges[0][0]}, and "
         raise CloudError(f"{subnet}no route of the network {own.network.rpartition('/')[2]} leads to {_host(address)}")
@@ -371,7 +377,7 @@ def _is_host(alias: dict[str, str], address: Address) -> bool:
 
 
 def _interfaces(instance: JSON, key: str = "name") -> dict[str, JSON]:
-    return {one[key]: one for one in instance["networkInterfaces"]}
+    return {interface[key]: interface for interface in instance["networkInterfaces"]}
 
 
 def _holds(interface: JSON, address: Address) -> bool:
@@ -379,6 +385,6 @@ def _holds(interface: JSON, address: Address) -> bool:
 
 
 def _allows_vrrp(rule: JSON) -> bool:
-    protocols = {one["IPProtocol"] for one in rule.get("allowed", ())}
+    protocols = {allowed["IPProtocol"] for allowed in rule.get("allowed", ())}
     is_used = rule.get("direction", "INGRESS") == "INGRESS" and not rule.get("disabled")
     return is_used and not protocols.isdisjoint({"all", str(IPPROTO_VRRP)})

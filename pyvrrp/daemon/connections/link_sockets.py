@@ -27,23 +27,23 @@ async def connect(
     place: DirectorPlace, master: str, messages: Messages | None = None, *, as_root: bool = False
 ) -> DirectorLink:
     """Connect to the master. `as_root`: from a port that only root can use, if one is free."""
-    one = _socket(place, master)
+    sock = _socket(place, master)
     try:
-        _bind(place, one, as_root=as_root)
-        await asyncio.get_running_loop().sock_connect(one, _address(place, master, PORT))
-        _refuse_routed(place, one)  # not earlier, because the kernel refuses a connection with fewer hops
-        return DirectorLink(*await asyncio.open_connection(sock=one), messages)
+        _bind(place, sock, as_root=as_root)
+        await asyncio.get_running_loop().sock_connect(sock, _address(place, master, PORT))
+        _refuse_routed(place, sock)  # not earlier, because the kernel refuses a connection with fewer hops
+        return DirectorLink(*await asyncio.open_connection(sock=sock), messages)
     except BaseException:
-        one.close()
+        sock.close()
         raise
 
 
-def _bind(place: DirectorPlace, one: socket.socket, *, as_root: bool) -> None:
+def _bind(place: DirectorPlace, sock: socket.socket, *, as_root: bool) -> None:
     """Choose the address and the port from which the master sees this director."""
-    address = place.own_address or ("::" if one.family == socket.AF_INET6 else "0.0.0.0")
+    address = place.own_address or ("::" if sock.family == socket.AF_INET6 else "0.0.0.0")
     for port in (*sample(_ROOT_PORTS, _ATTEMPTS), 0) if as_root else (0,):
         try:
-            one.bind(_address(place, address, port))
+            sock.bind(_address(place, address, port))
             return
         except OSError as error:  # in a container without CAP_NET_BIND_SERVICE, any other port must do
             if port == 0 or error.errno not in (EACCES, EADDRINUSE):
@@ -53,36 +53,36 @@ def _bind(place: DirectorPlace, one: socket.socket, *, as_root: bool) -> None:
 def listen(place: DirectorPlace) -> socket.socket:
     """Wait for other directors, as master."""
     assert place.own_address is not None
-    one = _socket(place, place.own_address)
+    sock = _socket(place, place.own_address)
     try:
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        if one.family == socket.AF_INET6:
-            one.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
-        _refuse_routed(place, one)
-        one.bind(_address(place, place.own_address, PORT))
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if sock.family == socket.AF_INET6:
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        _refuse_routed(place, sock)
+        sock.bind(_address(place, place.own_address, PORT))
     except BaseException:
-        one.close()
+        sock.close()
         raise
-    return one
+    return sock
 
 
 def _socket(place: DirectorPlace, address: str) -> socket.socket:
-    one = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
-    one.setblocking(False)
-    one.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * SILENCE))
+    sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
+    sock.setblocking(False)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * SILENCE))
     with suppress(PermissionError):  # kernels before 5.7
-        one.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
     if not place.peers:  # then all directors are in the network of the interface
-        level, hops, _ = _HOPS[one.family]
-        one.setsockopt(level, hops, 255)
-    return one
+        level, hops, _ = _HOPS[sock.family]
+        sock.setsockopt(level, hops, 255)
+    return sock
 
 
-def _refuse_routed(place: DirectorPlace, one: socket.socket) -> None:
+def _refuse_routed(place: DirectorPlace, sock: socket.socket) -> None:
     """Without unicast peers, ignore packets from behind a router, which has made their number of hops smaller."""
     if not place.peers:
-        level, _, fewest = _HOPS[one.family]
-        one.setsockopt(level, fewest, 255)
+        level, _, fewest = _HOPS[sock.family]
+        sock.setsockopt(level, fewest, 255)
 
 
 def _address(place: DirectorPlace, address: str, port: int) -> tuple[str, int] | tuple[str, int, int, int]:

@@ -59,13 +59,13 @@ def find_place(
     states: list[dict[str, Any]],
     others: tuple[str, ...],
 ) -> DirectorPlace | None:
-    state = next((one for one in states if one["name"] == instance.name), None)
+    state = next((state for state in states if state["name"] == instance.name), None)
     if state is None:
         return None
     # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
     is_master = state["state"] == "MASTER" or any(address.get("present") for address in state["addresses"])
     hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
-    addresses = (address["address"].partition("/")[0] for one in states for address in one["addresses"])
+    addresses = (address["address"].partition("/")[0] for state in states for address in state["addresses"])
     own_address = state.get("source_address")
     if is_master:
         own_address = "::" if ":" in (own_address or "") else "0.0.0.0"
@@ -81,8 +81,8 @@ def find_place(
         )
     )
     virtual = (*instance.virtual_ipaddress, *instance.virtual_ipaddress_excluded)
-    inside = [one.interface for one in virtual if one.dev == instance.interface]
-    others = (*others, *(str(one.ip) for one in inside[:1]))
+    inside = [vip.interface for vip in virtual if vip.dev == instance.interface]
+    others = (*others, *(str(vip.ip) for vip in inside[:1]))
     return DirectorPlace(
         instance=instance.name,
         is_master=is_master,
@@ -95,7 +95,7 @@ def find_place(
         is_balancer=is_balancer,
         virtual_addresses=(*addresses, *services),
         dhcp_address=shared_address(instance),
-        gateway=next((str(one) for one in inside if one.version == 4), None),
+        gateway=next((str(vip) for vip in inside if vip.version == 4), None),
     )
 
 

@@ -64,7 +64,7 @@ def read_histories(snapshot: bytes | None) -> dict[str, History]:
     """
     try:
         instances = json.loads(snapshot or b"{}").get("instances", ())
-        return {one["name"]: History(one["state"], one["transitions"]) for one in instances}
+        return {instance["name"]: History(instance["state"], instance["transitions"]) for instance in instances}
     except (ValueError, KeyError):
         return {}
 
@@ -193,44 +193,44 @@ class Exports:
     def announce(self) -> None:
         """Send signals that the service has started, and with the state of each instance."""
         self._vrrp.started()
-        for one in self._objects.values():
-            one.status_changed()
+        for exported in self._objects.values():
+            exported.status_changed()
 
     def configure(self, config: Config, histories: Mapping[str, History]) -> list[InstanceObject]:
         """Add and remove objects for this configuration. Returns the new objects whose state is known."""
         wanted = self._paths(config)
-        for path, one in list(self._objects.items()):
-            if path not in wanted or wanted[path].name != one.instance.name:
+        for path, exported in list(self._objects.items()):
+            if path not in wanted or wanted[path].name != exported.instance.name:
                 self._remove(path)
         known = []
         for path, instance in wanted.items():
             if path in self._objects:
                 self._objects[path].instance = instance
                 continue
-            one = self._objects[path] = InstanceObject(instance, self._actions)
+            exported = self._objects[path] = InstanceObject(instance, self._actions)
             if instance.name in histories:
-                one.begin(histories[instance.name])
-                known.append(one)
-            self.bus.export(path, one)
+                exported.begin(histories[instance.name])
+                known.append(exported)
+            self.bus.export(path, exported)
         return known
 
     def reload(self, config: Config, histories: Mapping[str, History]) -> None:
         """Apply the configuration after a reload, and send signals."""
         known = self.configure(config, histories)
         self._vrrp.reloaded()
-        for one in known:
-            one.status_changed()
+        for exported in known:
+            exported.status_changed()
 
     def update(self, histories: Mapping[str, History]) -> None:
         """Send signals about changes since the last histories."""
-        for one in self._objects.values():
-            if one.instance.name in histories:
-                one.follow(histories[one.instance.name])
+        for exported in self._objects.values():
+            if exported.instance.name in histories:
+                exported.follow(histories[exported.instance.name])
 
     def stop(self) -> None:
         """Send signals that the instances and the service stop."""
-        for one in self._objects.values():
-            one.set_state(State.STOP)
+        for exported in self._objects.values():
+            exported.set_state(State.STOP)
         self._vrrp.stopped()
 
     def _paths(self, config: Config) -> dict[str, VrrpInstance]:
@@ -248,11 +248,11 @@ class Exports:
         return found
 
     def _remove(self, path: str) -> None:
-        one = self._objects.pop(path)
-        notify = one.instance.notify
-        one.set_state(State.DELETED if notify is not None and notify.reports_deleted else State.FAULT)
+        exported = self._objects.pop(path)
+        notify = exported.instance.notify
+        exported.set_state(State.DELETED if notify is not None and notify.reports_deleted else State.FAULT)
         self.bus.unexport(path)
-        self._log(Level.INFO, f"Deleted DBus object for instance {one.instance.name}")
+        self._log(Level.INFO, f"Deleted DBus object for instance {exported.instance.name}")
 
 
 _RETRY: Final = 5.0

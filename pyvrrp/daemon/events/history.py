@@ -150,8 +150,11 @@ class History:
         config = self._config()
         groups = {name: (group.name,) for group in config.vrrp_sync_groups for name in group.members}
         names = groups | {
-            one.name: (*groups.get(one.name, ()), *(str(address.address) for address in one.addresses[:_ADDRESSES]))
-            for one in config.vrrp_instances
+            instance.name: (
+                *groups.get(instance.name, ()),
+                *(str(address.address) for address in instance.addresses[:_ADDRESSES]),
+            )
+            for instance in config.vrrp_instances
         }
         self._writer.save(self._notes, names, self._describe, ending=ending)
         return self._writer
@@ -182,9 +185,9 @@ class EventWriter:
         files = self._files or self._open(notes, describe())
         to_epoch = time.time_ns() // 1000 - monotonic()  # once, so that the order stays
         # An instance that follows another one at the same time comes after it.
-        notes.sort(key=lambda one: (one[0], one[1].kind in dict(one[1].after)))
+        notes.sort(key=lambda entry: (entry[0], entry[1].kind in dict(entry[1].after)))
         events = ((self._event(note, at, to_epoch, names), at) for at, note in notes)
-        written = [one for event, at in events if (one := self._limit.add(event, at)) is not None]
+        written = [allowed for event, at in events if (allowed := self._limit.add(event, at)) is not None]
         files.write(sorted([*written, *self._limit.due(monotonic(), ending=ending)], key=lambda event: event.at))
         files.write_merged(self._limit.merged())
         files.close()
@@ -228,8 +231,12 @@ class EventWriter:
 
     def _find_cause(self, note: Note, at: Micros) -> Event | None:
         found = (self._latest.get((kind.value, subject)) for kind, subject in note.after)
-        recent = [one for one in found if one is not None and at - one[0] < _CAUSAL and self._fits(note, *one)]
-        return max(recent, key=lambda one: one[0])[1] if recent else None
+        recent = [
+            candidate
+            for candidate in found
+            if candidate is not None and at - candidate[0] < _CAUSAL and self._fits(note, *candidate)
+        ]
+        return max(recent, key=lambda candidate: candidate[0])[1] if recent else None
 
     def _fits(self, note: Note, at: Micros, cause: Event) -> bool:
         """Whether this event can have caused the note. A new priority decides one election: a higher one wins it, and a

@@ -32,8 +32,8 @@ class FormerWorkers:
         with open(descriptor, "rb") as file:
             state = json.load(file)
         workers = []
-        for one in state["workers"]:
-            os.set_inheritable(one["descriptor"], False)
-            workers.append(StartedWorker(one["role"], one["pid"], socket.socket(fileno=one["descriptor"])))
+        for worker in state["workers"]:
+            os.set_inheritable(worker["descriptor"], False)
+            workers.append(StartedWorker(worker["role"], worker["pid"], socket.socket(fileno=worker["descriptor"])))
         given_up.update(state.get("given_up", ()))
         return cls(workers, state.get("previous"))

@@ -57,7 +57,11 @@ async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
         with theirs:
-            descriptors = {0: theirs.fileno(), 1: theirs.fileno(), **{each: each for each in own_program.descriptors()}}
+            descriptors = {
+                0: theirs.fileno(),
+                1: theirs.fileno(),
+                **{descriptor: descriptor for descriptor in own_program.descriptors()},
+            }
             pid = start_program(own_program.command(program), descriptors)
     except BaseException:
         ours.close()

@@ -44,21 +44,26 @@ class KernelCleanup:
     def prepare(self, config: Config) -> None:
         """Import the modules for addresses and routes, and open the sockets. Later there may be no memory for it."""
         self._try(self._open_addresses)
-        if any(not isinstance(one, VirtualAddress) for one in (*virtual_resources(config), *static_resources(config))):
+        if any(
+            not isinstance(resource, VirtualAddress)
+            for resource in (*virtual_resources(config), *static_resources(config))
+        ):
             self._try(self._open_routing)
 
     def remove_resources(self, resources: Iterable[Resource], reason: str) -> bool:
         """Remove these addresses, routes and rules, if they exist. Returns whether none is left."""
         unique = dict.fromkeys(resources)
-        addresses = [one for one in unique if isinstance(one, VirtualAddress)]
-        routing = [one for one in unique if not isinstance(one, VirtualAddress)]
+        addresses = [resource for resource in unique if isinstance(resource, VirtualAddress)]
+        routing = [resource for resource in unique if not isinstance(resource, VirtualAddress)]
         done = not routing or self._try(lambda: self._remove_routing(routing[::-1]))
         return (not addresses or self._try(lambda: self._remove_addresses(addresses, reason))) and done
 
     def remove_vrrp(self, configs: Collection[Config]) -> None:
         """Remove everything that a VRRP worker has set up: virtual and static addresses, routes and rules, VMACs,
         firewall rules, IPVS connection synchronisation. `configs`: the configurations that it used."""
-        everything = (one for config in configs for one in (*virtual_resources(config), *static_resources(config)))
+        everything = (
+            resource for config in configs for resource in (*virtual_resources(config), *static_resources(config))
+        )
         self.remove_resources(everything, "the daemon has no VRRP worker that could remove it")
         self.remove_leftovers("vrrp")
         for config in configs:
@@ -169,7 +174,7 @@ def virtual_resources(config: Config) -> Iterator[Resource]:
     """The addresses, routes and rules that only a MASTER has."""
     from pyvrrp.core.vrrp.resources import wanted_resources
 
-    return (one for instance in config.vrrp_instances for one in wanted_resources(instance))
+    return (resource for instance in config.vrrp_instances for resource in wanted_resources(instance))
 
 
 def _ipvs_namespace(config: Config) -> str | None:

@@ -52,7 +52,11 @@ class OrphanedAddresses:
     @property
     def takeover_times(self) -> dict[str, Micros]:
         """For each instance, the time at which another director can take over from the last worker."""
-        return {} if self._since is None else {one.name: takeover_time(one, self._since) for one in self._instances}
+        return (
+            {}
+            if self._since is None
+            else {instance.name: takeover_time(instance, self._since) for instance in self._instances}
+        )
 
     def next_takeover(self, configs: Collection[Config], since: Micros, snapshot: bytes | None) -> Micros | None:
         """When another director can take over from a worker that is silent since this time. `snapshot`: its last one.
@@ -68,7 +72,7 @@ class OrphanedAddresses:
         """Set the deadlines. `since`: when the worker stopped working. `configs`: the configurations that it used.
         `snapshot`: the last snapshot that it sent itself."""
         self._instances = [instance for config in configs for instance in config.vrrp_instances]
-        self._static = tuple(one for config in configs for one in static_resources(config))
+        self._static = tuple(resource for config in configs for resource in static_resources(config))
         if self._since is None or has_decided(snapshot):
             self._since = since
         self._arm(loop)
@@ -96,8 +100,8 @@ class OrphanedAddresses:
         now = monotonic()
         due = [instance for instance in self._instances if takeover_time(instance, since) <= now]
         rest = [instance for instance in self._instances if takeover_time(instance, since) > now]
-        kept = {*self._static, *(one for instance in rest for one in wanted_resources(instance))}
-        gone = [one for instance in due for one in wanted_resources(instance) if one not in kept]
+        kept = {*self._static, *(resource for instance in rest for resource in wanted_resources(instance))}
+        gone = [resource for instance in due for resource in wanted_resources(instance) if resource not in kept]
         if self._cleanup.remove_resources(gone, _REASON):
             self._instances = rest
             self._arm(loop)

@@ -168,7 +168,11 @@ def _files() -> Iterator[tuple[str, bytes]]:
     root = os.path.abspath(sys.modules[_PACKAGE].__path__[0])
     yield "__main__.py", _MAIN
     for folder, folders, files in os.walk(root):
-        folders[:] = [one for one in folders if one != "__pycache__" and (folder != root or one not in _NOT_NEEDED)]
+        folders[:] = [
+            subfolder
+            for subfolder in folders
+            if subfolder != "__pycache__" and (folder != root or subfolder not in _NOT_NEEDED)
+        ]
         for file in files:
             path = os.path.join(folder, file)
             name = os.path.join(_PACKAGE, os.path.relpath(path, root))

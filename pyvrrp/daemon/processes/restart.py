@@ -80,11 +80,11 @@ def execute(
         state = {"workers": list(workers), "previous": previous, "given_up": list(given_up)}
         os.write(descriptor, json.dumps(state).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
-        for one in inherited:
-            os.set_inheritable(one, True)
+        for fd in inherited:
+            os.set_inheritable(fd, True)
         os.execve(command[0], list(command), environment)
     finally:
-        for one in inherited:
-            os.set_inheritable(one, False)
+        for fd in inherited:
+            os.set_inheritable(fd, False)
         os.close(descriptor)
         signal.pthread_sigmask(signal.SIG_SETMASK, before)

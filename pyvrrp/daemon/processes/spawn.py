@@ -37,7 +37,7 @@ def start_worker(role: str, program: Sequence[str] = WORKER) -> StartedWorker:
         with theirs:
             pid = start_program(
                 [*own_program.command(program), role, str(own_program.descriptor)],
-                {WORKER_FD: theirs.fileno(), **{each: each for each in own_program.descriptors()}},
+                {WORKER_FD: theirs.fileno(), **{descriptor: descriptor for descriptor in own_program.descriptors()}},
                 group=False,
                 # The kernel sends Ctrl-C and a hangup to all processes of the terminal. Only the supervisor handles
                 # them, and a worker that does not ignore them yet must not end. The same applies to requests for a

@@ -96,13 +96,13 @@ class AdvertListener:
         """By address family and VRID. Addresses tell apart instances with the same VRID on different interfaces."""
         for instance in instances:
             family = socket.AF_INET if instance.family == 4 else socket.AF_INET6
-            addresses = [one.address.packed for one in instance.virtual_ipaddress] or [b""]
+            addresses = [vip.address.packed for vip in instance.virtual_ipaddress] or [b""]
             self._addresses.setdefault((family, instance.virtual_router_id), []).extend(addresses)
         self._sockets: list[socket.socket] = []
         try:
-            for each in {key[0] for key in self._addresses}:
-                for protocol in (IPPROTO_VRRP, IPPROTO_AH) if each == socket.AF_INET else (IPPROTO_VRRP,):
-                    self._sockets.append(socket.socket(each, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol))
+            for socket_family in {key[0] for key in self._addresses}:
+                for protocol in (IPPROTO_VRRP, IPPROTO_AH) if socket_family == socket.AF_INET else (IPPROTO_VRRP,):
+                    self._sockets.append(socket.socket(socket_family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol))
         except OSError:
             self.close()
             raise

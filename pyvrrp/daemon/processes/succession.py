@@ -143,12 +143,15 @@ class Succession:
     @property
     def worker(self) -> WorkerProcess | None:
         """The only process that may change the kernel: the oldest one that has begun and must not exit."""
-        return next((one for one in self._processes if Phase.STARTING <= one.phase <= Phase.STOPPING), None)
+        return next((process for process in self._processes if Phase.STARTING <= process.phase <= Phase.STOPPING), None)
 
     @property
     def successor(self) -> WorkerProcess | None:
         """It loads its program, waits, or starts with the state that the worker has handed over."""
-        return next((one for one in self._processes if one.phase <= Phase.STARTING and one is not self.worker), None)
+        return next(
+            (process for process in self._processes if process.phase <= Phase.STARTING and process is not self.worker),
+            None,
+        )
 
     @property
     def pid(self) -> int | None:

@@ -116,7 +116,7 @@ class Workers:
 
     def __iter__(self) -> Iterator[Succession]:
         """The workers, without the helpers."""
-        return iter([one for one in self._workers.values() if one.traits.is_worker])
+        return iter([succession for succession in self._workers.values() if succession.traits.is_worker])
 
     @property
     def helpers(self) -> list[Succession]:
@@ -227,7 +227,7 @@ class Workers:
 
     def _stop_next(self) -> None:
         """Stop what still runs. Helpers that only report what happens do so until the end."""
-        first = [one for one in self._all if one.traits.holds_resources]
+        first = [succession for succession in self._all if succession.traits.holds_resources]
         for worker in first or self._all:
             if not self._is_cleaning_up(worker):
                 self._stop(worker)
@@ -324,7 +324,7 @@ class Workers:
         """Have another one remove what it has left, if it was killed."""
         remove_empty(UPLINK)
         left = worker.state.configs
-        if undo := next((one.undo for one in left if one.undo is not None), None):
+        if undo := next((task.undo for task in left if task.undo is not None), None):
             self._left[worker.role] = Task(undo)
         elif not left or self._is_cleaning_up(worker):
             self._left.pop(worker.role, None)
@@ -334,7 +334,7 @@ class Workers:
 
     def _add(self, role: str) -> Succession:
         with self.spare_descriptors.released():
-            former = [one.pid for one in self._former.values()]
+            former = [worker.pid for worker in self._former.values()]
             pid_file = open_worker_file(self._pid_files[role], self.log, former)
         config = config_for(role, self.config, self._options)
         self._all_gone.clear()
@@ -533,8 +533,8 @@ class Workers:
         None while a message is under way, or while a worker is being replaced.
         """
         self.check()
-        found = [one.prepare_replacement() for one in self._all]
-        return None if None in found else [one for one in found if one]
+        found = [succession.prepare_replacement() for succession in self._all]
+        return None if None in found else [process for process in found if process]
 
 
 def _own_snapshot(state: State) -> bytes | None:

@@ -73,7 +73,7 @@ class Lifetimes:
                 found[address.dev, address.address] = max(lifetime, found.get((address.dev, address.address), 0))
         self._lifetimes = {key: lifetime for key, lifetime in found.items() if lifetime != FOREVER}
         self._shortest = min(self._lifetimes.values(), default=0) * SECOND
-        self._interval = min((one.renewal_interval for one in instances if one.vip_lifetime), default=0)
+        self._interval = min((instance.renewal_interval for instance in instances if instance.vip_lifetime), default=0)
 
     def add(self, addresses: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
         """Like `Addresses.add`."""
@@ -153,7 +153,7 @@ class Lifetimes:
             self._schedule(max(left, 0) + MILLISECOND, lambda: self._renew_batch(began, due))
             return
         self._before_renewal()
-        batch = {one: self._lifetime(one) for machine, one in due[-_BATCH:] if one in machine.present_resources}
+        batch = {vip: self._lifetime(vip) for machine, vip in due[-_BATCH:] if vip in machine.present_resources}
         del due[-_BATCH:]
         with suppress(KernelError):  # the next round tries again
             if not self.expired():  # during a handover, the instance stays MASTER although they have expired

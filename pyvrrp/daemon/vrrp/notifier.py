@@ -46,12 +46,12 @@ class VrrpNotifier:
 
     def configure(self, config: Config) -> None:
         """Use another configuration. Removed instances keep their settings, because their end is notified later."""
-        removed = {(INSTANCE, one.name): one for one in self._config.vrrp_instances}
+        removed = {(INSTANCE, instance.name): instance for instance in self._config.vrrp_instances}
         self._config = config
         self._subjects = {
             **removed,
-            **{(INSTANCE, one.name): one for one in config.vrrp_instances},
-            **{(GROUP, one.name): one for one in config.vrrp_sync_groups},
+            **{(INSTANCE, instance.name): instance for instance in config.vrrp_instances},
+            **{(GROUP, group.name): group for group in config.vrrp_sync_groups},
         }
         self._group_of = {name: group for group in config.vrrp_sync_groups for name in group.members}
         self._notifications.configure(config.global_defs)

@@ -32,9 +32,9 @@ class PrimaryAddresses:
     ) -> set[VirtualAddress]:
         """Those of the `addresses` in whose subnet a virtual address has become primary since an earlier call."""
         wanted: dict[_Subnet, list[VirtualAddress]] = {}
-        for one in addresses:
-            if one.address.version == 4 and one.peer is None:
-                wanted.setdefault(_subnet(one.dev, one.address, one.interface.network.prefixlen), []).append(one)
+        for vip in addresses:
+            if vip.address.version == 4 and vip.peer is None:
+                wanted.setdefault(_subnet(vip.dev, vip.address, vip.interface.network.prefixlen), []).append(vip)
         present: dict[_Subnet, list[bool]] = {}
         for dev, length in {subnet[:2] for subnet in wanted if subnet[0] in devices}:
             for address in devices[dev].addresses:
@@ -43,7 +43,7 @@ class PrimaryAddresses:
         displaced = {subnet for subnet, is_own in present.items() if not is_own[0] and any(is_own)} & self._own
         self._own -= displaced
         self._own.update(subnet for subnet, is_own in present.items() if is_own[0])
-        return {one for subnet in displaced for one in wanted[subnet]}
+        return {vip for subnet in displaced for vip in wanted[subnet]}
 
 
 @contextmanager

@@ -67,12 +67,12 @@ class ResourceRecord:
         for _ in range(min(number, len(self._waiting))):
             change = self._waiting.popleft()
             resources = change.addresses if isinstance(change, AddAddresses | RemoveAddresses) else change.entries
-            for one in resources:
+            for resource in resources:
                 if isinstance(change, AddAddresses | AddRouting):
-                    if one not in self.excluded and (entry := self._encode(one)) is not None:
-                        self._entries[one] = entry
-                        entries[entry] = _describe(one)
-                elif (former := self._entries.pop(one, None) or self._encode(one)) is not None:
+                    if resource not in self.excluded and (entry := self._encode(resource)) is not None:
+                        self._entries[resource] = entry
+                        entries[entry] = _describe(resource)
+                elif (former := self._entries.pop(resource, None) or self._encode(resource)) is not None:
                     entries[former] = None
         self._update(entries)
 
@@ -93,14 +93,16 @@ class ResourceRecord:
         if gone:
             netlink = Netlink(NETLINK_ROUTE)
             missing = {
-                position for position, _ in netlink.transact([_message(one) for one in gone], "remove leftovers")
+                position for position, _ in netlink.transact([_message(entry) for entry in gone], "remove leftovers")
             }
             netlink.close()
             for position, entry in enumerate(gone):
                 if position not in missing:
                     self._log(Level.NOTICE, f"removed {found[entry]}: the last daemon had left it there")
         own = set(self._entries.values())
-        self._update(dict.fromkeys(one for one in found if one not in own and (one not in needed or not is_first)))
+        self._update(
+            dict.fromkeys(entry for entry in found if entry not in own and (entry not in needed or not is_first))
+        )
         return self._saved.has_others
 
     def _encode(self, resource: Resource) -> str | None:
