@@ -290,15 +290,12 @@ def commands_fish() -> str:
 
 
 def show_page() -> str:
-    """Return docs/show.md with the expected output of a test as its example, and all kinds of events."""
+    """Return docs/show.md with the expected output of a test as its example."""
     page = (ROOT / "docs/show.md").read_text()
     example = (ROOT / "tests/golden/show/ordinary-80.txt").read_text().rstrip("\n")
-    kinds = runpy.run_path(str(ROOT / "conf/pages/json_keys.py"))["kinds"]()
-    for mark, text in (("example", f"```\n{example}\n```\n"), ("kinds", kinds)):
-        before, begin, rest = page.partition(f"<!-- {mark} -->\n")
-        _, end, after = rest.partition("<!-- end -->")
-        page = f"{before}{begin}{text}{end}{after}"
-    return page
+    before, begin, rest = page.partition("<!-- example -->\n")
+    _, end, after = rest.partition("<!-- end -->")
+    return f"{before}{begin}```\n{example}\n```\n{end}{after}"
 
 
 def generate() -> dict[str, str]:

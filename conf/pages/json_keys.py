@@ -38,7 +38,7 @@ def document() -> str:
     """Return the whole page."""
     sections = [f"## {path or 'Top level'}\n\n{table(cls)}" for path, cls in classes(Status, "")]
     reload = [f"## {path or 'Top level'}\n\n{table(cls)}" for path, cls in classes(ReloadReport, "")]
-    return "\n".join([INTRODUCTION, *sections, RELOAD, *reload, EVENTS, table(Event)])
+    return "\n".join([INTRODUCTION, *sections, RELOAD, *reload, EVENTS, table(Event), kinds()])
 
 
 def kinds() -> str:

@@ -1,6 +1,6 @@
 """Writes the keyword reference from the texts of `pyvrrp explain`. `conf/make.py` calls it.
 
-`common_page` is docs/configuration.md with the commonest keywords, `document` the complete reference.
+`common_page` is docs/configuration.md with the most common keywords, `document` the complete reference.
 """
 
 from __future__ import annotations
@@ -13,30 +13,48 @@ from pyvrrp.config.language.schema import ROOT, Keyword
 from pyvrrp.tools.explain import LANGUAGE, Block, argument, block_names, opened, remarks, usage, without
 
 COMMON = {
-    "vrrp_instance": "interface virtual_router_id priority state virtual_ipaddress virtual_ipaddress_excluded"
-    " advert_int version nopreempt preempt_delay auth_hmac authentication unicast_src_ip unicast_peer track_script"
-    " track_interface notify_master notify_backup notify_fault notify_stop notify smtp_alert garp_master_delay"
-    " keep_connections",
-    "vrrp_instance/auth_hmac": "key active_key mode",
-    "vrrp_instance/authentication": "auth_type auth_pass",
-    "vrrp_sync_group": "group",
-    "vrrp_script": "script interval timeout weight fall rise user",
-    "virtual_server": "protocol lb_algo lb_kind delay_loop retry delay_before_retry connect_timeout persistence_timeout"
-    " quorum sorry_server real_server",
-    "virtual_server/real_server": "weight TCP_CHECK HTTP_GET SSL_GET notify_up notify_down",
-    "virtual_server/real_server/TCP_CHECK": "connect_port",
-    "virtual_server/real_server/HTTP_GET": "url",
-    "virtual_server/real_server/HTTP_GET/url": "path status_code digest",
-    "global_defs": "router_id enable_script_security script_user notification_email notification_email_from"
-    " smtp_server",
+    "vrrp_instance": "interface virtual_router_id priority virtual_ipaddress advert_int version nopreempt preempt_delay"
+    " auth_hmac authentication unicast_peer track_script track_interface notify_master notify keep_connections",
+    "vrrp_sync_group": "",
+    "vrrp_script": "script interval timeout weight fall rise",
+    "virtual_server": "protocol lb_algo lb_kind delay_loop retry persistence_timeout quorum sorry_server",
+    "virtual_server/real_server/HTTP_GET": "",
+    "global_defs": "enable_script_security script_user",
 }
-"""The keywords that most configurations have, by their block."""
+"""The keywords that most configurations have, by their block. A block without keywords has only its example."""
 COMMON_INTRODUCTION = """\
 # Configuration
 
 `pyvrrp init` writes a first `keepalived.conf`, and `pyvrrp check` [finds mistakes](check.md) in it. This page has the
-keywords that most configurations need. pyvrrp acts on all keywords of keepalived up to version 2.4.3: [the complete
-reference](#the-complete-reference).
+most common keywords. pyvrrp accepts [all keywords](#the-complete-reference) of keepalived up to version 2.4.3.
+A few, such as `nftables_ifindex` and `regex_stack`, have no effect, and `pyvrrp explain` says so.
+
+`#` and `!` begin a comment. A value with spaces needs double quotes. `[WORD]` is optional, and `A|B` means A or B.
+"""
+RECIPES = """\
+## IPv6, virtual MAC address and VRF
+
+An IPv6 instance uses version 3. Its first VIP should be link-local. For dual stack, put an IPv4 and an IPv6
+instance into one sync group:
+
+```conf
+vrrp_instance WEB6 {
+    interface eth0
+    virtual_router_id 60
+    use_vmac
+    virtual_ipaddress {
+        fe80::60/64
+        2001:db8::10/64
+    }
+}
+```
+
+`use_vmac` is optional, and works with IPv4 too. It puts the VIPs on a macvlan device, here `vrrp.60`, whose MAC address
+moves with them, so clients need no gratuitous ARP. Switches and hypervisors must allow that MAC address. Packets
+for the VIPs arrive on the new device, which matters for firewall rules.
+
+In a **VRF**, name a member of the VRF as `interface`; a VMAC device joins the same VRF. A unicast instance can have
+`vrf NAME` instead of `interface`. Routes take `vrf NAME` too.
 """
 COMPLETE = """\
 ## The complete reference
@@ -120,11 +138,11 @@ def notes(row: Keyword, block: Block) -> Iterator[str]:
             yield note[0].upper() + note[1:] + "."
 
 
-def describe(row: Keyword, block: Block, *, brief: bool, examples: bool) -> Iterator[str]:
+def describe(row: Keyword, block: Block, *, brief: bool) -> Iterator[str]:
     """What stands in the last column, line by line. `brief`: the section of the block that it opens has all of it."""
     yield code(re.split(r"(?<=[a-z]\.) ", row.meaning)[0] if brief else row.meaning)
     inside = opened(row)
-    if inside is not None and inside.line is not None and (examples or " " in usage(inside.line)):
+    if inside is not None and inside.line is not None:
         yield f"Each line: `{usage(inside.line)}`. {code(inside.line.meaning)}"
     if row.help.as_in:
         yield f"Values as for `{row.help.as_in.rpartition('/')[2]}`."
@@ -135,13 +153,11 @@ def describe(row: Keyword, block: Block, *, brief: bool, examples: bool) -> Iter
     others = [word for word, other in block.rows.items() if other.meaning.endswith(f"another name for {row.word}.")]
     if others:
         yield f"Another name is `{others[0]}`."
-    if examples and row.help.example != [row.word] and len(row.help.example) == 1:
+    if row.help.example != [row.word] and len(row.help.example) == 1:
         yield f"Example: `{row.help.example[0]}`"
 
 
-def table(
-    rows: list[Keyword], block: Block, sections: Container[Block | None], *, examples: bool = True
-) -> Iterator[str]:
+def table(rows: list[Keyword], block: Block, sections: Container[Block | None]) -> Iterator[str]:
     """Keywords with values, default and meaning, and links to the sections of the blocks that they open."""
     yield "| Keyword | Default | Meaning |"
     yield "|---|---|---|"
@@ -154,7 +170,7 @@ def table(
             first = f"[{first}](#{anchor(inside)})"
             brief = openers()[inside].meaning == row.meaning
         default = "" if row.default == "-" else code(row.default)
-        meaning = "<br>".join(describe(row, block, brief=brief, examples=examples))
+        meaning = "<br>".join(describe(row, block, brief=brief))
         yield f"| {cell(first)} | {cell(default)} | {cell(meaning)} |"
 
 
@@ -233,12 +249,17 @@ def document() -> str:
 
 
 def common_page() -> str:
-    """The page with the commonest keywords."""
+    """The page with the most common keywords, without their small print."""
     blocks = {names[0]: block for block, names in block_names().items()}
-    sections = [blocks[name] for name in COMMON]
-    lines = [COMMON_INTRODUCTION, NOTATION]
-    for block, words in zip(sections, COMMON.values(), strict=True):
+    lines = [COMMON_INTRODUCTION]
+    for name, words in COMMON.items():
+        block = blocks[name]
         opener = openers()[block]
         lines += [f"## {title(block)}", "", code(opener.meaning), "", "```", *opener.help.example, "```", ""]
-        lines += [*table([block.rows[word] for word in words.split()], block, sections, examples=False), ""]
-    return "\n".join([*lines, COMPLETE])
+        if rows := [block.rows[word] for word in words.split()]:
+            lines += ["| Keyword | Default | Meaning |", "|---|---|---|"]
+            for row in rows:
+                default = "" if row.default == "-" else code(row.default)
+                lines.append(f"| `{cell(usage(row))}` | {cell(default)} | {cell(code(row.meaning))} |")
+            lines.append("")
+    return "\n".join([*lines, RECIPES, COMPLETE])
