@@ -1,4 +1,4 @@
-"""The effective value of each keyword: what the typed configuration has, also if no line of the file says it.
+"""The effective value of each keyword: its value in the typed configuration, even if no line of the file sets it.
 
 A value is in the field with the name of its keyword, and the description of the keyword says how it is written. So a
 new keyword needs nothing here, unless its field has another name.
@@ -50,11 +50,11 @@ TEXTS: Final[Mapping[str, Callable[[Any], str | None]]] = {
     "virtual_server/hysteresis": lambda v: str(v.hysteresis) if v.quorum else None,
     "virtual_server/real_server/lvs_method": lambda r: None if r.forwarding is Forwarding.TUN else r.forwarding.name,
 }
-"""What stands behind other keywords, by their blocks; None: the keyword cannot say it."""
+"""The arguments of other keywords, by block. None: the keyword cannot express the value."""
 SILENT: Final = """
 accept announce_linger dynamic_interfaces fwmark keep_state_on_restart mcast_src_ip smtp_alert vmac_xmit_base
 """
-"""Keywords whose lines stay as they are. Without one, there is nothing to say."""
+"""Keywords whose lines stay as they are. No default is added for them."""
 ORDER: Final = """
 child_wait_time state interface virtual_router_id version priority advert_int preempt nopreempt preempt_delay
 mcast_dst_ip down_timer_adverts lower_prio_no_advert higher_prio_send_advert owner_ignore_adverts skip_check_adv_addr
@@ -75,7 +75,7 @@ def value_of(keyword: Keyword, model: object) -> object:
 
 
 def as_text(keyword: Keyword, value: object) -> str | None:
-    """A value as it stands behind its keyword; None if one keyword cannot say it."""
+    """A value formatted as the argument of its keyword; None if one keyword cannot express it."""
     if isinstance(value, bool):
         return SWITCH[value]
     if isinstance(value, Enum):
@@ -86,7 +86,7 @@ def as_text(keyword: Keyword, value: object) -> str | None:
 
 
 class EffectiveLine(NamedTuple):
-    """The line that says an effective value."""
+    """The line that sets an effective value."""
 
     words: tuple[str, ...]
     """The keyword, and others that set the same value."""
@@ -109,19 +109,19 @@ def effective_lines(path: str, model: object) -> Iterator[EffectiveLine]:
 @cache
 def _keywords(path: str) -> list[Keyword]:
     order = ORDER.split()
-    found = [one for one in schema()[path].values() if not (one.opens or one.instead or one.word in SILENT.split())]
-    return sorted(found, key=lambda one: order.index(one.word) if one.word in order else len(order))
+    found = [row for row in schema()[path].values() if not (row.opens or row.instead or row.word in SILENT.split())]
+    return sorted(found, key=lambda row: order.index(row.word) if row.word in order else len(order))
 
 
 @cache
 def _same(path: str, word: str) -> tuple[str, ...]:
     """The keyword, and others that set the same value."""
-    old = (one.word for one in schema()[path].values() if one.instead == word)
+    old = (row.word for row in schema()[path].values() if row.instead == word)
     return tuple(dict.fromkeys((word, *old, *next((names for names in SAME if word in names), ()))))
 
 
 def _accepts(keyword: Keyword, text: str) -> bool:
-    """Whether a file can say it: 0 often means that there is no value, and is out of the keyword's range."""
+    """Whether the keyword accepts the value. 0 often means "not set", and is out of the keyword's range."""
     complaints: list[str] = []
     words = [keyword.word, text] if text else [keyword.word]
     return keyword.read is None or (

@@ -30,7 +30,7 @@ class InterfaceUse:
     ours: bool = False
     """keepalived does not have the keyword."""
     on_master: bool = False
-    """Perhaps only a MASTER has the device, because `run_unit` makes it. Then it is not `needed`."""
+    """Perhaps only a MASTER has the device, because `run_unit` creates it. Then it is not `needed`."""
 
     @property
     def only_link(self) -> bool:
@@ -42,7 +42,7 @@ class InterfaceUse:
         """What happens if the device is the port of a bridge or bond, which receives the packets instead."""
         if " " in self.user or self.user == "garp_group":
             return f"{self.user} does not work"
-        return "this machine hears no other director, and both become master"
+        return "this machine hears no other director, and both become master (split brain)"
 
 
 def absent_interfaces(

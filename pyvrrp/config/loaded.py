@@ -68,19 +68,19 @@ class Loaded:
         return replace(self, config=replace(config, vrrp_instances=instances))
 
 
-def _remove(one: Any, refused: Collection[Command]) -> Any:
+def _remove(part: Any, refused: Collection[Command]) -> Any:
     """Remove the commands from a part of the configuration. Returns the same object if it has none of them."""
-    if isinstance(one, Sequence) and not isinstance(one, str | bytes):
-        items = tuple(one)
+    if isinstance(part, Sequence) and not isinstance(part, str | bytes):
+        items = tuple(part)
         kept = tuple(_remove(item, refused) for item in items if _command(item) not in refused)
-        return kept if len(kept) != len(items) or any(map(is_not, kept, items)) else one
-    if not is_dataclass(one) or isinstance(one, type):
-        return one
-    if isinstance(one, Command):
-        return None if one in refused else one
-    members = ((member.name, getattr(one, member.name)) for member in fields(one))
+        return kept if len(kept) != len(items) or any(map(is_not, kept, items)) else part
+    if not is_dataclass(part) or isinstance(part, type):
+        return part
+    if isinstance(part, Command):
+        return None if part in refused else part
+    members = ((member.name, getattr(part, member.name)) for member in fields(part))
     changes = {name: left for name, value in members if (left := _remove(value, refused)) is not value}
-    return replace(one, **changes) if changes else one
+    return replace(part, **changes) if changes else part
 
 
 def _command(item: Any) -> Command | None:

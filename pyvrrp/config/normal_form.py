@@ -1,4 +1,4 @@
-"""Writes a statement in one way, so that lines with the same meaning have the same text.
+"""Normalizes a statement, so that lines with the same meaning have the same text.
 
 Each new text is read again. If it has another meaning than the old one, the line stays as it was written.
 """
@@ -29,7 +29,7 @@ def quoted(text: str) -> str:
 
 
 def spell(statement: Statement) -> str:
-    """The line of a statement without what has no meaning: blanks, quotes, zeros and signs of numbers."""
+    """The line of a statement without redundant blanks, quotes, zeros and signs of numbers."""
     words, text = statement.words, statement.line.text
     if isinstance(statement.value, Command):
         found = _spell_command(statement.value, words[0])

@@ -1,4 +1,4 @@
-"""Reads how a shell script searches for processes: with `ps | grep`, `pgrep` or `killall`."""
+"""Analyzes how a shell script searches for processes: with `ps | grep`, `pgrep` or `killall`."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _ASSIGNMENT: Final = (
 _THRESHOLD: Final = (
     r"""(?<!\$\? )(?<!\$\?" )(?:-(?:gt|le|eq|ne)|[<>=!]=|(?<= )[=>]) +["']?[1-9]|-(?:lt|ge) +["']?(?:[2-9]|1\d)"""
 )
-"""A comparison with a number of processes that can allow for those of the script itself."""
+"""A comparison with a number of processes that may already account for the script's own."""
 
 
 class Process(NamedTuple):
@@ -76,7 +76,7 @@ def matches(pattern: str, text: str, options: str = "") -> bool:
         pattern = rf"^(?:{pattern})$"
     elif "w" in options:
         pattern = rf"(?<!\w)(?:{pattern})(?!\w)"
-    if "[[" in pattern:  # a class of POSIX
+    if "[[" in pattern:  # a POSIX character class
         return False
     try:
         return re.search(pattern, text, re.IGNORECASE if "i" in options else 0) is not None

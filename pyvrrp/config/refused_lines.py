@@ -20,7 +20,7 @@ from pyvrrp.model.config import Config
 LOADS_MAX: Final = 200
 """Maximum number of times that the configuration is read. After that, the other lines stay."""
 LINES_MAX: Final = 200_000
-"""Maximum number of lines that are read, all times together."""
+"""Maximum total number of lines that are read."""
 
 
 @dataclass(slots=True, eq=False)
@@ -57,7 +57,7 @@ class _Cleaner:
         self.needed: set[int] = set()
         """Nodes that cannot be changed, by identity."""
         self.latest: tuple[Loaded, Sequence[Node]] | None = None
-        """The result of loading the present nodes; None if it is unknown."""
+        """The result of loading the current nodes; None if it is unknown."""
 
     def run(self) -> None:
         while errors := self._errors():
@@ -66,7 +66,7 @@ class _Cleaner:
                     self._shorten(node, problem)
 
     def _load(self) -> tuple[Loaded, Sequence[Node]] | None:
-        """Load the present nodes. Returns None after the maximum number of times."""
+        """Load the current nodes. Returns None after the maximum number of times."""
         if self.loads >= LOADS_MAX or self.lines >= LINES_MAX:
             return None
         loaded, nodes = self.read(self.nodes)
@@ -137,7 +137,7 @@ def _blocks(nodes: list[Node]) -> Iterator[list[Node]]:
 
 
 def _shorter(word: str) -> Iterator[str]:
-    """Shorter forms of a word to try: its valid beginning, and at last an empty text."""
+    """Shorter forms of a word to try: its valid beginning, and finally an empty string."""
     address, slash, mask = word.partition("/")
     if slash and re.search("[.:]", mask):
         yield f"{address}/{128 if ':' in address else 32}"

@@ -1,4 +1,4 @@
-"""Finds checks that succeed in any case, whatever the state of what they check."""
+"""Finds checks that always succeed, whatever the state of what they check."""
 
 from __future__ import annotations
 
@@ -9,16 +9,16 @@ from pyvrrp.config.process_searches import Process, finds_itself
 from pyvrrp.config.shell_syntax import find_shell_word
 
 FAILS: Final = r"\b(exit|return) +([1-9$]|\"\$)|\bset -\w*e|\bpipefail|\bkill\b|(?:^|[\s;&])(?:\.|source) +[\"'$\w./~]"
-"""How a list of commands can fail, whatever its last command does. A file that it reads (`.`) can end it."""
+"""How a list of commands can fail, whatever its last command does. A sourced file (`.`) can exit."""
 SUCCEEDS: Final = r"(?s).*(?:\|\||;|\n)\s*(true|:|exit +0|(?:echo|printf)\b[^;&|]*)\s*;?\s*"
 FILTERED: Final = r"(?s).*\|\s*((?:wc|cat|head|tail|sort|uniq|cut|tr|tee|sed|nl)\b[^|;&)`\n]*)"
 """A pipeline whose last command always succeeds."""
 LINE_MAX: Final = 2000
-"""Maximum length of a line that is searched for mistakes: the time grows with its square."""
+"""Maximum length of a line that is searched for mistakes: the search takes quadratic time."""
 
 
 def why_it_succeeds(command: str, *, in_shell: bool = False) -> tuple[str, str] | None:
-    """Why a command succeeds in any case, and the cure. None if it can fail, or is very long.
+    """Why a command always succeeds, and the fix. None if it can fail, or is very long.
 
     `in_shell`: a shell runs it. Otherwise one does so only if the command has its syntax.
     """
@@ -35,7 +35,7 @@ def why_it_succeeds(command: str, *, in_shell: bool = False) -> tuple[str, str] 
 
 
 def why_it_ends_well(script: str) -> tuple[str, str] | None:
-    """Why the last command of a shell script succeeds in any case, and the cure. None if the script can fail."""
+    """Why the last command of a shell script always succeeds, and the fix. None if the script can fail."""
     last = re.fullmatch(SUCCEEDS, script) or re.fullmatch(FILTERED, script)
     if last is None or re.search(FAILS, script) is not None:
         return None

@@ -20,8 +20,8 @@ CONSEQUENCES = frozenset({Severity.FATAL, Severity.ERROR, Severity.WARNING})
 def join_causes(problems: Sequence[ConfigProblem], known: int = 0) -> Sequence[ConfigProblem]:
     """Join each cause with its consequences in one word of the same line.
 
-    The result has the message of the cause and the effect of the worst consequence. `known`: so many problems at the
-    beginning are the result of an earlier call.
+    The result has the message of the cause and the effect of the worst consequence. `known` is the number of problems
+    at the start that an earlier call returned.
     """
     problems = _name_templates(problems, known)
     causes: dict[tuple[str, int], list[ConfigProblem]] = {}
@@ -37,7 +37,7 @@ def join_causes(problems: Sequence[ConfigProblem], known: int = 0) -> Sequence[C
         place = (problem.span.file, problem.span.line)
         cause = None
         if index >= known and not problem.explains and problem.span not in explained:
-            cause = next((one for one in causes.get(place, ()) if _follows(problem, one)), None)
+            cause = next((index for index in causes.get(place, ()) if _follows(problem, index)), None)
         if problem.span in explained and not problem.explains:
             at = explained[problem.span]
             joined[at] = _worst(joined[at], problem)
@@ -56,7 +56,7 @@ def join_causes(problems: Sequence[ConfigProblem], known: int = 0) -> Sequence[C
 UNFILLED: Final = (
     r"(?a)<%.*?%>|\[\[.*?\]\]|\$\(\w+\)|@\w+@|%\w+%|%\([\w.]+\)s|__\w+__|<[A-Za-z][\w .-]*>|(?<=\s)\[[A-Za-z][\w .-]*\]"
 )
-"""Where a program or a person should have written a value. `PLACEHOLDER` has those with braces, which split lines."""
+"""A template placeholder that was not filled in. `PLACEHOLDER` has those with braces, which split lines."""
 
 
 def is_unfilled(span: Span) -> bool:
@@ -104,7 +104,7 @@ def _marked(problem: ConfigProblem) -> str:
 
 
 def summarize(problems: Iterable[ConfigProblem]) -> list[ConfigProblem]:
-    """The problems for people: the worst first, and those with the same cause as one.
+    """The problems for display: the worst first, and those with the same cause as one.
 
     Such a cause is a ``;`` at the end of the lines, and a script that several keywords run.
     """
@@ -139,18 +139,20 @@ def _join_users(same: Sequence[ConfigProblem]) -> ConfigProblem:
 
 def _join_semicolons(problems: list[ConfigProblem]) -> list[ConfigProblem]:
     """One problem for all lines that end with ``;``, with the worst effect."""
-    ended = [one for one in problems if one.severity in CONSEQUENCES and _marked(one)[-1:] == ";"]
-    if len({one.span.line for one in ended}) < 2:
+    ended = [problem for problem in problems if problem.severity in CONSEQUENCES and _marked(problem)[-1:] == ";"]
+    if len({problem.span.line for problem in ended}) < 2:
         return problems
     worst = ended[0]
-    others = len({one.span.line for one in ended}) - 1
+    others = len({problem.span.line for problem in ended}) - 1
     effect = f"{worst.effect}; {others} other {'line is' if others == 1 else 'lines are'} misread"
-    both = ", on both directors" * any("both directors" in (one.suggestion or "") for one in ended)
+    both = ", on both directors" * any("both directors" in (problem.suggestion or "") for problem in ended)
     message, cure = "a line does not end with `;`", f"delete the `;` at the end of all lines{both}"
-    kind = max(one.kind for one in ended)
+    kind = max(problem.kind for problem in ended)
     first = replace(worst, message=message, effect=effect, suggestion=cure, kind=kind)
-    known = {id(one) for one in ended}
-    return [first if one is worst else one for one in problems if one is worst or id(one) not in known]
+    known = {id(problem) for problem in ended}
+    return [
+        first if problem is worst else problem for problem in problems if problem is worst or id(problem) not in known
+    ]
 
 
 def _follows(problem: ConfigProblem, cause: ConfigProblem) -> bool:

@@ -12,7 +12,7 @@ WIDE: Final = (
     (codecs.BOM_UTF16_BE, "utf-16"),
 )
 SEPARATORS: Final = "\u2028\u2029\u0085"
-"""What some programs write at the end of each line. In a file with usual lines, they are parts of the text."""
+"""Unusual line terminators. In a file with line feeds, they are ordinary characters."""
 SAMPLE: Final = 256
 """Number of bytes from the start of a file that are searched for signs of UTF-16 without a byte-order mark."""
 

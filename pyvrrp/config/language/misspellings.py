@@ -67,7 +67,7 @@ def did_you_mean(word: str, candidates: Iterable[str], otherwise: str | None = N
 
 
 class NameSearch:
-    """Looks for the names that misspelled ones may mean, until it has compared many: the search is slow."""
+    """Suggests names for misspelled ones, up to a maximum number of comparisons: the search is slow."""
 
     def __init__(self) -> None:
         self.compared = 0

@@ -54,7 +54,7 @@ def suggest_address(word: str, before: str | None = None) -> str | None:
 
 def suggest_lines(words: Sequence[str]) -> str | None:
     """The suggestion for a line that begins with several addresses, such as ``192.0.2.1, 192.0.2.2``."""
-    found = [one for one in (*re.split("[,;]", words[0]), *words[1:2]) if parse_address(one.partition("/")[0])]
+    found = [word for word in (*re.split("[,;]", words[0]), *words[1:2]) if parse_address(word.partition("/")[0])]
     return "write each address on a line of its own" if len(found) > 1 else None
 
 

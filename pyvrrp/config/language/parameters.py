@@ -9,11 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final
-
-if TYPE_CHECKING:
-    from random import Random
-
+from random import Random
+from typing import Final
 
 # Compiled when first used, not when the daemon starts: few files have parameters.
 REFERENCE: Final = r"(?a)\$\{([A-Za-z_]\w*)((?: +\w+)*)\}|\$([A-Za-z_]\w*)(?=[ \t,)]|$)"
@@ -62,7 +59,7 @@ class Parameters:
     """Seed for ``${_RANDOM}``."""
     random: Random | None = None
     directory: str = ""
-    """Value of ``${_PWD}``: the directory of the present file."""
+    """Value of ``${_PWD}``: the directory of the current file."""
     defined: dict[str, Definition] = field(default_factory=dict)
 
     def define(self, name: str, value: str, where: str, lines: list[str] | None = None) -> None:
@@ -119,8 +116,6 @@ def _random(parameters: Parameters, arguments: list[str]) -> str | None:
     if len(arguments) > 2 or not all(number.isdigit() and len(number) < 10 for number in arguments):
         return None
     if parameters.random is None:
-        from random import Random
-
         parameters.random = Random(parameters.seed)
     low = int(arguments[0]) if arguments else 0
     high = int(arguments[1]) if len(arguments) > 1 else RANDOM_MAX

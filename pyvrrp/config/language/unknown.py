@@ -20,7 +20,7 @@ SEARCHES_MAX: Final = 300
 """Maximum number of unknown keywords with a suggestion, because the search is slow."""
 
 MERGE_MARKS: Final = frozenset({"<<<<<<<", "|||||||", "=======", ">>>>>>>"})
-"""The words that git writes between two versions of a text."""
+"""Git's merge conflict markers."""
 UNNECESSARY: Final = frozenset({"nat_mask", "net_mask"})
 """Keywords of old versions that nothing needs any more."""
 REMOVED: Final[Mapping[str, str]] = {
@@ -59,7 +59,7 @@ class UnknownKeywords:
         where = f"of {block}" if path != ROOT else "outside of a block"
         message = f"`{word}` is not a keyword {where}"
         if word in MERGE_MARKS:
-            message = f"`{word}` is the mark of a merge"
+            message = f"`{word}` is a merge conflict marker"
         invisible = [letter for letter in word if not letter.isprintable() or letter.isspace()]
         if {*invisible} <= {" ", "\t"} and invisible:  # only quotes can keep them in a word
             message, suggestion = f"`{word}` {QUOTED}", "delete the quotes"
@@ -68,7 +68,7 @@ class UnknownKeywords:
             message = f"there is an invisible character before or in `{''.join(c for c in word if c not in invisible)}`"
             suggestion = f"delete the {' and the '.join(names)} and use spaces"
             if "\x1b" in invisible:
-                suggestion = "copy the text again, without the colours of the terminal"
+                suggestion = "copy the text again, without the colors of the terminal"
         if suggestion is None and self.searches < SEARCHES_MAX:
             self.searches += 1
             suggestion = _suggest(word, path)

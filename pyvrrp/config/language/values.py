@@ -52,7 +52,7 @@ T = TypeVar("T")
 
 
 def fill(cls: type[T], statements: Iterable[Statement], **given: Any) -> T | None:
-    """Make an object of `cls` from the statements for which it has fields.
+    """Create an instance of `cls` from the statements for which it has fields.
 
     The last use of a keyword counts, and `given` overrides all. Returns None if there is no value for any field, or
     none for a field without a default.

@@ -11,13 +11,13 @@ from typing import Final
 
 BLANKS: Final = " \t\r\n\f\v"
 CODE = re.compile(r'(?:[^"\\#!]+|\\.|\\$|"(?:[^"\\]|\\.|\\$)*(?:"|$))*+')
-"""The text before the comment. ``#`` and ``!`` begin none after a backslash or in double quotes."""
+"""The text before the comment. ``#`` and ``!`` start no comment after a backslash or in double quotes."""
 ESCAPED = re.compile(r"\\.")
 UNQUOTED_MARK = re.compile(r'"(?:[^"\\]|\\.)*(?:"|\\?$)|\\([#!])|\\.')
 """``\\#`` and ``\\!`` outside of double quotes, where the backslash is removed."""
 QUOTED: Final = r'"[^"]*(?:"|$)'
 PLACEHOLDER: Final = r"\$\{[^{}]*\}|\{\{[^{}]*\}\}|\{%[^{}]*%\}"
-"""Where a program should have written a value: ``${NAME}``, ``{{ name }}``, ``{% if name %}``."""
+"""A template placeholder that was not filled in: ``${NAME}``, ``{{ name }}``, ``{% if name %}``."""
 PIECE = re.compile(rf'(?:{PLACEHOLDER}|[^{{}}"]|{QUOTED})+|[{{}}]')
 WORD = re.compile(r'"([^"]*)("?)|[^ \t\r\n\f\v"]+')
 

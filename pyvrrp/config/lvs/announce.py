@@ -29,7 +29,7 @@ class AnnounceReader:
         """The instance of each virtual address."""
         self._uses = uses
         self._problems = problems
-        self._known: dict[Address, tuple[AnnouncedAddress, ServiceKey]] = {}
+        self._announced: dict[Address, tuple[AnnouncedAddress, ServiceKey]] = {}
 
     def read(self, block: Statement, server: VirtualServer) -> VirtualServer:
         """The virtual server with its announced addresses."""
@@ -97,7 +97,7 @@ class AnnounceReader:
             suggestion = "use it either with VRRP or with `announce`"
             self._problems.error(line.line, message, "it is not announced", suggestion=suggestion)
             return False
-        known, other = self._known.setdefault(ip, (address, server.key))
+        known, other = self._announced.setdefault(ip, (address, server.key))
         if known != address:
             message = f"virtual server {other} announces {known}"
             suggestion = "write the same address, length and interface in all virtual servers"

@@ -31,7 +31,7 @@ def build_tls(block: Statement) -> TlsFiles:
 
 
 FORMS: Final = {"path": r"(?s)/.*|https?:.*|\*", "virtualhost": r"[^/]*"}
-"""What web servers accept."""
+"""The syntax that web servers accept."""
 
 
 def build_urls(block: Statement, own: Values, inherited: Values, outer: Values, problems: Problems) -> tuple[Url, ...]:

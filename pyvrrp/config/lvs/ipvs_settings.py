@@ -19,7 +19,7 @@ from pyvrrp.net import Address
 
 TIMEOUTS: Final = ("tcp", "tcpfin", "udp")
 TIMEOUT_MAX: Final = 31 * 86400
-"""Maximum value of a time-out, in seconds."""
+"""Maximum value of a timeout, in seconds."""
 SYNC_NUMBERS: Final[Mapping[str, tuple[int, int]]] = {
     "id": (0, 255),
     "maxlen": (1, 65507),
@@ -56,7 +56,7 @@ def read_sync_daemon(statements: Iterable[Statement], problems: Problems) -> Syn
     words, interface = line.words, line.words[1]
     if len(interface.encode(errors="surrogateescape")) > IFNAME_MAX:
         message = f"`{interface}` is too long for an interface name (maximum: {IFNAME_MAX})"
-        problems.error(line.line, message, "no connections are synchronised", word=1)
+        problems.error(line.line, message, "no connections are synchronized", word=1)
         return None
     found: dict[str, Any] = {}
     start = 2
@@ -123,7 +123,7 @@ def resolve_sync_daemon(
     )
     suggestion = did_you_mean(daemon.instance, instances)
     message = f"vrrp_instance {daemon.instance} of lvs_sync_daemon does not exist"
-    problems.add(line, Severity.ERROR, message, "no connections are synchronised", word=1, suggestion=suggestion)
+    problems.add(line, Severity.ERROR, message, "no connections are synchronized", word=1, suggestion=suggestion)
     return replace(definitions, ipvs=replace(ipvs, lvs_sync_daemon=None))
 
 

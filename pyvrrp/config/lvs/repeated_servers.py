@@ -1,4 +1,4 @@
-"""Remembers real servers, so that those with the same block and surroundings are copied instead of read."""
+"""Caches real servers, so that those with the same block and context are copied instead of read."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.net import Address
 
 
-class _Known(NamedTuple):
+class _Cached(NamedTuple):
     block: BlockPattern
     inherited: Values
     """The values of the virtual server."""
@@ -28,14 +28,14 @@ class _Known(NamedTuple):
 class RepeatedServers:
     """The last real server of each pattern."""
 
-    _known: dict[int, _Known] = field(default_factory=dict)
+    _cache: dict[int, _Cached] = field(default_factory=dict)
     """By the identity of the pattern."""
 
     def find(self, block: Statement, inherited: Values, method: Method, endpoint: Endpoint) -> ServerPattern | None:
         """The pattern of which the server at this endpoint is a copy; None if the block must be read."""
         if not isinstance(block, RepeatedBlock):
             return None
-        known = self._known.get(id(block.pattern))
+        known = self._cache.get(id(block.pattern))
         if (
             known is None
             or known.method != method
@@ -47,7 +47,7 @@ class RepeatedServers:
         return known.server
 
     def add(self, block: Statement, inherited: Values, method: Method, server: RealServer) -> None:
-        """Remember a server that was read without problems, if others can be like it."""
+        """Cache a server that was read without problems, if it can serve as a pattern."""
         if not isinstance(block, RepeatedBlock) or server.tracked_checks:  # these depend on earlier blocks
             return
         try:
@@ -55,4 +55,4 @@ class RepeatedServers:
         except ValueError:
             return
         kind = type(server.endpoint.address)
-        self._known[id(block.pattern)] = _Known(block.pattern, inherited, method, kind, pattern)
+        self._cache[id(block.pattern)] = _Cached(block.pattern, inherited, method, kind, pattern)

@@ -1,6 +1,6 @@
 """Changes the real servers of virtual servers: the block server_changes, and `pyvrrp server`.
 
-A change says how a server is to be, not what to do. So it can be applied again and again, and the order of the lines
+A change describes the desired state of a server. So it is idempotent, and the order of the lines
 does not matter. The last line about a server counts.
 """
 
@@ -43,7 +43,7 @@ def read_changes(
             found[change.server, change.virtual_server] = line, change
     changes = []
     # Removals come last, because a virtual server needs a real server at any time.
-    for line, change in sorted(found.values(), key=lambda one: one[1].weight is None):
+    for line, change in sorted(found.values(), key=lambda entry: entry[1].weight is None):
         try:
             virtual_servers = apply_changes(virtual_servers, (change,))
         except ChangeError as error:
@@ -65,7 +65,10 @@ def _lines(root: Statement) -> Iterator[Statement]:
 
 
 def parse_change(words: list[str]) -> ServerChange:
-    """Read ``ADDRESS:PORT weight N VIRTUAL_SERVER`` or ``ADDRESS:PORT removed VIRTUAL_SERVER``. ChangeError."""
+    """Read ``ADDRESS:PORT weight N VIRTUAL_SERVER`` or ``ADDRESS:PORT removed VIRTUAL_SERVER``.
+
+    Raises ChangeError if the line is not valid.
+    """
     try:
         server = Endpoint.parse(words[0])
     except ValueError as error:
@@ -88,10 +91,10 @@ def format_change(change: ServerChange) -> str:
 def apply_changes(
     virtual_servers: tuple[VirtualServer, ...], changes: Iterable[ServerChange]
 ) -> tuple[VirtualServer, ...]:
-    """The virtual servers with these changes. ChangeError if one is not possible."""
+    """The virtual servers with these changes. Raises ChangeError if one is not possible."""
     changed = list(virtual_servers)
     for change in changes:
-        place = next((at for at, virtual in enumerate(changed) if _is_meant(virtual.key, change)), None)
+        place = next((at for at, virtual in enumerate(changed) if _applies_to(virtual.key, change)), None)
         if place is None:
             raise ChangeError(f"there is no virtual server {change.virtual_server}")
         virtual = changed[place]
@@ -99,7 +102,7 @@ def apply_changes(
     return tuple(changed)
 
 
-def _is_meant(key: ServiceKey, change: ServerChange) -> bool:
+def _applies_to(key: ServiceKey, change: ServerChange) -> bool:
     """Whether the change is for this virtual server. A firewall mark can have one for each address family."""
     same_family = not key.fwmark or key.family == family(change.server.address)
     return same_family and str(key) == change.virtual_server
@@ -114,7 +117,10 @@ def _changed(virtual: VirtualServer, change: ServerChange) -> tuple[RealServer, 
         return others
     if len(others) == len(servers):
         return (*servers, _new_server(virtual, change.server, weight))
-    return tuple(replace(one, weight=weight) if one.endpoint == change.server else one for one in servers)
+    return tuple(
+        replace(real_server, weight=weight) if real_server.endpoint == change.server else real_server
+        for real_server in servers
+    )
 
 
 def _new_server(virtual: VirtualServer, endpoint: Endpoint, weight: int) -> RealServer:

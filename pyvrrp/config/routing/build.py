@@ -44,7 +44,9 @@ class Routing:
         lines: list[tuple[str | None, VirtualAddress | Route | Rule]] = [(a.dev, a) for a in self.static_ipaddress]
         lines += [(route.dev, route) for route in self.static_routes]
         lines += [(rule.iif, rule) for rule in self.static_rules]
-        return tuple(dict.fromkeys(dev for dev, one in lines if dev and one.track and one.track_group in groups))
+        return tuple(
+            dict.fromkeys(dev for dev, static in lines if dev and static.track and static.track_group in groups)
+        )
 
 
 class RoutingReader:

@@ -157,7 +157,7 @@ def key_value(written: str) -> bytes | str:
 # ---- Reads keys of auth_hmac from files (``key 1 file:/etc/keepalived/key``).
 
 ReadKey: TypeAlias = Callable[[str], tuple[str, bool] | str]
-"""Reads a file. Returns its text and whether other users than its owner can read it, or an error message."""
+"""Reads a file. Returns its text and whether users other than its owner can read it, or an error message."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -28,7 +28,7 @@ def check_instances(instances: Iterable[VrrpInstance], lines: Mapping[str, Line]
     instances = tuple(instances)
     holders: dict[tuple[Address, str], str] = {}
     sharing: str | None = None
-    virtual = {one.address for instance in instances for one in instance.addresses}
+    virtual = {vip.address for instance in instances for vip in instance.addresses}
     for instance in instances:
         line = lines[instance.name]
         password = instance.authentication.password if instance.authentication else b""
@@ -44,15 +44,15 @@ def check_instances(instances: Iterable[VrrpInstance], lines: Mapping[str, Line]
             effect = "the address of the interface is used"
             suggestion = "on each director, write an address that only this machine has"
             problems.add(line, Severity.WARNING, message, effect, suggestion=suggestion)
-        for peer in (one for one in instance.unicast_peer if one in virtual):
+        for peer in (peer for peer in instance.unicast_peer if peer in virtual):
             message = f"{instance.name} has the virtual address {peer} as unicast_peer"
-            effect = "a MASTER sends its advertisements to itself, and both directors become MASTER"
+            effect = "a MASTER sends its advertisements to itself, and both directors become MASTER (split brain)"
             suggestion = "write the other director's own address"
             problems.add(line, Severity.WARNING, message, effect, suggestion=suggestion)
         options = instance.options
         if options is not None and options.dhcp_address is not None:
             provider = options.dhcp_address.interface
-            users = [one.name for one in instances if one.interface == provider]
+            users = [instance.name for instance in instances if instance.interface == provider]
             if users:
                 message = f"{provider} belongs to the dhcp_address of {instance.name}, and {users[0]} uses it, too"
                 problems.error(line, message, f"{users[0]} receives nothing on {provider}")

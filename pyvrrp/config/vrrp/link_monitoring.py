@@ -44,9 +44,9 @@ def limit_link_delays(
     port can need half a minute until it forwards packets.
     """
     limits: dict[str, int] = {}
-    for one in instances:
-        limit = max(0, (one.down_timer_adverts - 1) * one.advert_int - MILLISECOND)
-        limits[one.interface] = min(limit, limits.get(one.interface, limit))
+    for instance in instances:
+        limit = max(0, (instance.down_timer_adverts - 1) * instance.advert_int - MILLISECOND)
+        limits[instance.interface] = min(limit, limits.get(instance.interface, limit))
     blocks = [block for block in reversed(root.children) if block.word == DELAYS]
     places = {line.word: line.line for block in blocks for line in reversed(block.children)}
     fitting = []

@@ -19,7 +19,9 @@ def read_options(block: Statement, problems: Problems) -> InstanceOptions | None
         found = _check_dhcp(found, found.dhcp_address, block, problems)
     effect = "is started, which fails if it does not exist"
     lines = [child for child in block.children if child.word == "run_unit" and len(child.words) > 1]
-    units = dict.fromkeys(read_unit(one.line, one.word, one.words[1], effect, problems) for one in lines)
+    units = dict.fromkeys(
+        read_unit(statement.line, statement.word, statement.words[1], effect, problems) for statement in lines
+    )
     return found if found is None or not units else replace(found, run_unit=tuple(units))
 
 

@@ -55,10 +55,10 @@ def build_sync_groups(
             problems.error(block.line, message, "it is ignored", suggestion=suggestion, minor=members is not None)
             continue
         if len(found) == 1:
-            # Such a group can be useful for its scripts, mails and trackers.
+            # Such a group can be useful for its scripts, emails and trackers.
             is_used = any(child.word not in ("group", *WEIGHTS) for child in block.children)
             severity = Severity.NOTICE if is_used else Severity.WARNING
-            message, effect = f"sync group {name} has only one member", "there is nothing to synchronise"
+            message, effect = f"sync group {name} has only one member", "there is nothing to synchronize"
             problems.add(block.line, severity, message, effect, kind=ProblemClass.GENERAL, harmless=is_used, minor=True)
         values = scalars(block)
         group = SyncGroup(

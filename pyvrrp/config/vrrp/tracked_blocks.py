@@ -111,7 +111,7 @@ def read_track_unit(block: Statement, name: str, problems: Problems) -> TrackUni
 
 
 def read_unit(line: Line, keyword: str, written: str, effect: str, problems: Problems) -> str:
-    """The full name of a unit of systemd. Report a name that no unit can have; `effect` follows the full name."""
+    """The full name of a systemd unit. Report a name that no unit can have; `effect` follows the full name."""
     full = unit_name(written)
     start, _, kind = written.rpartition(".")
     file, name = "/" in written, written.rpartition("/")[2].strip(PUNCTUATION)
@@ -123,7 +123,7 @@ def read_unit(line: Line, keyword: str, written: str, effect: str, problems: Pro
         message = f"`{written}` is not the name of a unit"
         suggestion = f"write `{keyword} {name}`" if name != written else None
     elif full != written and start and (meant := nearest(kind, UNIT_TYPES.split("|"))) is not None:
-        message, suggestion = f"`{kind}` is not a type of units", f"did you mean `{keyword} {start}.{meant}`?"
+        message, suggestion = f"`{kind}` is not a unit type", f"did you mean `{keyword} {start}.{meant}`?"
     if message is not None:
         problems.add(line, Severity.WARNING, message, f"{full} {effect}", word=1, suggestion=suggestion)
     return full

@@ -61,20 +61,20 @@ def definitions(
     `made` has the valid ones, by field of `Config`.
     """
     values = {
-        (kind.defined_by, one.name): one
+        (kind.defined_by, definition.name): definition
         for kind in TRACKER_KINDS.values()
-        for one in reversed(made.get(kind.definitions, ()))
+        for definition in reversed(made.get(kind.definitions, ()))
     }
     found: dict[str, dict[str, Definition]] = {block: {} for block in DEFINED_BY.values()}
     for position, child in enumerate(root.children):
         block = OLD.get(child.word, child.word)
         if block not in found or len(child.words) < 2:
             continue
-        one = values.get((block, child.words[1]))
+        tracked = values.get((block, child.words[1]))
         definition = Definition(position, usable=False)
-        if one is not None:
-            reserved = isinstance(one, BfdInstance) and not one.vrrp
-            definition = Definition(position, one.weight, one.reverse, reserved=reserved)
+        if tracked is not None:
+            reserved = isinstance(tracked, BfdInstance) and not tracked.vrrp
+            definition = Definition(position, tracked.weight, tracked.reverse, reserved=reserved)
         found[block].setdefault(child.words[1], definition)
     return found
 

@@ -22,22 +22,24 @@ from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 def with_unit_checks(
     instances: Iterable[VrrpInstance], groups: Iterable[SyncGroup], defined: Mapping[str, Iterable[Any]]
 ) -> tuple[VrrpInstance, ...]:
-    """Note which trackers check a unit of the instance or its sync group. `defined`: what is tracked, by field of
+    """Record which trackers check a unit of the instance or its sync group. `defined`: what is tracked, by field of
     `Config`."""
     group_options = {member: group.options for group in groups for member in group.members}
     merged = []
     for instance in instances:
         options = (instance.options, group_options.get(instance.name))
-        units = [unit for one in options if one is not None for unit in one.run_unit]
+        units = [unit for block_options in options if block_options is not None for unit in block_options.run_unit]
         if units:
             checks = {
-                (kind, one.name)
+                (kind, definition.name)
                 for kind in (Tracker.SCRIPT, Tracker.PROCESS, Tracker.UNIT)
-                for one in defined.get(TRACKER_KINDS[kind].definitions, ())
-                if any(_checks_unit(one, unit) for unit in units)
+                for definition in defined.get(TRACKER_KINDS[kind].definitions, ())
+                if any(_checks_unit(definition, unit) for unit in units)
             }
-            tracked = ((kind, one.name) for kind, one in instance.tracked if not one.reverse)
-            instance = replace(instance, unit_checks=tuple(one for one in tracked if one in checks), runs_unit=True)
+            tracked = ((kind, track.name) for kind, track in instance.tracked if not track.reverse)
+            instance = replace(
+                instance, unit_checks=tuple(tracker for tracker in tracked if tracker in checks), runs_unit=True
+            )
         merged.append(instance)
     return tuple(merged)
 

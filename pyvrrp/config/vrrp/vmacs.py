@@ -39,7 +39,7 @@ class DeviceRequest:
 
 @dataclass(slots=True)
 class DeviceNames:
-    """Chooses names for devices, and remembers them."""
+    """Allocates unique names for devices."""
 
     prefix: str = "vrrp"
     address_prefix: str = "vrrp"

@@ -32,13 +32,13 @@ def drop_owner_weights(
     changes: dict[str, Any] = {}
     for kind in Tracker:
         lines: tuple[Tracked, ...] = getattr(group, kind)
-        for one in lines:
-            if one.weight:
+        for track in lines:
+            if track.weight:
                 fixed = f"{owner.name} has priority {owner.priority}, which never changes"
-                message = f"{kind} {one.name} has a weight, but {fixed}"
+                message = f"{kind} {track.name} has a weight, but {fixed}"
                 problems.warning(block.line, message, "the weight is ignored", minor=True)
         if lines:
-            changes[kind] = tuple(replace(one, weight=0) for one in lines)
+            changes[kind] = tuple(replace(track, weight=0) for track in lines)
     return replace(group, **changes)
 
 
@@ -71,20 +71,20 @@ def _without_weights(instance: VrrpInstance, reason: str, block: Statement, prob
     for kind in (Tracker.INTERFACE, Tracker.SCRIPT, Tracker.FILE, Tracker.BFD):
         lines: tuple[Tracked, ...] = getattr(instance, kind)
         kept = []
-        for one in lines:
-            if not one.weight:
-                kept.append(one)
+        for track in lines:
+            if not track.weight:
+                kept.append(track)
                 continue
             effect = "the line is ignored"
             if kind is Tracker.INTERFACE:
                 effect = "the weight is kept"
-                kept.append(one)
-            elif kind is Tracker.FILE and one.weight == DEFAULT_FILE_WEIGHT:
+                kept.append(track)
+            elif kind is Tracker.FILE and track.weight == DEFAULT_FILE_WEIGHT:
                 effect = "weight 0 is used: a number other than 0 puts the instance into FAULT"
-                kept.append(replace(one, weight=0))
-            is_tracked = bool(kept) and kept[-1].name == one.name
+                kept.append(replace(track, weight=0))
+            is_tracked = bool(kept) and kept[-1].name == track.name
             suggestion = f"move {kind} to the sync group, or write weight 0" if "others" in reason else None
-            message = f"{kind} {one.name} of {instance.name} has a weight, but {reason}"
+            message = f"{kind} {track.name} of {instance.name} has a weight, but {reason}"
             problems.warning(last_line(block, kind), message, effect, suggestion=suggestion, minor=is_tracked)
         if len(kept) != len(lines) or tuple(kept) != lines:
             changes[kind] = tuple(kept)
@@ -98,17 +98,17 @@ def _merge(instance: VrrpInstance, group: SyncGroup, block: Statement, problems:
         theirs: tuple[Tracked, ...] = getattr(group, kind)
         if not theirs:
             continue
-        lines = {one.name: one for one in ours}
-        for one in theirs:
-            is_own = kind is Tracker.INTERFACE and one.name == instance.interface
-            if one.name in lines or is_own:
-                message = f"{group.name} and its member {instance.name} both track {one.name}"
+        lines = {track.name: track for track in ours}
+        for track in theirs:
+            is_own = kind is Tracker.INTERFACE and track.name == instance.interface
+            if track.name in lines or is_own:
+                message = f"{group.name} and its member {instance.name} both track {track.name}"
                 # keepalived reports only interfaces.
                 class_ = ProblemClass.GENERAL if kind is Tracker.INTERFACE else ProblemClass.OK
                 problems.warning(
                     last_line(block, kind), message, "the weight in the group is used", kind=class_, minor=True
                 )
             if not is_own:  # the interface of the instance is always tracked
-                lines[one.name] = one
+                lines[track.name] = track
         changes[kind] = tuple(lines.values())
     return replace(instance, **changes) if changes else instance  # type: ignore[arg-type]

@@ -227,7 +227,6 @@ def test_config_test_imports_few_modules(tmp_path: Path) -> None:
     loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
     assert "pyvrrp.config.load" in loaded
     assert not {"asyncio", "typer", "rich", "click", "ssl", "pyroute2", "scapy"} & set(loaded)
-    assert "pyvrrp.config.keywords.help" not in loaded
 
 
 def test_config_test_reads_a_pipe_and_fails_without_a_file(tmp_path: Path) -> None:

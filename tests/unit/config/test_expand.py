@@ -272,7 +272,7 @@ class ClosedDirectory(MemoryFiles):
 def test_a_compressed_file_is_not_read() -> None:
     """It can be an old copy beside the files that are included."""
     packed = gzip.compress(b"use_pid_dir")
-    reason = "it is compressed (gzip): unpack it before"
+    reason = "it is compressed (gzip): decompress it first"
     files = MemoryFiles({MAIN: "include /d/*\n", "/d/a": packed, "/packed": packed})
     (problem,) = expand(MAIN, files, "host", {}).problems
     assert (problem.message, problem.damage) == (f"/d/a cannot be included: {reason}", False)

@@ -59,7 +59,7 @@ def test_blocks_of_keywords_and_of_data() -> None:
         ),
         ("track_script {\ncheck,\n}", "vrrp_script check, does not exist", "write `check`"),
         ("native_ipv6", "this address is IPv4, but native_ipv6 has made", "delete native_ipv6, on both directors"),
-        ("=======", "`=======` is the mark of a merge", "two versions were merged"),
+        ("=======", "`=======` is a merge conflict marker", "two versions were merged"),
         ("priority @PRIORITY@", "`@PRIORITY@` was not filled in: this file is a template", "write the value"),
         ("priority <%= @priority %>", "`<%= @priority %>` was not filled in", "write the value"),
         ("priority [[ .Priority ]]", "`[[ .Priority ]]` was not filled in", "write the value"),
@@ -276,7 +276,7 @@ def test_text_after_an_unclosed_quote_is_ignored_up_to_the_end_of_the_line() -> 
         ("global_defs {\ndelay_loop 6\n}\n", "`delay_loop` belongs in"),
         ("global_defs {\ndelay_lop 6\n}\n", "did you mean `delay_loop` (in"),
         ("\u00a0\n", "delete the no-break space (U+00A0)"),
-        ("\x1b[32m# a comment\x1b[0m\n", "without the colours of the terminal"),
+        ("\x1b[32m# a comment\x1b[0m\n", "without the colors of the terminal"),
         ("global_defs {\nrouter\u200b_id x\n}\n", "delete the zero width space (U+200B)"),
     ],
 )
