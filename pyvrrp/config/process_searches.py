@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Sequence
+from itertools import pairwise
 from typing import Final, NamedTuple
 
 GREPS: Final = ("grep", "egrep", "fgrep")
@@ -66,7 +67,8 @@ def options_of(words: Sequence[str]) -> str:
 
 
 def operands_of(words: Sequence[str]) -> list[str]:
-    return [word for word in words[1:] if not word.startswith("-")]
+    """The words of a command that are neither options nor the numbers for those of grep."""
+    return [word for before, word in pairwise(words) if word[:1] != "-" and before not in ("-m", "-A", "-B", "-C")]
 
 
 def matches(pattern: str, text: str, options: str = "") -> bool:
@@ -90,7 +92,8 @@ def finds_itself(script: str, own: Process | None) -> Search | None:
         return None
     processes = [] if own is None else [Process(own.name[:_NAME_MAX], own.command)]
     for stages in pipelines(script, "ps|pgrep|killall"):
-        if (found := _search(stages, processes)) is not None:
+        # Many scripts look for the daemon in order to stop it. That is not their check.
+        if (found := _search(stages, processes)) is not None and "keepalived" not in found.pattern:
             return found
     return None
 

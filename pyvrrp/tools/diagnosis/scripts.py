@@ -36,7 +36,7 @@ _SHELL: Final = r"(?:ba|da|a|k|z)?sh"
 _SHELL_SCRIPT: Final = rf"#!.*\b{_SHELL}\b"
 _BY_ENV: Final = r"#! *\S*/env +(?:-S *)?(\w[\w.+-]*)(?!\S)"
 _SERVICE_PATH: Final = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
-_OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
+_OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|pidof|ps +-C|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
 """Commands that can notice a dead service although a search for its process cannot."""
 _SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
 

@@ -29,6 +29,8 @@ CASES = [
     ("check-NAME.sh", COUNT % "ps -ef | grep -w NAME | grep -v grep | wc -l", True),
     ("check_NAME.sh", COUNT % "ps -ef | grep 'NAME: master' | grep -v grep | wc -l", False),
     ("check_NAME.sh", COUNT % "ps -C NAME --no-header | wc -l", False),
+    ("alive.sh", COUNT % "ps -ef | grep -v grep | grep -m 1 NAME | wc -l", False),
+    ("keepalived.sh", STATUS % "daemon=$(pgrep -f keepalived)\npgrep -x NAME", False),
     ("check_NAME.sh", COUNT % "ps -e | grep NAME | wc -l", True),
     ("NAME/alive.sh", COUNT % "ps -eo comm | grep NAME | wc -l", False),
     ("alive.sh", "#!/bin/sh\n[ $(ps -ef | grep NAME | wc -l) -gt 1 ]\n", False),
