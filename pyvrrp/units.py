@@ -17,7 +17,7 @@ CENTISECOND: Micros = 10_000
 SECOND: Micros = 1_000_000
 MINUTE: Micros = 60 * SECOND
 HANDOVER_LIMIT: Micros = 5 * SECOND
-"""How long a worker waits for the one that takes over from it. Then it continues to work."""
+"""How long a worker waits for its replacement to take over. After this timeout, it resumes its work."""
 
 
 def seconds(duration: Micros) -> float:

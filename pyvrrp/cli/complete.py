@@ -11,10 +11,10 @@ from pyvrrp.observe.control import OVERVIEW, SERVICES, SOCKET_DIRECTORY
 from pyvrrp.observe.selection import PARTS, find_daemon, names
 from pyvrrp.observe.status import Status
 
-_ANSWER_TIMEOUT: Final = 0.4
-"""Time limit for the answer of each daemon, in seconds."""
-_LIMIT: Final = 1.0
-"""Time limit for everything, in seconds."""
+_ANSWER_TIMEOUT_SECONDS: Final = 0.4
+"""For the answer of each daemon."""
+_TOTAL_TIMEOUT_SECONDS: Final = 1.0
+"""For the whole completion."""
 
 
 class Completer(Protocol):
@@ -36,28 +36,38 @@ def complete_subjects(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """For `pyvrrp events`: the names that begin like this."""
-    return [name for name in dict.fromkeys(_ask(names, socket, netns, directory)) if name.startswith(incomplete)]
+    return [
+        name for name in dict.fromkeys(_query_names(names, socket, netns, directory)) if name.startswith(incomplete)
+    ]
 
 
 def complete_electors(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """The sync groups, and the instances without one, that begin like this."""
-    return [name for name in _ask(_electors, socket, netns, directory, OVERVIEW) if name.startswith(incomplete)]
+    return [
+        name
+        for name in _query_names(_failover_names, socket, netns, directory, OVERVIEW)
+        if name.startswith(incomplete)
+    ]
 
 
 def complete_servers(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """The real servers that begin like this."""
-    return [name for name in _ask(_real_servers, socket, netns, directory) if name.startswith(incomplete)]
+    return [name for name in _query_names(_real_servers, socket, netns, directory) if name.startswith(incomplete)]
 
 
 def complete_virtual_servers(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """The virtual servers that begin like this."""
-    return [name for name in _ask(_virtual_servers, socket, netns, directory, SERVICES) if name.startswith(incomplete)]
+    return [
+        name
+        for name in _query_names(_virtual_servers, socket, netns, directory, SERVICES)
+        if name.startswith(incomplete)
+    ]
 
 
 def _virtual_servers(status: Status) -> list[str]:
@@ -72,27 +82,29 @@ def _real_servers(status: Status) -> list[str]:
     )
 
 
-def _electors(status: Status) -> list[str]:
+def _failover_names(status: Status) -> list[str]:
     if status.vrrp is None:
         return []
     alone = (instance.name for instance in status.vrrp.instances if instance.sync_group is None)
     return [*(group.name for group in status.vrrp.sync_groups), *alone]
 
 
-def _ask(
+def _query_names(
     choose: Callable[[Status], list[str]], socket: str | None, netns: str | None, directory: str, part: str = ""
 ) -> list[str]:
     """The names in that part of the daemon's status; none if there is no answer."""
     try:
-        with _time_limit(_LIMIT):
-            found = find_daemon(path=socket, netns=netns, directory=directory, timeout=_ANSWER_TIMEOUT, part=part)
+        with _timeout(_TOTAL_TIMEOUT_SECONDS):
+            found = find_daemon(
+                path=socket, netns=netns, directory=directory, timeout=_ANSWER_TIMEOUT_SECONDS, part=part
+            )
             return choose(found.status)
     except Exception:  # a message would disturb the command line that the user is typing
         return []
 
 
 @contextmanager
-def _time_limit(seconds: float) -> Iterator[None]:
+def _timeout(seconds: float) -> Iterator[None]:
     """Raise TimeoutError in the body after this time."""
 
     def stop(_number: int, _frame: object) -> None:

@@ -30,12 +30,12 @@ if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON
 
 
-_EVERY: Final = 1.0
-"""Seconds between two readings of the number of connections."""
+_POLL_SECONDS: Final = 1.0
+"""How often the number of connections is read."""
 _STATELESS: Final = ("UDP", "FWM")
 """Protocols of virtual servers for which IPVS may count no active connections."""
-_SILENT: Final = 5
-"""After so many seconds without packets, a UDP client has ended."""
+_UDP_IDLE_SECONDS: Final = 5
+"""A UDP client counts as finished after this time without packets."""
 
 Show = Callable[[int], None]
 """Shows the number of remaining connections."""
@@ -54,7 +54,7 @@ def drain(
     say(f"{name} gets no new connections{where} until you run: pyvrrp undrain {quote(name)}")
     if result.get("others"):
         only = f" --from {quote(virtual_server)}" if virtual_server else ""
-        say(f"Other directors do not know this. Run the same command there: pyvrrp drain {quote(name)}{only}")
+        say(f"The drain applies only to this director. Run it on the others too: pyvrrp drain {quote(name)}{only}")
     warn_of_lost_services(result["alone"])
     if result["persistence"]:
         print_error(
@@ -86,7 +86,7 @@ def drain_director(*, wait: Micros | None, socket: str | None, netns: str | None
         if instance.state == State.MASTER.name:
             advice = f"To hand over its addresses: pyvrrp failover {quote(instance.name)}"
             print_error(f"{instance.name} is still MASTER here", 0, advice)
-    return _wait_for_silence(found.path, [str(text) for text in names], wait)
+    return _wait_until_idle(found.path, [str(text) for text in names], wait)
 
 
 @prints_errors
@@ -99,7 +99,7 @@ def undrain(server: str | None, *, virtual_server: str | None = None, socket: st
     condition = "" if server else ", if its virtual servers have their quorum"
     say(f"{name} gets new connections again{where}{condition}" if ended else f"{name} was not drained{where}")
     if server and ended and _has_instances(socket, netns):
-        say("Other directors do not know this. If it is drained there, run the same command there")
+        say("This applies only to this director. If it is drained on others, run the same command there")
     return 0
 
 
@@ -111,15 +111,16 @@ def _has_instances(socket: str | None, netns: str | None) -> bool:
         return False
 
 
-def _wait_for_silence(path: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
+def _wait_until_idle(path: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
     """Wait until no packet arrives for a second, for `limit` at most. None: measure once.
 
-    IPVS keeps the connections that have moved to other directors until they time out. So their number says nothing.
+    IPVS keeps the connections that have moved to other directors until they time out. So the packets are counted, not
+    the connections.
     """
     before = _packets(read_status(path, part=SERVICES), virtual_servers)
     end = time.monotonic() + seconds(limit or 0)
     while True:
-        time.sleep(_EVERY)
+        time.sleep(_POLL_SECONDS)
         now = _packets(read_status(path, part=SERVICES), virtual_servers)
         left, before = now - before, now
         if not left or time.monotonic() >= end:
@@ -147,7 +148,7 @@ def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micro
     if left and limit:
         with _progress(left) as show:
             while left and (rest := end - time.monotonic()) > 0:
-                time.sleep(min(_EVERY, rest))
+                time.sleep(min(_POLL_SECONDS, rest))
                 left = _active(read_status(path, part=named(server)), server, virtual_servers)
                 show(left)
     say(f"Active connections of {server}: {left}")
@@ -170,11 +171,11 @@ def _wait_for_stateless(path: str, server: str, virtual_servers: Collection[str]
     if before is None:
         return None
     while True:
-        time.sleep(_EVERY)
+        time.sleep(_POLL_SECONDS)
         now = _stateless_packets(read_status(path, part=named(server)), server, virtual_servers) or before
         arrived, before = now - before, now
         silent = 0 if arrived else silent + 1
-        if silent >= _SILENT or time.monotonic() >= end:
+        if silent >= _UDP_IDLE_SECONDS or time.monotonic() >= end:
             return arrived
 
 

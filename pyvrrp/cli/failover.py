@@ -6,9 +6,8 @@ from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.show import REFUSED, print_error, say
-from pyvrrp.observe.control import (
-    OVERVIEW,
-)
+from pyvrrp.daemon.commands import describe_known
+from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 
@@ -19,8 +18,6 @@ def _status(socket: str | None, netns: str | None) -> Status:
 
 def _only_name(status: Status) -> str:
     """The only sync group, or the only instance. CommandFailedError if there are several that change separately."""
-    from pyvrrp.daemon.commands import describe_known
-
     names = dict.fromkeys(instance.sync_group or instance.name for instance in status.instances)
     if len(names) == 1:
         return next(iter(names))
@@ -63,7 +60,7 @@ def failover(
             return print_error(
                 f"no other director took over {name}, so this one is master again",
                 REFUSED,
-                "Check the other director with pyvrrp show there. --force gives up mastership nevertheless.",
+                "Check the other director with pyvrrp show there. To hand over anyway, add --force.",
             )
         case "taken over":
             say(f"{result['master']} is master of {name}. This director stays backup {until}")

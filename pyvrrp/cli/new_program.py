@@ -1,4 +1,4 @@
-"""Has a running daemon replace its program by the installed one, and waits until the new one works."""
+"""Makes a running daemon replace its program with the installed one, and waits until the new one works."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.version import describe
 
-TESTING: Final = 60.0
-"""Time limit for the daemon to test the new program and to read the configuration, in seconds."""
-_STARTING: Final = 60.0
-"""Time limit for the start of the new program, in seconds."""
-_RESTART_PAUSE: Final = 0.05
-_GONE: Final = 3.0
-"""Seconds without a socket, after which the daemon counts as stopped. Earlier releases remove it for a moment."""
+TEST_TIMEOUT_SECONDS: Final = 60.0
+"""For the daemon to test the new program and read the configuration."""
+_START_TIMEOUT_SECONDS: Final = 60.0
+"""For the start of the new program."""
+_POLL_SECONDS: Final = 0.05
+_SOCKET_GRACE_SECONDS: Final = 3.0
+"""The daemon counts as stopped if its socket is missing for this long. Earlier releases remove it for a moment."""
 _UNKNOWN: Final = "unknown request"
 """How the answer of the first release begins."""
 _FIRST_RELEASE: Final = (
@@ -36,7 +36,7 @@ _FIRST_RELEASE: Final = (
 
 
 def check_release(daemon: FoundDaemon, task: str) -> None:
-    """RefusedError if the daemon is of an earlier release. To replace its program first would load the file."""
+    """RefusedError if the daemon is of an earlier release. Replacing its program first would load the file."""
     running = daemon.status.daemon
     if not running.own_program:
         raise RefusedError(
@@ -51,7 +51,7 @@ def present_daemon(
     """The daemon for a command, with that part of its status. If it is of an earlier release, the installed program
     replaces it first.
 
-    Such a daemon needs its own files for most commands, and the upgrade has replaced them. ControlError.
+    Such a daemon needs its own files for most commands, and the upgrade has replaced them. Raises ControlError.
     """
     daemon = find_daemon(path=socket, netns=netns, directory=directory, part=part)
     if daemon.status.daemon.own_program:
@@ -62,9 +62,9 @@ def present_daemon(
 
 
 def replace_program(daemon: FoundDaemon) -> str:
-    """Restart the daemon. Returns what to say about it. ControlError."""
+    """Restart the daemon. Returns the message for the user. Raises ControlError."""
     try:
-        run_command(daemon.path, "restart", {}, TESTING)
+        run_command(daemon.path, "restart", {}, TEST_TIMEOUT_SECONDS)
     except RefusedError as error:
         if str(error).startswith(_UNKNOWN):
             raise RefusedError(_FIRST_RELEASE) from error
@@ -80,7 +80,7 @@ def replace_program(daemon: FoundDaemon) -> str:
 def _wait_for_successor(path: str, before: Status) -> Status:
     """Wait until the new program answers, and has all workers."""
     there_at = time.monotonic()
-    deadline = there_at + _STARTING
+    deadline = there_at + _START_TIMEOUT_SECONDS
     while True:
         try:
             status = read_status(path)
@@ -90,11 +90,13 @@ def _wait_for_successor(path: str, before: Status) -> Status:
         except (NoDaemonError, SilentError):
             if os.path.exists(path):
                 there_at = time.monotonic()
-            if time.monotonic() > min(deadline, there_at + _GONE):  # perhaps somebody has stopped the daemon
+            if time.monotonic() > min(
+                deadline, there_at + _SOCKET_GRACE_SECONDS
+            ):  # perhaps somebody has stopped the daemon
                 raise
         if time.monotonic() > deadline:
-            raise SilentError(f"the new program is not ready after {_STARTING:.0f} s: see the log")
-        time.sleep(_RESTART_PAUSE)
+            raise SilentError(f"the new program is not ready after {_START_TIMEOUT_SECONDS:.0f} s: see the log")
+        time.sleep(_POLL_SECONDS)
 
 
 def compare_states(before: Status, after: Status) -> str:

@@ -21,8 +21,8 @@ def start(
     path: str, *, role: str, megabytes: int, duration: Micros | None, socket: str | None, netns: str | None
 ) -> int:
     """Start a recording. Returns the exit status."""
-    wish = RecordOptions(path=os.path.abspath(path), size=megabytes << 20, duration=duration)
-    return _request(RecordRequest(role=role, wish=wish), socket, netns)
+    options = RecordOptions(path=os.path.abspath(path), size=megabytes << 20, duration=duration)
+    return _request(RecordRequest(role=role, wish=options), socket, netns)
 
 
 def stop(*, role: str, socket: str | None, netns: str | None) -> int:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyvrrp.cli.new_program import TESTING, check_release, replace_program
+from pyvrrp.cli.new_program import TEST_TIMEOUT_SECONDS, check_release, replace_program
 from pyvrrp.cli.reload import ask_for_reload, print_plan
 from pyvrrp.cli.show import REFUSED, fail, print_error, say
 from pyvrrp.observe.control import (
@@ -20,13 +20,13 @@ def restart(
     try:
         daemon = find_daemon(path=socket, netns=netns, directory=directory)
         if plan:
-            check_release(daemon, "say what a restart changes")
+            check_release(daemon, "show what a restart changes")
         if daemon.status.daemon.own_program:
             planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
             if plan or planned.changes or planned.applied is False:
                 print_plan(planned, previous=False)
         if plan:
-            answer = run_command(daemon.path, "restart", {"plan": True}, TESTING)
+            answer = run_command(daemon.path, "restart", {"plan": True}, TEST_TIMEOUT_SECONDS)
             assert isinstance(answer, dict)
             if planned.applied is False:
                 return print_error(f"the restart would be refused: {'; '.join(planned.problems)}", REFUSED)

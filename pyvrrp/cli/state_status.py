@@ -27,14 +27,14 @@ def exit_status_of(status: Status) -> int:
 
 
 def takeover_status_of(status: Status) -> int:
-    """The exit status for whether another director would take over. SilentError if this is unknown."""
+    """The exit status for whether another director would take over. Raises SilentError if this is unknown."""
     masters = {instance.name for instance in status.instances if instance.state == "MASTER"}
     followed = {name for name, successor in status.successors.items() if successor.address is not None}
     return ALONE if masters - followed else _no_instance(status)
 
 
 def _no_instance(status: Status) -> int:
-    """0 if there are instances. SilentError if their states are unknown."""
+    """0 if there are instances. Raises SilentError if their states are unknown."""
     for worker in status.daemon.workers:
         if not status.instances and worker.role == "vrrp" and worker.problem is not None:
             raise SilentError(f"the states are unknown: the vrrp worker {worker.problem}")

@@ -10,9 +10,9 @@ server is asked later. While no server answers, the address remains in use until
                               ^
                               └── known lease, or the line works again
 
-Providers want different things. Without an answer, the client asks for one by broadcast, and then changes between
-messages with and without the usual identifier. While an address is offered or in use, the identifier remains as it
-was: for some servers, another one is another customer. An identifier of the configuration is in every message.
+Providers differ. If there is no answer, the client sets the broadcast flag, and then alternates between messages with
+and without the default client identifier. While an address is offered or in use, the identifier remains as it was: some
+servers treat another identifier as another customer. An identifier of the configuration is in every message.
 """
 
 from __future__ import annotations
@@ -30,35 +30,34 @@ from pyvrrp.units import SECOND, format_age
 from pyvrrp.wire import dhcp
 from pyvrrp.wire.dhcp import NOBODY, Answer, Kind, Lease
 
-_FIRST: Final = 4.0
-"""Seconds until a message is repeated. Each time, this doubles, up to:"""
-_LAST: Final = 64.0
-_FUZZ: Final = 1.0
-"""Each wait is up to this many seconds shorter or longer, so that not all customers ask at the same time."""
-_SELDOM: Final = 60.0
-"""Seconds until a message about an address in use is repeated, at least. If the lease is short, it is this part of
-the time for such messages:"""
-_PART: Final = 1 / 4
-_START: Final = 1.0
-"""Maximum seconds before the first message of a client without a lease."""
-_STEPS: Final = 20
-"""The age of a lease changes in steps of this part of its time, but not more than so many seconds:"""
-_LONGEST_STEP: Final = 30
-_DIGITS: Final = 10
+_BACKOFF_MIN_SECONDS: Final = 4.0
+"""Delay before the first retry. It doubles with each retry."""
+_BACKOFF_MAX_SECONDS: Final = 64.0
+_JITTER_SECONDS: Final = 1.0
+"""Each delay is shorter or longer by up to this much, so that clients do not all retry at once."""
+_RENEW_RETRY_SECONDS: Final = 60.0
+"""Minimum retry delay while the address is in use. For a short lease, it is this fraction of the phase instead:"""
+_RENEW_RETRY_FRACTION: Final = 1 / 4
+_START_DELAY_SECONDS: Final = 1.0
+"""Maximum random delay before the first message of a client without a lease."""
+_AGE_STEPS: Final = 20
+"""The age of a lease is rounded up to this many steps per lease time. The longest step:"""
+_AGE_STEP_MAX_SECONDS: Final = 30
+_AGE_DIGITS: Final = 10
 """Maximum length of an age."""
 _PRIVATE: Final = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")))
-"""Many modems give such an address until their line works. So a better one is asked for after so many seconds:"""
-_HOPE: Final = 60.0
+"""Many modems hand out a private address until their uplink works. Such a lease is renewed after:"""
+_PRIVATE_RENEW_SECONDS: Final = 60.0
 _ATTEMPTS: Final = 3
 """After this many messages without an answer, the client looks for another server, and reports the silence."""
 
 
-class _Way(IntFlag):
-    """How the server was asked."""
+class _Variant(IntFlag):
+    """Variations of a request that some servers need."""
 
-    TO_ALL = 1
+    BROADCAST = 1
     """The answer had to be a broadcast."""
-    NAMELESS = 2
+    NO_CLIENT_ID = 2
     """Without the usual identifier."""
 
 
@@ -90,34 +89,34 @@ class Grant:
     at: float
     """In seconds, as the client's clock."""
     answer: bytes = b""
-    """For other directors: the message of the server, and after its end a byte of `_Way`. Empty: an earlier process has
-    left the address, and when the lease ends is a guess."""
+    """For other directors: the message of the server, and after its end a byte of `_Variant`. Empty: an earlier process
+    has left the address, and when the lease ends is a guess."""
 
     @property
     def end(self) -> float:
         return self.at + self.lease.seconds
 
     @property
-    def way(self) -> _Way:
+    def way(self) -> _Variant:
         """Messages from earlier releases end with 0 or 255."""
-        return _Way(self.answer[-1]) if self.answer and self.answer[-1] <= sum(_Way) else _Way(0)
+        return _Variant(self.answer[-1]) if self.answer and self.answer[-1] <= sum(_Variant) else _Variant(0)
 
     def is_older_than(self, known: Grant | None) -> bool:
-        """Whether it is an earlier lease, or the same. Directors tell each other the same one again and again, and each
-        time, its age is rounded up."""
+        """Whether it is an earlier lease, or the same. Directors send each other the same lease repeatedly, and its age
+        is rounded up each time."""
         return known is not None and bool(known.answer) and (self.answer == known.answer or self.at < known.at)
 
     def text(self, now: float) -> str:
         """For other directors: the age in seconds, and the answer. The age is rounded up, so that the text seldom
         changes."""
-        step = min(max(self.lease.seconds // _STEPS, 1), _LONGEST_STEP)
+        step = min(max(self.lease.seconds // _AGE_STEPS, 1), _AGE_STEP_MAX_SECONDS)
         return f"{step * ceil((now - self.at) / step)} {self.answer.hex()}"
 
 
 def read_grant(text: str, now: float, mac: bytes) -> Grant | None:
-    """The grant of another director. None if that has another MAC address. ValueError."""
+    """The grant of another director. None if that has another MAC address. Raises ValueError."""
     age, _, digits = text.partition(" ")
-    if not age.isdecimal() or len(age) > _DIGITS:
+    if not age.isdecimal() or len(age) > _AGE_DIGITS:
         raise ValueError("no age")
     message = bytes.fromhex(digits)
     answer = dhcp.decode(message)
@@ -138,12 +137,12 @@ class Client:
         identifier: bytes = b"",
         refused: Collection[IPv4Network] = (),
     ) -> None:
-        """`tell` reports what people must know. `identifier`: of the customer, if it is not the usual one. `refused`:
+        """`tell` logs a message. `identifier`: the client identifier, if it is not the default. `refused`:
         networks whose addresses are not used."""
         self._mac = mac
         self._identifier = identifier
         self._refused_networks = refused
-        self._tell = tell
+        self._log = tell
         self._random = random
         self.grant: Grant | None = None
         """The lease in use."""
@@ -158,7 +157,7 @@ class Client:
         self._sent = 0.0
         self._attempts = 0
         self._offer: Lease | None = None
-        self._way = _Way(0)
+        self._variant = _Variant(0)
 
     @property
     def state(self) -> State:
@@ -168,10 +167,10 @@ class Client:
         """Get an address. `known`: one that is probably still valid."""
         known = None if known is None or self._is_refused(known.lease.address.ip) else known
         self.grant = known
-        self._way = self._way if known is None else known.way
+        self._variant = self._variant if known is None else known.way
         self._enter(State.SELECTING if known is None else State.VERIFYING, now)
         if known is None:
-            self.deadline += self._random.uniform(0, _START)
+            self.deadline += self._random.uniform(0, _START_DELAY_SECONDS)
 
     def due(self, now: float) -> Packet | None:
         """The message that must be sent now. None: nothing before `deadline`."""
@@ -190,11 +189,11 @@ class Client:
             # An offer costs nothing.
             self._enter(State.SELECTING, self._began, self._attempts)
         if self._attempts:
-            self._ask_otherwise()
+            self._try_next_variant()
         self._attempts += 1
         self._sent = now
         self.deadline = self._next(now)
-        # Many servers do not answer a message that is for them alone (RENEWING), but the next one, which is for all.
+        # Many servers ignore the unicast request (RENEWING), but answer the broadcast that follows.
         if self._attempts == _ATTEMPTS and self._state is not State.RENEWING:
             self._report_silence(now)
         return self._packet(now)
@@ -207,7 +206,7 @@ class Client:
         self.was_answered = True
         if self._state is State.SELECTING:
             if answer.lease is not None and self._is_refused(address := answer.lease.address.ip):
-                self._complain(f"the provider offers only {address}, which the configuration refuses")
+                self._report_problem(f"the provider offers only {address}, which the configuration refuses")
             elif answer.kind is Kind.OFFER:
                 self._offer = answer.lease
                 self._state, self._attempts, self.deadline = State.REQUESTING, 0, now
@@ -215,7 +214,7 @@ class Client:
         if self._state is State.REQUESTING and not self._is_from_offering_server(answer):
             return False
         if answer.kind is Kind.ACK and answer.lease is not None:
-            self._accept(now, Grant(lease=answer.lease, at=self._sent, answer=message + bytes((self._way,))))
+            self._accept(now, Grant(lease=answer.lease, at=self._sent, answer=message + bytes((self._variant,))))
             return True
         return answer.kind is Kind.NAK and self._refused(now, answer)
 
@@ -226,22 +225,22 @@ class Client:
     def _accept(self, now: float, grant: Grant) -> None:
         before, address = self.grant, grant.lease.address.ip
         if before is None:
-            self._tell(Level.NOTICE, f"the provider gives {address}")
+            self._log(Level.NOTICE, f"the provider gives {address}")
         elif before.lease.address.ip != address:
             text = f"the provider gives {address} instead of {before.lease.address.ip}: connections end"
-            self._tell(Level.WARNING, text)
+            self._log(Level.WARNING, text)
         elif self.problem:
-            self._tell(Level.NOTICE, f"the provider answers again, and confirms {address}")
+            self._log(Level.NOTICE, f"the provider answers again, and confirms {address}")
         self.grant, self.problem = grant, ""
         self._state = State.BOUND
         # A little earlier than allowed, so that not all customers ask at the same time.
-        pause = min(grant.lease.renewal, _HOPE) if _is_private(address) else grant.lease.renewal
+        pause = min(grant.lease.renewal, _PRIVATE_RENEW_SECONDS) if _is_private(address) else grant.lease.renewal
         self.deadline = max(now + 1, grant.at + pause * self._random.uniform(0.95, 1))
 
     def _refused(self, now: float, answer: Answer) -> bool:
         if self._state is State.REQUESTING:  # perhaps somebody else has got the offered address
             assert self._offer is not None
-            self._complain(f"the provider offers {self._offer.address.ip}, but then refuses it")
+            self._report_problem(f"the provider offers {self._offer.address.ip}, but then refuses it")
             self._state, self.deadline = State.SELECTING, now + self._wait()
             return False
         if self.grant is not None:
@@ -251,53 +250,55 @@ class Client:
     def _lose(self, now: float, text: str) -> None:
         """Do not use the address any more."""
         self.grant = None
-        self._tell(Level.WARNING, text)
+        self._log(Level.WARNING, text)
         self._enter(State.SELECTING, now)
 
     def _enter(self, state: State, now: float, attempts: int = 0) -> None:
-        """Begin to ask for something else."""
+        """Enter a state, and start a new transaction."""
         self._state, self._began, self._attempts = state, now, attempts
         self._number = self._random.getrandbits(32)
         self.deadline = now
 
-    def _ask_otherwise(self) -> None:
-        """There was no answer."""
+    def _try_next_variant(self) -> None:
+        """Vary the request, because there was no answer."""
         if self._state is State.RENEWING:
             return
-        self._way |= _Way.TO_ALL
+        self._variant |= _Variant.BROADCAST
         if self._identifier or self._state is State.REQUESTING:
             return
         grant = self.grant
         if self._attempts >= (2 if grant is None else _ATTEMPTS) and (grant is None or not grant.answer):
-            self._way ^= _Way.NAMELESS
+            self._variant ^= _Variant.NO_CLIENT_ID
 
     def _is_refused(self, address: IPv4Address) -> bool:
         return any(address in network for network in self._refused_networks)
 
     def _wait(self) -> float:
-        """The seconds until a message is repeated."""
-        return min(_FIRST * 2.0 ** (self._attempts - 1), _LAST) + self._random.uniform(-_FUZZ, _FUZZ)
+        """The delay before the next retry, in seconds."""
+        return min(_BACKOFF_MIN_SECONDS * 2.0 ** (self._attempts - 1), _BACKOFF_MAX_SECONDS) + self._random.uniform(
+            -_JITTER_SECONDS, _JITTER_SECONDS
+        )
 
     def _next(self, now: float) -> float:
         grant = self.grant
         if self._state in (State.RENEWING, State.REBINDING) and grant is not None:
             end = grant.at + grant.lease.rebinding if self._state is State.RENEWING else grant.end
-            least = min(_SELDOM, _PART * (end - self._began))
+            least = min(_RENEW_RETRY_SECONDS, _RENEW_RETRY_FRACTION * (end - self._began))
             return min(end, now + (least if self._state is State.REBINDING else max(least, (end - now) / 2)))
         if grant is None:
             return now + self._wait()
-        return min(grant.end, now + min(self._wait(), max(_START, (grant.end - now) / 2)))
+        return min(grant.end, now + min(self._wait(), max(_START_DELAY_SECONDS, (grant.end - now) / 2)))
 
     def _report_silence(self, now: float) -> None:
         grant, rest = self.grant, ""
         if grant is not None and grant.answer:
             rest = f"; {grant.lease.address.ip} is valid for another {format_age(round((grant.end - now) * SECOND))}"
-        self._complain("the provider does not answer", rest)
+        self._report_problem("the provider does not answer", rest)
 
-    def _complain(self, problem: str, more: str = "") -> None:
+    def _report_problem(self, problem: str, more: str = "") -> None:
         if problem != self.problem:
             self.problem = problem
-            self._tell(Level.WARNING, f"{problem}{more}")
+            self._log(Level.WARNING, f"{problem}{more}")
 
     def _packet(self, now: float) -> Packet:
         lease = None if self.grant is None else self.grant.lease
@@ -308,10 +309,12 @@ class Client:
             wanted, server = self._offer.address.ip, self._offer.server
         kind = Kind.DISCOVER if self._state is State.SELECTING else Kind.REQUEST
         seconds = int(now - self._began)
-        identifier = self._identifier or (b"" if self._way & _Way.NAMELESS else dhcp.usual_identifier(self._mac))
+        identifier = self._identifier or (
+            b"" if self._variant & _Variant.NO_CLIENT_ID else dhcp.usual_identifier(self._mac)
+        )
         message = dhcp.encode(
             kind, self._number, self._mac, seconds=seconds, own=own, wanted=wanted, server=server,
-            identifier=identifier, to_all=bool(self._way & _Way.TO_ALL) and own is NOBODY,
+            identifier=identifier, to_all=bool(self._variant & _Variant.BROADCAST) and own is NOBODY,
         )  # fmt: skip
         is_for_one = lease is not None and lease.server != NOBODY and self._state is State.RENEWING
         return Packet(message, own, lease.server if lease is not None and is_for_one else None)

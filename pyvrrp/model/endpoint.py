@@ -18,7 +18,7 @@ class Endpoint:
 
     @classmethod
     def parse(cls, text: str) -> Self:
-        """Read ``10.0.0.1:80`` or ``[2001:db8::1]:80``. ValueError, with a message for the operator."""
+        """Read ``10.0.0.1:80`` or ``[2001:db8::1]:80``. Raises ValueError, with a message for the operator."""
         host, _, port = text.rpartition(":")
         try:
             address = ip_address(host.removeprefix("[").removesuffix("]"))

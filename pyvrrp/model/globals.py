@@ -24,7 +24,7 @@ class Mail:
     """Host, and an optional port."""
     smtp_helo_name: str | None = None
     smtp_connect_timeout: int = 30
-    """Time limit for each step, in seconds."""
+    """Timeout for each step, in seconds."""
     smtp_alert: bool | None = None
     """Default for instances and servers; None: not set."""
     smtp_alert_vrrp: bool | None = None
@@ -65,11 +65,11 @@ class Scheduling:
     checker_rt_priority: int = 0
     bfd_rt_priority: int = 0
     vrrp_cpu_affinity: tuple[str, ...] = ()
-    """Numbers of processors on which the worker runs; empty: all."""
+    """CPU affinity: the CPUs on which the worker runs; empty: all."""
     checker_cpu_affinity: tuple[str, ...] = ()
     bfd_cpu_affinity: tuple[str, ...] = ()
     vrrp_rlimit_rttime: Micros = 10_000
-    """Processor time that a worker with a real-time priority may use without a pause."""
+    """CPU time that a real-time worker may use without blocking (RLIMIT_RTTIME)."""
     checker_rlimit_rttime: Micros = 10_000
     bfd_rlimit_rttime: Micros = 10_000
 
@@ -196,7 +196,7 @@ class VrrpGlobals:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class IpvsTimeouts:
-    """Time-outs of IPVS connections (lvs_timeouts), in seconds. 0 does not change a time-out."""
+    """Timeouts of IPVS connections (lvs_timeouts), in seconds. 0 does not change a timeout."""
 
     tcp: int = 0
     tcpfin: int = 0

@@ -1,7 +1,7 @@
 """Stores real servers that differ only in their address and port as one server and a list of numbers.
 
-Most configurations with thousands of real servers repeat a few sets of options. To copy a real server takes a fraction
-of the time of reading it, and a number a fraction of its memory.
+Most configurations with thousands of real servers repeat a few sets of options. Copying a real server is much faster
+than parsing it, and a number needs much less memory.
 """
 
 from __future__ import annotations
@@ -113,7 +113,7 @@ def number_of(endpoint: Endpoint) -> int:
 
 
 def no_numbers(kind: type[Address]) -> Numbers:
-    """An empty list of endpoints. An array needs a fifth of the memory, but has no room for IPv6."""
+    """An empty list of endpoints. An array needs a fifth of the memory, but cannot hold IPv6 addresses."""
     return kind, array("Q") if kind is IPv4Address else []
 
 

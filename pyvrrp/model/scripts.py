@@ -76,5 +76,5 @@ class ScriptRules:
     rs_init_notifies: bool = False
     """notify_up of the real servers runs at the start, too."""
     notify_scripts_in_order: Micros | None = None
-    """The notify scripts of one instance or server run one after the other. A script may run for so long if another one
-    waits. None: they run at the same time."""
+    """The notify scripts of one instance or server run one after the other. This is the timeout of a script while
+    another one is queued. None: they run at the same time."""

@@ -4,8 +4,8 @@
 daemon's state directory. The first line of a segment has the number of the format. That number goes up only with
 changes that `Event` with defaults and ignored members does not cover.
 
-Of frequent similar events, only some are written there at once. The newest one, which represents those since then, is
-in ``events-merged.jsonl``, which is replaced at each change.
+Frequent similar events are rate-limited. The newest one stands for the suppressed ones, and is in
+``events-merged.jsonl``, which is replaced at each change.
 
     from pyvrrp.observe.events import find_events, last_events
 
@@ -35,7 +35,7 @@ SUFFIX: Final = ".jsonl"
 MERGED: Final = f"{PREFIX}merged{SUFFIX}"
 """File with the newest ones of frequent events, which are not in a segment yet."""
 _NEVER: Final[Micros] = 253_402_300_800 * SECOND
-"""The year 10000, which no calendar of Python has. A time beyond it comes from a damaged file."""
+"""The year 10000, which `datetime` cannot represent. A time beyond it comes from a damaged file."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -63,7 +63,7 @@ class Event:
 
 
 def segments(directory: str) -> list[int]:
-    """The numbers of the segments in the directory, oldest first. NoDaemonError, NotAllowedError."""
+    """The numbers of the segments in the directory, oldest first. Raises NoDaemonError, NotAllowedError."""
     try:
         names = os.listdir(directory)
     except (FileNotFoundError, NotADirectoryError) as error:
@@ -79,7 +79,7 @@ def segment_path(directory: str, number: int) -> str:
 
 
 def last_lines(directory: str, count: int, is_wanted: Callable[[bytes], bool]) -> list[bytes]:
-    """The last `count` lines with wanted events. Those of merged events are at the end. ControlError."""
+    """The last `count` lines with wanted events. Those of merged events are at the end. Raises ControlError."""
     paths = [
         os.path.join(directory, MERGED),
         *(segment_path(directory, number) for number in reversed(segments(directory))),
@@ -89,7 +89,7 @@ def last_lines(directory: str, count: int, is_wanted: Callable[[bytes], bool]) -
 
 
 def last_events(directory: str, count: int) -> list[Event]:
-    """The last `count` events, oldest first. ControlError."""
+    """The last `count` events, oldest first. Raises ControlError."""
     merged = merged_events(directory)
     written = list(islice(_newest_first(directory), count))[::-1]
     return _with_merged(written, merged)[-count:]
@@ -101,7 +101,7 @@ def _newest_first(directory: str) -> Iterator[Event]:
 
 
 def merged_events(directory: str) -> list[Event]:
-    """The newest ones of frequent events that are not in a segment yet, oldest first. ControlError."""
+    """The newest ones of frequent events that are not in a segment yet, oldest first. Raises ControlError."""
     return list(filter(None, map(read_event, _lines(os.path.join(directory, MERGED)))))
 
 
@@ -166,7 +166,7 @@ class EventReader:
         """The merged events that were read."""
 
     def read(self) -> list[Event]:
-        """All events at the first call, then those since the last call. ControlError."""
+        """All events at the first call, then those since the last call. Raises ControlError."""
         found: list[Event] = []
         merged = merged_events(self._directory)  # first, because it can be written to a segment meanwhile
         while True:
@@ -248,7 +248,7 @@ def find_events(
     base: str | None = None,
     sockets: str = SOCKET_DIRECTORY,
 ) -> str:
-    """The directory of the daemon with this socket, or in this network namespace. ControlError.
+    """The directory of the daemon with this socket, or in this network namespace. Raises ControlError.
 
     Without either: of the one in the caller's network namespace, also if it has ended, or else of the only one that
     runs. Of several, those that have ended count only if none runs.
@@ -289,10 +289,10 @@ def find_events(
 
 
 def find_socket(directory: str) -> str:
-    """The socket of the daemon that last used this directory. ControlError."""
+    """The socket of the daemon that last used this directory. Raises ControlError."""
     owners = _owners(os.path.dirname(directory))
     if directory not in owners:
-        raise NoDaemonError(f"{directory} does not say whose events it has")
+        raise NoDaemonError(f"{directory} does not identify the daemon that wrote its events")
     return socket_path(owners[directory].pid, SOCKET_DIRECTORY)
 
 

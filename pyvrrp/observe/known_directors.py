@@ -1,4 +1,4 @@
-"""What is kept of other directors in the directory of the events, also while they are off: their last changes of state.
+"""Stores the last state changes of other directors beside the events, so that they are known while those are down.
 
 `daemon.connections` writes the file ``other-directors.json``: the events as the other director has stored them, each
 with the difference of the clocks when it arrived.
@@ -22,7 +22,7 @@ FILE: Final = "other-directors.json"
 FORMAT: Final = 1
 MOST_EVENTS: Final = 1600
 """Number of events that a director sends to the others, and that these keep."""
-_LONGEST_LINE: Final = 4000
+_MAX_LINE_LENGTH: Final = 4000
 """Maximum length of their lines."""
 CHANGES: Final = tuple(b'"kind":"%s"' % kind.encode() for kind in (Kind.STATE, Kind.DAEMON))
 """In the lines of the events that say who had which address."""
@@ -33,9 +33,9 @@ class HeardEvent:
     """An event of another director."""
 
     line: str
-    """As it has stored the event (`observe.events`)."""
+    """The line as that director stored it (`observe.events`)."""
     clock_ahead: Micros
-    """How much later its clock was."""
+    """How far its clock was ahead of ours."""
 
     def read(self) -> Event | None:
         """The event in the time of this machine. None: it cannot be read."""
@@ -71,7 +71,7 @@ class KnownDirector:
         """The same with these events. Those that are known already have the time of their first arrival."""
         found = {event.line: event for event in self.events}
         for line in lines:
-            if len(line) <= _LONGEST_LINE:
+            if len(line) <= _MAX_LINE_LENGTH:
                 found.setdefault(line, HeardEvent(line=line, clock_ahead=clock_ahead))
         return replace(self, events=tuple(found.values())[-MOST_EVENTS:])
 
@@ -95,6 +95,6 @@ def read_known_directors(directory: str) -> tuple[KnownDirector, ...]:
 
 
 def own_changes(directory: str) -> list[str]:
-    """The last changes of state of this director, as they are stored. ControlError."""
+    """The last changes of state of this director, as they are stored. Raises ControlError."""
     lines = last_lines(directory, MOST_EVENTS, lambda line: any(kind in line for kind in CHANGES))
     return [line.decode(errors="replace") for line in lines]

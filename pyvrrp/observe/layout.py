@@ -47,7 +47,7 @@ _LABEL: Final = 17
 """Width of the labels in a detailed view."""
 MANY: Final = 100
 """Longer tables are shortened where everything is shown."""
-_ROOM: Final = 12
+_MAX_SHORTENED_LINES: Final = 12
 """Number of lines, without the headers, that such a table has at most."""
 
 
@@ -99,7 +99,7 @@ class Table:
         if count <= MANY:
             return self
         shown: list[Row] = []
-        room = _ROOM
+        room = _MAX_SHORTENED_LINES
         for row in self.rows:
             if row.is_urgent:
                 room -= 1 + len(row.beneath)

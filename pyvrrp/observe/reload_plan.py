@@ -1,4 +1,4 @@
-"""What a reload changes, as `pyvrrp reload` prints it.
+"""The dry run of a reload: what it changes, as `pyvrrp reload` prints it.
 
 The daemon compares the configurations (`reload_changes`). `with_effects` adds what that means for the present
 masters and connections.

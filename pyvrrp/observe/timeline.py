@@ -1,4 +1,4 @@
-"""Who had which virtual addresses when: the time line of a director and of those that it knows, from stored events."""
+"""Who had which virtual addresses when: the timeline of a director and of those that it knows, from stored events."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ HERE: Final = "this machine"
 MASTER: Final = "MASTER"
 OFF: Final = "STOP"
 _DELETED: Final = "DELETED"
-_EXACT: Final[Micros] = SECOND // 10
-"""Times with no owner or two that are shorter may be an error of the clocks."""
-_ARRIVAL: Final[Micros] = 15 * SECOND
+_CLOCK_TOLERANCE: Final[Micros] = SECOND // 10
+"""Shorter periods with no owner, or with two, may be caused by clock skew."""
+_PROPAGATION_DELAY: Final[Micros] = 15 * SECOND
 """The time in which a change of state on another director becomes known here (`daemon.connections.pair`)."""
 T = TypeVar("T", "StateSpan", "Ownership")
 _BEGIN: Final = attrgetter("begin")
@@ -42,7 +42,7 @@ _SILENCE: Final = re.compile(r"last one (?:came )?([0-9]{1,9}(?:[.][0-9]+)?) s b
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class StateSpan:
-    """A time in which an instance had one state."""
+    """A period in which an instance had one state."""
 
     begin: Micros
     """Since 1970."""
@@ -53,7 +53,7 @@ class StateSpan:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Ownership:
-    """A time in which the same directors had the addresses."""
+    """A period in which the same directors had the addresses."""
 
     begin: Micros
     """Since 1970."""
@@ -94,21 +94,21 @@ class Timeline:
 
 
 def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline:
-    """The time line from the events in a directory. ControlError.
+    """The timeline from the events in a directory. Raises ControlError.
 
     `begin`: None for the last day, or for a longer time if nothing has changed in it, but not before the first event.
     """
     found = {HERE: list(filter(None, map(read_event, own_changes(directory))))}
     last = found[HERE][-1:]
-    ended = last[0].at if last and last[0].state == OFF else end  # since then, nobody has told this daemon anything
+    ended = last[0].at if last and last[0].state == OFF else end  # this daemon has received nothing since then
     lost: dict[str, Micros] = {}
     heard: dict[str, Micros] = {}
     for director in read_known_directors(directory):
         events = filter(None, (stored.read() for stored in director.events))
         found[director.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
         lost[director.address] = ended if director.is_there else min(director.since, ended)
-        if director.is_there and director.since < ended - _ARRIVAL:
-            heard[director.address] = ended - _ARRIVAL
+        if director.is_there and director.since < ended - _PROPAGATION_DELAY:
+            heard[director.address] = ended - _PROPAGATION_DELAY
     if begin is None:
         times = [event.at for some in found.values() for event in some if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)
@@ -116,7 +116,7 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline
 
 
 def with_present_names(timeline: Timeline, instances: Iterable[InstanceSnapshot]) -> Timeline:
-    """The time line with the names and all virtual addresses that the instances of this director have now.
+    """The timeline with the names and all virtual addresses that the instances of this director have now.
 
     Events have only the first addresses, and those before a reload do not know what it has changed.
     """
@@ -141,7 +141,7 @@ def make_timeline(
     lost: dict[str, Micros] | None = None,
     heard: dict[str, Micros] | None = None,
 ) -> Timeline:
-    """The time line from the events of several directors, oldest first.
+    """The timeline from the events of several directors, oldest first.
 
     `lost`: those of which nothing is known since that time. `heard`: those whose older events have all arrived.
     """
@@ -229,7 +229,8 @@ def _history(tracks: Sequence[_Track], begin: Micros, end: Micros) -> AddressHis
 
 
 def _extend_master(tracks: Sequence[_Track]) -> None:
-    """Of two directors, one that was MASTER when the connection was lost stays it while this one hears a master."""
+    """In a pair, a director that was MASTER when the connection was lost counts as MASTER while this one hears a
+    master."""
     here = next((track for track in tracks if track.director == HERE), None)
     for candidate in tracks:
         if here is None or candidate is here or len(tracks) > 2 or candidate.changes[-1].state != MASTER:
@@ -243,7 +244,7 @@ def _all_known_until(tracks: Sequence[_Track], spans: Mapping[str, Sequence[Stat
     """Until when the changes of the other directors have arrived."""
     last = {name: some[-1].state for name, some in spans.items() if some and name != HERE}
     running = (track.changes[-1].at for track in tracks if last.get(track.director, OFF) != OFF)
-    return min((max(at, end - _ARRIVAL) for at in running), default=end)
+    return min((max(at, end - _PROPAGATION_DELAY) for at in running), default=end)
 
 
 def _silent_since(event: Event) -> Micros | None:
@@ -272,8 +273,8 @@ def _spans(track: _Track, silences: Sequence[tuple[Micros, Micros]]) -> Iterator
         if state == _DELETED:  # until a reload adds it again, it has no state
             continue
         if state == MASTER and (track.director != HERE if following is None else _KILLED in following.causes):
-            # Nobody has written when a killed director ended, but another one has noticed it.
-            # If it had ended and were back, it would have said so. Otherwise, only its advertisements were lost.
+            # A killed director writes no last event, but another director has noticed its silence.
+            # If it had ended and were back, it would have reported that. Otherwise, only its advertisements were lost.
             heard = track.heard if following is None else 0
             noticed, replaced = next(
                 (silence for silence in silences if max(event.at, heard) < silence[0] < end), (None, end)
@@ -307,13 +308,13 @@ def _causes(tracks: Sequence[_Track]) -> dict[Micros, tuple[str, ...]]:
             and event.at - end.at < _ELECTION
             and any(cause.startswith(Cause.PRIORITY_ZERO) for cause in event.causes)
         ):
-            why += why_ended  # the other director has told only that it stops
+            why += why_ended  # the other director has only reported that it stops
         takeovers[event.at] = why
         if (silent := _silent_since(event)) is not None:
             found.setdefault(silent, event.causes)
     for track in tracks:
         for pause in track.pauses:
-            before = [at for at in takeovers if at <= pause.at + _EXACT and at > pause.at - _duration(pause)]
+            before = [at for at in takeovers if at <= pause.at + _CLOCK_TOLERANCE and at > pause.at - _duration(pause)]
             for at in before:  # another director took over meanwhile
                 takeovers[at] = f"{track.director}: {pause.text}", *takeovers[at]
     return found | takeovers
@@ -330,7 +331,7 @@ def _ownerships(
     vacancies: Sequence[tuple[Micros, Micros]],
     known_until: Micros,
 ) -> Iterator[Ownership]:
-    """Who had the addresses, without times that are shorter than the clocks are exact.
+    """Who had the addresses, without periods that are shorter than the clock tolerance.
 
     If this machine did not have them, and the state of another director is unknown, that one may have had them. A
     BACKUP hears a master, perhaps an unknown one, except in the `vacancies`. `known_until`: later changes of other
@@ -354,7 +355,7 @@ def _ownerships(
                 yield replace(last, is_end_known=states.keys() >= set(last.owners))
             last = None
             continue
-        if last is not None and (owners == last.owners or (len(owners) != 1 and end - begin < _EXACT)):
+        if last is not None and (owners == last.owners or (len(owners) != 1 and end - begin < _CLOCK_TOLERANCE)):
             last = replace(last, end=end)
             continue
         if last is not None:
@@ -365,7 +366,7 @@ def _ownerships(
 
 
 def _clipped(spans: Iterable[T], begin: Micros, end: Micros) -> Iterator[T]:
-    """The parts that are in this time."""
+    """The parts within this period."""
     for span in spans:
         if span.begin < end and span.end > begin:
             yield replace(span, begin=max(span.begin, begin), end=min(span.end, end))

@@ -1,4 +1,4 @@
-"""Draws a time line for the terminal: a line for each director, and below it why the addresses changed their owner."""
+"""Draws a timeline for the terminal: a line for each director, and below it why the addresses changed their owner."""
 
 from __future__ import annotations
 
@@ -21,19 +21,19 @@ _OTHER: Final = ("-", Style.WARN)
 _WRONG: Final = {0: "!", 2: "2"}
 """For times without an owner, and with several."""
 _LEGEND: Final = "# MASTER  . BACKUP  x FAULT  - INIT  ! nobody had the addresses  2 two directors had them"
-_NARROWEST: Final = 20
-_WIDEST: Final = 100
+_MIN_WIDTH: Final = 20
+_MAX_WIDTH: Final = 100
 """Columns of the lines, if the output does not go to a terminal."""
-_MOST: Final = 20
+_MAX_INSTANCES: Final = 20
 """Maximum number of drawn instances."""
 
 
 def view(timeline: Timeline, clock: Callable[[Micros], str], width: int | None = None) -> list[Line]:
-    """The time line. `clock` formats a time since 1970."""
-    shown = timeline.histories[:_MOST]
+    """The timeline. `clock` formats a time since 1970."""
+    shown = timeline.histories[:_MAX_INSTANCES]
     labels = [name for history in shown for name, _ in history.directors]
     margin = 2 + max(map(text_width, labels), default=0) + 2
-    columns = max(_NARROWEST, (_WIDEST if width is None else width) - margin)
+    columns = max(_MIN_WIDTH, (_MAX_WIDTH if width is None else width) - margin)
     lines: list[Line] = [
         flow(words(f"from {clock(timeline.begin)} to {clock(timeline.end)}", Style.FAINT), width, 0)[0]
     ]

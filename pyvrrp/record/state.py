@@ -1,4 +1,4 @@
-"""Writes the state of a state machine under names of its own, and gives it to another one.
+"""Serializes and restores the state of a state machine, under names that do not depend on its attributes.
 
 A recording has the public snapshot, as `pyvrrp show --json` prints it. Each of its objects has a member `memory` with
 what the machine needs besides. So recordings stay readable when the state machines get other attributes.
@@ -46,7 +46,7 @@ def remember(machine: object, table: Iterable[Value], encode: Encode) -> Members
 
 
 def restore(machine: object, table: Iterable[Value], memory: Members, snapshot: object = None) -> None:
-    """Give the values to a machine. It keeps its own ones where an earlier release has not written any."""
+    """Restore the values in a machine. It keeps its defaults for values that an earlier release did not write."""
     for name, place, shown in table:
         if (present := _get(machine, place)) is _MISSING:
             continue
@@ -64,8 +64,7 @@ def _get(machine: object, place: str) -> Any:
 
 
 def _set(machine: object, place: str, present: Any, value: Any) -> None:
-    """Containers and generators of random numbers get the value. They are not replaced, because others may have them
-    too."""
+    """Update a container or a random number generator in place, because other objects may share it."""
     if isinstance(present, dict):
         present.clear()
         dict.update(present, value)
@@ -98,5 +97,5 @@ def timers(machine: object, parts: Sequence[object]) -> list[JSON]:
 
 
 def restore_timers(machine: object, parts: Sequence[object], written: Iterable[tuple[int, Micros]]) -> None:
-    """Give the result of `timers` to a machine."""
+    """Restore the result of `timers` in a machine."""
     _deadlines(machine).restore((at, parts[number]) for number, at in written)

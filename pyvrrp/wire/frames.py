@@ -200,7 +200,7 @@ def _vrrp(datagram: _Datagram, missing: int) -> Advert | Carp | TruncatedPacket:
 
 
 def claimed_address(frame: bytes, *, answers_only: bool = False) -> tuple[Address, bytes] | None:
-    """The address that the sender of the frame says to have, and its MAC address.
+    """The address that the sender of the frame claims, and its MAC address.
 
     `answers_only`: of ARP packets, only the answers to `neighbors.question` count.
     """

@@ -1,4 +1,4 @@
-"""Finds clients that IPVS leaves with a server that has failed, and the kernel setting that lets them change."""
+"""Finds clients that stick to a failed server in IPVS, and the sysctl that moves them to another one."""
 
 from __future__ import annotations
 

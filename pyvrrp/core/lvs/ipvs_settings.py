@@ -1,4 +1,4 @@
-"""The settings of IPVS beside its table: time-outs of connections, and their synchronization with a peer.
+"""The settings of IPVS beside its table: timeouts of connections, and their synchronization with a peer.
 
 The functions compare the wanted settings with the present ones, and return the necessary changes.
 """
@@ -29,7 +29,7 @@ class SyncRole(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class SetTimeouts:
-    """Set the time-outs. A value of 0 does not change one."""
+    """Set the timeouts. A value of 0 does not change one."""
 
     timeouts: IpvsTimeouts
 
@@ -56,12 +56,12 @@ class Settings:
 
 
 def timeouts_of(values: Iterable[int]) -> IpvsTimeouts:
-    """The time-outs tcp, tcpfin and udp."""
+    """The timeouts tcp, tcpfin and udp."""
     return IpvsTimeouts(**dict(zip(("tcp", "tcpfin", "udp"), values, strict=True)))
 
 
 def plan_timeouts(wanted: IpvsTimeouts, present: IpvsTimeouts) -> list[SetTimeouts]:
-    """The change that sets all time-outs to the wanted values."""
+    """The change that sets all timeouts to the wanted values."""
     names = ("tcp", "tcpfin", "udp")
     changes = {n: getattr(wanted, n) for n in names if getattr(wanted, n) not in (0, getattr(present, n))}
     return [SetTimeouts(IpvsTimeouts(**changes))] if changes else []
@@ -71,14 +71,14 @@ def plan_sync(
     wanted: Mapping[SyncRole, SyncDaemon], present: Mapping[SyncRole, SyncDaemon]
 ) -> list[StartSync | StopSync]:
     """Stop daemons that should not run or have other settings, and start those that are missing."""
-    right = {role for role, daemon in wanted.items() if role in present and _is_as_wanted(role, present[role], daemon)}
+    right = {role for role, daemon in wanted.items() if role in present and _matches(role, present[role], daemon)}
     return [
         *(StopSync(role) for role in present if role not in right),
         *(StartSync(role, daemon) for role, daemon in wanted.items() if role not in right),
     ]
 
 
-def _is_as_wanted(role: SyncRole, present: SyncDaemon, wanted: SyncDaemon) -> bool:
+def _matches(role: SyncRole, present: SyncDaemon, wanted: SyncDaemon) -> bool:
     """Whether a daemon has the wanted settings. Those that are not given may have any value."""
     if (present.interface, present.id or 0) != (wanted.interface, wanted.id or 0):
         return False

@@ -1,1 +1,1 @@
-"""What scripts, processes and files that instances track mean for them."""
+"""Evaluates the scripts, processes and files that instances track."""

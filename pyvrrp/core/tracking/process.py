@@ -1,6 +1,6 @@
 """The state machine of a vrrp_track_process, which decides whether enough processes run.
 
-A change of their number counts after a delay, so that restarts have no effect: terminate_delay if processes ended,
+A change of their number is debounced, so that restarts have no effect: terminate_delay if processes ended,
 and fork_delay if processes started.
 """
 

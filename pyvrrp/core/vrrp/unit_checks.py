@@ -1,7 +1,7 @@
 """The trackers that check what `run_unit` starts.
 
-It runs on the MASTER only, so these trackers count only while this director is MASTER, and after the time that a unit
-has to start. Afterwards their last results stay. Otherwise, a director on which the unit does not work would take over
+It runs on the MASTER only, so these trackers count only while this director is MASTER, and after the start timeout of
+the unit. Afterwards their last results stay. Otherwise, a director on which the unit does not work would take over
 again at once.
 
 The same is true of network devices that do not exist, because a unit may make them, such as wg0 or ppp0.
@@ -18,9 +18,9 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import SECOND, Micros
 
 START_TIME: Final[Micros] = 15 * SECOND
-"""The time that a unit has to start, after this director has become MASTER. If it does not work on the other director
-either, the address returns, and the time is twice as long."""
-_MOST_DOUBLINGS: Final = 8
+"""The start timeout of a unit, from the time when this director became MASTER. If it does not work on the other
+director either, the VIP returns, and the timeout doubles (backoff)."""
+_MAX_BACKOFF_STEPS: Final = 8
 _WORKS: Final = TrackerResult(True)
 
 
@@ -57,7 +57,7 @@ class UnitChecks:
 
     def begin(self, at: Micros) -> None:
         """This director becomes MASTER."""
-        self.starts_until = at + (START_TIME << min(self.failed_terms, _MOST_DOUBLINGS))
+        self.starts_until = at + (START_TIME << min(self.failed_terms, _MAX_BACKOFF_STEPS))
         self._working.clear()
 
     def update(self, at: Micros, checks: Collection[Check], results: TrackerResults) -> list[Check]:
@@ -90,10 +90,10 @@ class UnitChecks:
 
 
 def describe_unnamed(config: VrrpInstance, results: TrackerResults) -> Iterator[str]:
-    """Describe trackers that cause a fault, and perhaps check a unit without having its name, and the cure."""
+    """Describe failed trackers that may check a unit but are not named after it, with the fix."""
     units = () if config.options is None else config.options.run_unit
     failed = {tracker for tracker, result in results.items() if not result.value} - {*config.unit_checks}
     for kind, track in config.tracked if units else ():
         if kind in (Tracker.SCRIPT, Tracker.PROCESS) and (kind, track.name) in failed and not track.weight:
-            cure = f"call it {track.name}_{program_name(units[0])}"
-            yield f"if {track.name} checks {units[0]}, which runs on the MASTER only, {cure}"
+            fix = f"call it {track.name}_{program_name(units[0])}"
+            yield f"if {track.name} checks {units[0]}, which runs on the MASTER only, {fix}"

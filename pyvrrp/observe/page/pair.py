@@ -16,13 +16,13 @@ from pyvrrp.observe.view_vrrp import state_style
 from pyvrrp.observe.views import local_time
 from pyvrrp.units import Micros, format_age
 
-_MOST_HISTORIES: Final = 8
-_MOST_CHANGES: Final = 6
-"""Maximum number of changes below the time line, newest first."""
+_MAX_HISTORIES: Final = 8
+_MAX_CHANGES: Final = 6
+"""Maximum number of changes below the timeline, newest first."""
 _WIDTH: Final = 1000
 """Units of a drawn line, which is as wide as the page allows."""
-_SHORTEST: Final = 4
-"""Units of the shortest time, so that it can be seen."""
+_MIN_BAR_WIDTH: Final = 4
+"""In the same units. Shorter periods are drawn this wide, so that they are visible."""
 
 
 def boxes(status: Status, others: Sequence[OtherDirector]) -> Html:
@@ -60,7 +60,7 @@ def _box(name: str, address: str, states: Sequence[str], note: str = "") -> Html
 def time_line(timeline: Timeline) -> Html:
     """Who had the addresses, as bars, and the last changes with their causes."""
     parts: list[Html] = []
-    for history in timeline.histories[:_MOST_HISTORIES]:
+    for history in timeline.histories[:_MAX_HISTORIES]:
         parts.append(tag("h3", history.title))
         parts += [_row(name, _states(spans, timeline)) for name, spans in history.directors]
         if wrong := list(_wrong_times(history, timeline)):
@@ -76,7 +76,7 @@ def time_line(timeline: Timeline) -> Html:
         ),
         key=lambda found: -found[0].begin,
     )
-    items = (_change(owned, history, timeline) for owned, history in changes[:_MOST_CHANGES])
+    items = (_change(owned, history, timeline) for owned, history in changes[:_MAX_CHANGES])
     return tag("section", tag("h2", "Who had the addresses"), *parts, axis, tag("ol", *items), class_="timeline events")
 
 
@@ -93,7 +93,7 @@ def _states(spans: Iterable[StateSpan], timeline: Timeline) -> Iterator[Html]:
 
 
 def _wrong_times(history: AddressHistory, timeline: Timeline) -> Iterator[Html]:
-    """The times in which nobody had the addresses, or two directors."""
+    """The periods in which no director had the VIPs, or two did (split brain)."""
     for owned in history.owners:
         if len(owned.owners) != 1:
             text, style = describe(owned, history.title, is_over=owned.end < timeline.end)
@@ -103,7 +103,7 @@ def _wrong_times(history: AddressHistory, timeline: Timeline) -> Iterator[Html]:
 def _bar(begin: Micros, end: Micros, timeline: Timeline, style: Style, title: str) -> Html:
     length = max(1, timeline.end - timeline.begin)
     left, right = ((at - timeline.begin) * _WIDTH // length for at in (begin, end))
-    width = max(_SHORTEST, right - left)
+    width = max(_MIN_BAR_WIDTH, right - left)
     x = min(left, _WIDTH - width)
     return tag("rect", tag("title", title), x=str(x), width=str(width), height="10", class_=style.name.lower())
 
