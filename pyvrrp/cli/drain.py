@@ -54,7 +54,7 @@ def drain(
     say(f"{name} gets no new connections{where} until you run: pyvrrp undrain {quote(name)}")
     if result.get("others"):
         only = f" --from {quote(virtual_server)}" if virtual_server else ""
-        say(f"The drain applies only to this director. Run it on the others too: pyvrrp drain {quote(name)}{only}")
+        say(f"Other directors are not affected. Run the same command there: pyvrrp drain {quote(name)}{only}")
     warn_of_lost_services(result["alone"])
     if result["persistence"]:
         print_error(
@@ -99,7 +99,7 @@ def undrain(server: str | None, *, virtual_server: str | None = None, socket: st
     condition = "" if server else ", if its virtual servers have their quorum"
     say(f"{name} gets new connections again{where}{condition}" if ended else f"{name} was not drained{where}")
     if server and ended and _has_instances(socket, netns):
-        say("This applies only to this director. If it is drained on others, run the same command there")
+        say("Other directors are not affected. If it is drained there, run the same command there")
     return 0
 
 

@@ -45,7 +45,7 @@ def change(
         kept = "A reload undoes it; --save keeps it"
     say(f"{server} {_DONE[action]} {names}. {kept}")
     if result.get("others"):
-        say("This applies only to this director. Run the same command on the others")
+        say("Other directors are not affected. Run the same command there")
     warn_of_lost_services(result.get("alone", []))
     if result.get("checked_first"):
         say(f"It gets connections as soon as its health checks succeed: pyvrrp show {quote(server)}")

@@ -35,14 +35,18 @@ def test_a_master_that_does_not_receive_our_advertisements() -> None:
     meet(d)
     (text,) = named(d)
     assert text.startswith(
-        f"(V) {TEXT} (priority 50) both advertise virtual router 51, and neither yields: 192.0.2.2 does not"
+        f"(V) {TEXT} (priority 50) both advertise virtual router 51, and neither yields (split brain):"
+        " 192.0.2.2 does not"
     )
     view = d.view()
     assert view.second_master is not None
     assert view.second_master.startswith("192.0.2.1 (this director) and 192.0.2.2 advertise, and neither yields: ")
     d.run(75)
     assert d.view().second_master is None
-    assert d.logs[-1] == "(V) no more advertisements of 192.0.2.2 arrive: one master is left, or the network is cut"
+    assert (
+        d.logs[-1]
+        == "(V) no more advertisements of 192.0.2.2 arrive: one master is left, or the network is partitioned"
+    )
 
 
 @pytest.mark.parametrize(
@@ -78,7 +82,8 @@ def test_another_virtual_router_id_for_the_same_address() -> None:
     d = master()
     meet(d, virtual_router_id=52, addresses=("192.0.2.100", "192.0.2.7"))
     assert (
-        "both advertise the same addresses, and neither yields: we refuse its advertisements: virtual_" in named(d)[0]
+        "both advertise the same addresses, and neither yields (split brain): we refuse its advertisements: virtual_"
+        in named(d)[0]
     )
     for found in (named(d)[0], d.view().last_reject, d.view().second_master):
         assert text in str(found)

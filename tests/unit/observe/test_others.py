@@ -82,7 +82,8 @@ def test_each_view_knows_whether_somebody_would_take_over(
 def test_a_master_that_is_connected_but_not_heard() -> None:
     """Such as after a broken switch, if the connection between the directors uses another network."""
     picture = of(ALONE, other_directors=(replace(OTHER, instances=(replace(READY, state="MASTER"),)),))
-    text = "Two masters: this machine and 10.9.0.3 both have 192.0.2.10, because they do not hear each other on bond1."
+    text = "Two masters: this machine and 10.9.0.3 both have 192.0.2.10 (split brain)"
+    text += ", because they do not hear each other on bond1."
     assert [one[:2] for one in summarize(picture)] == [(text, Style.BAD)]
     (line,) = re.findall("pyvrrp_vrrp_two_masters{.*", metrics_text(picture, openmetrics=False).decode())
     assert line.endswith('other_master="10.9.0.3",reason="they do not hear each other"} 1')

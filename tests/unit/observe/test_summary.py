@@ -77,7 +77,7 @@ def test_a_backup_shares_its_addresses_with_nobody() -> None:
         ),
         (
             {"second_master_address": "192.0.2.3", "second_master_reason": "password differs"},
-            "Two masters: this machine and 192.0.2.3 both have 192.0.2.10: password differs.",
+            "Two masters: this machine and 192.0.2.3 both have 192.0.2.10 (split brain): password differs.",
             Style.BAD,
         ),
         (
