@@ -18,7 +18,7 @@ from functools import lru_cache
 from typing import Any, Final, Self
 
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLET
-_PRECISION: Final = 0.02
+_PRECISION_SECONDS: Final = 0.02
 """Seconds between two looks at the time limits, at least. Each one looks at all sockets."""
 
 
@@ -43,7 +43,7 @@ class _Sockets:
             self._timer.cancel()
             self._timer = None
 
-    def look_at(self, end: float) -> None:
+    def schedule_check(self, end: float) -> None:
         """Look at the time limits at this time, or earlier."""
         if self._timer is None or end < self._due:
             if self._timer is not None:
@@ -62,7 +62,7 @@ class _Sockets:
         for sock in list(self._sockets.values()):
             sock.check_limit(now)
         if self._sockets:
-            self.look_at(max(now + _PRECISION, min(sock.end for sock in self._sockets.values())))
+            self.schedule_check(max(now + _PRECISION_SECONDS, min(sock.end for sock in self._sockets.values())))
 
 
 _sockets_of = lru_cache(maxsize=1)(_Sockets)  # a process has one event loop
@@ -128,7 +128,7 @@ class Socket(socket.socket):
         if self._sockets is None:
             self._sockets = _sockets_of(self._loop)
             self._sockets.add(self)
-        self._sockets.look_at(self.end)
+        self._sockets.schedule_check(self.end)
         self._asyncio_future_blocking = True
         yield self
         if self._error is not None:
@@ -161,7 +161,7 @@ class Socket(socket.socket):
     def check_limit(self, now: float) -> None:
         """Let the task continue if its time limit has passed."""
         late = now - self.end
-        if late > 2 * _PRECISION and not self._is_extended:
+        if late > 2 * _PRECISION_SECONDS and not self._is_extended:
             self.end, self._is_extended = now + late, True
         elif late >= 0:
             self.resume(TimeoutError())

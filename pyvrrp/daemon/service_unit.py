@@ -8,7 +8,7 @@ from typing import Final
 
 RELEASE: Final = "--release"
 """The option with which systemd runs the program after each stop (ExecStopPost=)."""
-_LIMIT: Final = 5.0
+_TIMEOUT_SECONDS: Final = 5.0
 """Seconds for the answer of systemctl."""
 
 
@@ -33,6 +33,8 @@ def is_watched(unit: str | None) -> bool:
 def _systemctl(*arguments: str) -> str:
     with suppress(OSError, subprocess.TimeoutExpired):
         command = ["systemctl", *arguments]
-        done = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_LIMIT)
+        done = subprocess.run(
+            command, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=_TIMEOUT_SECONDS
+        )
         return done.stdout
     return ""

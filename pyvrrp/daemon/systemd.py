@@ -43,9 +43,9 @@ def reloading() -> tuple[str, str]:
 
 _EXTENSION: Final[Micros] = 30 * SECOND
 """Additional time that is requested at once for a long start."""
-_LONGEST_START: Final = 600.0
+_START_MAX_SECONDS: Final = 600.0
 """Seconds after which no more time is requested for a start."""
-_PAUSE: Final = 1.0
+_STATUS_INTERVAL_SECONDS: Final = 1.0
 """Seconds between two status lines."""
 
 
@@ -76,7 +76,7 @@ class ServiceManager:
     def starting(self, loop: asyncio.AbstractEventLoop, is_starting: Callable[[], bool]) -> None:
         """Request more time until the start is complete, within limits."""
         if self.address:
-            self._extend_start(loop, is_starting, loop.time() + _LONGEST_START)
+            self._extend_start(loop, is_starting, loop.time() + _START_MAX_SECONDS)
 
     def _extend_start(self, loop: asyncio.AbstractEventLoop, is_starting: Callable[[], bool], until: float) -> None:
         if is_starting() and loop.time() < until:
@@ -89,14 +89,14 @@ class ServiceManager:
         if self.address and (interval := watchdog_interval()) is not None:
             self._feed_watchdog(loop, seconds(interval) / 2)
 
-    def _feed_watchdog(self, loop: asyncio.AbstractEventLoop, pause: float) -> None:
-        loop.call_later(pause, self._feed_watchdog, loop, pause)  # first: systemd kills a daemon that ever stops
+    def _feed_watchdog(self, loop: asyncio.AbstractEventLoop, interval: float) -> None:
+        loop.call_later(interval, self._feed_watchdog, loop, interval)  # first: systemd kills a daemon that ever stops
         self.notify("WATCHDOG=1")
 
     def show_status(self, loop: asyncio.AbstractEventLoop, snapshot: Callable[[str], bytes | None]) -> None:
         """Update the status line soon. `snapshot` returns the last one of a role."""
         if self.address and self._next_line is None:
-            self._next_line = loop.call_later(_PAUSE, self._send_line, snapshot)
+            self._next_line = loop.call_later(_STATUS_INTERVAL_SECONDS, self._send_line, snapshot)
 
     def _send_line(self, snapshot: Callable[[str], bytes | None]) -> None:
         self._next_line = None

@@ -29,7 +29,7 @@ _PKTINFO4 = Struct("@i4s4s")
 _PKTINFO6 = Struct("@16si")
 _INT = Struct("@i")
 _ANCILLARY: Final = timestamps.ANCILLARY + socket.CMSG_SPACE(_PKTINFO6.size) + socket.CMSG_SPACE(_INT.size)
-_LONGEST: Final = 512
+_MAX_PACKET_BYTES: Final = 512
 """Maximum length of a control packet in bytes."""
 _BUFFER: Final = 1 << 20
 _TRIES: Final = 100
@@ -69,13 +69,13 @@ class Receiver:
     def fileno(self) -> int:
         return self._socket.fileno()
 
-    def read(self, most: int) -> list[Datagram]:
+    def read(self, limit: int) -> list[Datagram]:
         """Read waiting packets, at most this number. Raises KernelError."""
         self._clock.begin()
         found: list[Datagram] = []
-        while len(found) < most:
+        while len(found) < limit:
             try:
-                payload, ancillary, _, sender = self._socket.recvmsg(_LONGEST, _ANCILLARY)
+                payload, ancillary, _, sender = self._socket.recvmsg(_MAX_PACKET_BYTES, _ANCILLARY)
             except BlockingIOError:
                 self._clock.emptied()
                 break

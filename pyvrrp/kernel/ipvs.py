@@ -110,9 +110,9 @@ _ABSENT: Final = (
 )
 _GONE: Final = "its module was unloaded; `modprobe ip_vs` loads it again"
 _NAME: Final = b"IPVS\0"
-_PART: Final = 1000
+_WRITE_BATCH_SIZE: Final = 1000
 """Number of operations that are encoded at a time, so that the messages for a large table need little memory."""
-_TOGETHER: Final = 100
+_READ_BATCH_SIZE: Final = 100
 """Number of services that are requested at a time. The receive buffer must have room for the answers."""
 _SBIN: Final = "/usr/sbin:/sbin:/usr/bin:/bin"
 
@@ -124,7 +124,7 @@ class LinuxIpvs:
     def __init__(self, place: str | None = None, patience: float = 10.0) -> None:
         """`patience`: how long `ready` may wait for modprobe, in seconds."""
         self._place = place
-        self._patience = patience
+        self._modprobe_timeout = patience
         self._changes = Changes()
         self.packets: Mapping[ServiceKey, tuple[int, int]] = {}
         self._reader = ip_vs.DestinationReader()
@@ -253,7 +253,7 @@ class LinuxIpvs:
         if not self._tried_modprobe:
             self._tried_modprobe = True
             try:
-                wait_for(_run_modprobe, self._patience)
+                wait_for(_run_modprobe, self._modprobe_timeout)
             except NoProcessError:  # a later call can succeed
                 self._tried_modprobe = False
             except (OSError, EOFError):  # the caller checks whether IPVS exists
@@ -277,8 +277,8 @@ class LinuxIpvs:
         header = ip_vs.GENL_HEADER.pack(ip_vs.GET_SERVICE, 1, 0)
         requests = [header + attribute(ip_vs.SERVICE, ip_vs.encode_key(key)) for key in keys]
         found: list[bytes | None] = []
-        for start in range(0, len(requests), _TOGETHER):
-            batch = requests[start : start + _TOGETHER]
+        for start in range(0, len(requests), _READ_BATCH_SIZE):
+            batch = requests[start : start + _READ_BATCH_SIZE]
             found += self._socket().get_each(self._known_family(), batch, "read the IPVS table")
         return found
 
@@ -295,8 +295,8 @@ class LinuxIpvs:
     def _transact(self, operations: Sequence[Operation]) -> list[tuple[Operation, KernelError]]:
         number = self._known_family()
         refused: list[tuple[Operation, KernelError]] = []
-        for start in range(0, len(operations), _PART):
-            part = operations[start : start + _PART]
+        for start in range(0, len(operations), _WRITE_BATCH_SIZE):
+            part = operations[start : start + _WRITE_BATCH_SIZE]
             messages: list[Message] = [(number, 0, body) for body in ip_vs.encode_all(part)]
             for index, error in self._socket().transact(messages, lambda index: ip_vs.describe(part[index])):  # noqa: B023
                 refused.append((part[index], ip_vs.explain_error(part[index], error)))

@@ -29,11 +29,11 @@ _TABLE: Final = "/proc/net/ip_vs_conn"
 _GROUP: Final = IPv4Address("224.0.0.81")
 _PORT: Final = 8848
 _DAEMON: Final = SyncDaemon(interface="lo")
-_LONGEST: Final = 3600
+_MAX_DATAGRAM_BYTES: Final = 3600
 """Length of a datagram in bytes, unless the daemon reads less."""
 _HEADER, _RECORD = 8, 72
 """Length of the header and of the longest record."""
-_PAUSE: Final = 0.001
+_SEND_INTERVAL_SECONDS: Final = 0.001
 """Seconds after each datagram, so that the kernel reads it before its buffer is full."""
 _MREQN: Final = Struct("=4s4si")
 """struct ip_mreqn: group, address, device."""
@@ -92,7 +92,7 @@ class Receiver:
             raise
         self._place = str(daemon.group or _GROUP), daemon.port or _PORT
         self._number = daemon.id or 0
-        self._at_once = (min(_LONGEST, daemon.maxlen or _LONGEST) - _HEADER) // _RECORD
+        self._at_once = (min(_MAX_DATAGRAM_BYTES, daemon.maxlen or _MAX_DATAGRAM_BYTES) - _HEADER) // _RECORD
 
     def _start(self) -> SyncDaemon:
         """Start a daemon, unless one runs."""
@@ -125,7 +125,7 @@ class Receiver:
         for start in range(0, len(records), self._at_once):
             with translated("add connections to IPVS"):
                 self._socket.sendto(message(records[start : start + self._at_once], self._number), self._place)
-            time.sleep(_PAUSE)
+            time.sleep(_SEND_INTERVAL_SECONDS)
 
     def doubt(self) -> None:
         """Count all connections as inactive until their next packet.

@@ -20,9 +20,9 @@ _KNOWN: Final = 0xDE
 """Bits of the states in which the MAC address is known."""
 _USE: Final = 1
 """Flag: look for the machine, as if there were a packet for it."""
-_PAUSE: Final = 10
+_CALLS_PER_PROBE: Final = 10
 """Number of calls between two questions."""
-_PATIENCE: Final = 5
+_MAX_MISSES: Final = 5
 """Number of calls without an answer after which the machine is silent."""
 
 
@@ -32,7 +32,7 @@ class Neighbor:
     def __init__(self, address: IPv4Address, device: str) -> None:
         self.address, self.device = address, device
         self._netlink = Netlink(NETLINK_ROUTE)
-        self._calls = self._without = 0
+        self._calls = self._misses = 0
 
     def close(self) -> None:
         self._netlink.close()
@@ -46,9 +46,9 @@ class Neighbor:
             (found,) = self._netlink.get(_RTM_GETNEIGH, 0, body, f"look for {self.address}")
             state = _MESSAGE.unpack_from(found)[2]
         self._calls += 1
-        self._without = 0 if state & _KNOWN else self._without + 1
-        if not state & _KNOWN or self._calls % _PAUSE == 0:
+        self._misses = 0 if state & _KNOWN else self._misses + 1
+        if not state & _KNOWN or self._calls % _CALLS_PER_PROBE == 0:
             wanted = (_PROBE, 0) if state & _KNOWN else (0, _USE)
             body = _MESSAGE.pack(AF_INET, index, *wanted, 0) + address
             self._netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_REPLACE, body)], f"ask {self.address}")
-        return self._without >= _PATIENCE
+        return self._misses >= _MAX_MISSES

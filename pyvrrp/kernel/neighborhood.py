@@ -16,7 +16,7 @@ from pyvrrp.wire.frames import Advert, claimed_address, decode, is_virtual_mac
 
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
-_MOST_QUESTIONS: Final = 250
+_MAX_PROBES: Final = 250
 """Maximum number of addresses for which the network is asked."""
 
 Place: TypeAlias = tuple[str, Address]
@@ -31,7 +31,7 @@ class Neighborhood:
         self._places = places
         self._capture = Capture(None, all_groups=all_groups, own=False)
         self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
-        for device, address in list(places)[:_MOST_QUESTIONS]:
+        for device, address in list(places)[:_MAX_PROBES]:
             with suppress(KernelError):  # the device is down
                 if (mac := self._capture.mac(device)) is not None:
                     self._capture.send(device, neighbors.question(mac, address))

@@ -54,7 +54,7 @@ _SO_RCVBUFFORCE: Final = 33
 _SIOCGIFINDEX: Final = 0x8933
 _IFREQ: Final = Struct("=16si20x")
 """struct ifreq: device name and index."""
-_LONGEST_DEVICE_NAME: Final = 15
+_MAX_DEVICE_NAME: Final = 15
 
 HEADER: Final = Struct("=IHHII")
 """Length with header, type, flags, sequence number, port."""
@@ -72,7 +72,7 @@ _MONITOR_BUFFER: Final = 1 << 20
 _DUMP_ATTEMPTS: Final = 5
 _DUMP_BYTES: Final = 256 << 20
 """Maximum size of the answer to one request. A million routes need about 70 MB."""
-_LONGEST_READING: Final = 3 * MILLISECOND
+_MAX_READ_TIME: Final = 3 * MILLISECOND
 """Maximum time for reading messages in one call."""
 
 Message: TypeAlias = tuple[int, int, bytes]
@@ -189,7 +189,7 @@ class Netlink(_Socket):
         Unlike `socket.if_nametoindex` this opens no socket, because a takeover must work without free file descriptors.
         """
         packed = name.encode("utf-8", "surrogateescape")
-        if len(packed) > _LONGEST_DEVICE_NAME:
+        if len(packed) > _MAX_DEVICE_NAME:
             return 0
         try:
             answer = fcntl.ioctl(self._socket, _SIOCGIFINDEX, _IFREQ.pack(packed, 0))
@@ -352,7 +352,7 @@ class Monitor(_Socket):
         is reported when none is left, because older messages must not be applied to a newer state.
         """
         found: list[tuple[int, bytes]] = []
-        until = monotonic() + _LONGEST_READING
+        until = monotonic() + _MAX_READ_TIME
         while not found or monotonic() < until:
             try:
                 buffer = self._receive()

@@ -15,7 +15,7 @@ from pyvrrp.kernel.process_title import set_name
 
 _MCL_CURRENT_AND_FUTURE: Final = 3
 _NICE: Final = os.getpriority(os.PRIO_PROCESS, 0)
-_PROCESSORS: Final = frozenset(os.sched_getaffinity(0))
+_CPUS: Final = frozenset(os.sched_getaffinity(0))
 """The values with which this process was started."""
 
 
@@ -41,7 +41,7 @@ class ProcessSettings:
 def apply(wanted: ProcessSettings, before: ProcessSettings) -> list[KernelError]:
     """Change the settings that differ; returns what the kernel refused."""
     refused: list[KernelError] = []
-    for change in (_schedule, _choose_processors, _lock_memory, _rename):
+    for change in (_schedule, _set_affinity, _lock_memory, _rename):
         try:
             change(wanted, before)
         except KernelError as error:
@@ -90,9 +90,9 @@ def _schedule(wanted: ProcessSettings, before: ProcessSettings) -> None:
         os.setpriority(os.PRIO_PROCESS, 0, nice)
 
 
-def _choose_processors(wanted: ProcessSettings, before: ProcessSettings) -> None:
+def _set_affinity(wanted: ProcessSettings, before: ProcessSettings) -> None:
     if wanted.processors != before.processors:
-        processors = wanted.processors or _PROCESSORS
+        processors = wanted.processors or _CPUS
         with translated(f"run on processors {' '.join(map(str, sorted(processors)))}"):
             os.sched_setaffinity(0, processors)
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-LONGEST_NAME: Final = 15
+MAX_NAME_BYTES: Final = 15
 """Maximum length in bytes. The kernel shortens longer names."""
 _ARG_START: Final = 48
 """The field of /proc/self/stat with the start address of the command line. The next field has its end (proc(5))."""
@@ -17,7 +17,7 @@ _ARG_START: Final = 48
 
 def set_name(name: str) -> None:
     """Change the name. Raises OSError if this is refused."""
-    Path("/proc/self/comm").write_bytes(os.fsencode(name)[:LONGEST_NAME])
+    Path("/proc/self/comm").write_bytes(os.fsencode(name)[:MAX_NAME_BYTES])
 
 
 def set_command_line(words: Sequence[str]) -> None:

@@ -34,9 +34,9 @@ _EVENT: Final = struct.Struct("=IIQIIII")
 _SO_RCVBUFFORCE: Final = 33
 _CONFIRMED: Final = 0
 """PROC_EVENT_NONE."""
-_PATIENCE: Final = 0.05
+_CONFIRM_TIMEOUT_SECONDS: Final = 0.05
 """Seconds to wait for the confirmation."""
-_LONGEST: Final = 65536
+_MAX_COMMAND_LINE_BYTES: Final = 65536
 """Maximum length in bytes of a command line."""
 _LOAD_WORD: Final = 0x20  # A = 32 bits of the packet at k
 _COPY: Final = 0x07  # X = A
@@ -119,7 +119,7 @@ class ProcessEvents:
         In a container the request succeeds without a confirmation. Then there are no events, or those for other
         programs, whose process ids are not valid here.
         """
-        end = time.monotonic() + _PATIENCE
+        end = time.monotonic() + _CONFIRM_TIMEOUT_SECONDS
         while select.select([self._socket], [], [], max(0.0, end - time.monotonic()))[0]:
             data = self._socket.recv(4096)
             if len(data) >= _HEADER.size and _HEADER.unpack_from(data)[_ACKNOWLEDGED] == number + 1:
@@ -194,7 +194,7 @@ def _read(pid: int, name: str) -> bytes | None:
     except OSError:
         return None
     try:
-        return os.read(descriptor, _LONGEST)
+        return os.read(descriptor, _MAX_COMMAND_LINE_BYTES)
     except OSError:
         return None
     finally:

@@ -89,7 +89,7 @@ def test_packets_stay_local_while_the_address_lingers(host: Host) -> None:
 
 
 def test_routes_of_killed_processes_are_removed(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pyvrrp.daemon.checkers.announcer._PATIENCE", 0.1)
+    monkeypatch.setattr("pyvrrp.daemon.checkers.announcer._STALE_ROUTE_SECONDS", 0.1)
     worker = FakeWorker()
 
     async def run() -> None:

@@ -53,7 +53,7 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> Local:
     local = Local()
     monkeypatch.setattr(google, "request", local.request)
     monkeypatch.setattr(google, "mac_address", MACS.get)
-    monkeypatch.setattr(google, "_POLL", 0.0)
+    monkeypatch.setattr(google, "_POLL_SECONDS", 0.0)
     monkeypatch.setenv("CLOUDSDK_API_ENDPOINT_OVERRIDES_COMPUTE", "http://127.0.0.1:1/compute/v1")
     monkeypatch.setenv("GCE_METADATA_HOST", "127.0.0.1:1")
     return local
@@ -143,4 +143,4 @@ async def test_there_is_always_a_route(cloud: Local) -> None:
 async def test_messages(answers: dict[str, tuple[int, bytes]], message: str, cloud: Local) -> None:
     cloud.answers = answers
     with pytest.raises(CloudError, match=re.escape(message)):
-        await google.Google().rehearse(ROUTED, "d1")
+        await google.Google().dry_run(ROUTED, "d1")

@@ -19,8 +19,8 @@ if TYPE_CHECKING:
 Handle: TypeAlias = Callable[[str, bool | None, str], None]
 """Gets the name of a session, its state (None: it is new, and can still come up), and why it is not up."""
 
-_MOST: Final = 1 << 16
-_TOGETHER: Final = 64
+_MAX_DATAGRAM_BYTES: Final = 1 << 16
+_BATCH_SIZE: Final = 64
 """Maximum number of reports in a datagram."""
 _REQUEST: Final = b"all"
 
@@ -28,7 +28,7 @@ _REQUEST: Final = b"all"
 def _receive(line: socket.socket) -> bytes | None:
     """The next datagram. None if there is none yet, empty if the other end is closed."""
     try:
-        return line.recv(_MOST)
+        return line.recv(_MAX_DATAGRAM_BYTES)
     except BlockingIOError:
         return None
     except ConnectionError:  # closed with datagrams that nobody had read
@@ -78,7 +78,7 @@ class ReportSender:
     def _flush(self) -> None:
         assert self._loop is not None
         while self._waiting:
-            names = list(self._waiting)[:_TOGETHER]
+            names = list(self._waiting)[:_BATCH_SIZE]
             try:
                 self._line.send(json.dumps([(name, *self._waiting[name]) for name in names]).encode())
             except BlockingIOError:

@@ -19,16 +19,16 @@ _LOOPBACK: Final = 1
 """Index of the device lo. Answers of a real server on this machine are not forwarded."""
 _HOST_BITS: Final = {4: 8, 6: 64}
 """Servers whose addresses differ only in these bits count as one subnet."""
-_MOST_LOOKUPS: Final = 64
-_MOST_POOLS: Final = 256
-_MOST_SERVERS: Final = 16
+_MAX_LOOKUPS: Final = 64
+_MAX_POOLS: Final = 256
+_MAX_SERVERS: Final = 16
 """Of each pool. Health checks wait meanwhile; `pyvrrp doctor` examines all servers."""
 
 
 def nat_servers(balancer: Balancer) -> Iterator[Address]:
     """The addresses of the first real servers of each pool, if they use NAT."""
-    for virtual in islice(balancer.virtual_servers(), _MOST_POOLS):
-        for server in islice(virtual.servers.values(), _MOST_SERVERS):
+    for virtual in islice(balancer.virtual_servers(), _MAX_POOLS):
+        for server in islice(virtual.servers.values(), _MAX_SERVERS):
             if server.config.forwarding is Forwarding.NAT:
                 yield server.config.endpoint.address
 
@@ -42,7 +42,7 @@ def disabled_forwarding(servers: Iterable[Address]) -> tuple[str, ...]:
         subnet = address.version, int(address) >> _HOST_BITS[address.version]
         if subnet in subnets or address in asked:
             continue
-        if len(asked) == _MOST_LOOKUPS:
+        if len(asked) == _MAX_LOOKUPS:
             break
         asked.add(address)
         with suppress(KernelError, OSError):  # without a route, the health checks fail

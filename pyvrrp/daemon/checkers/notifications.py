@@ -17,7 +17,7 @@ from pyvrrp.model.real_server import RealServer
 if TYPE_CHECKING:
     from pyvrrp.daemon.worker import Worker
 
-_LAST_SCRIPTS: Final = 1.0
+_STOP_GRACE_SECONDS: Final = 1.0
 """Seconds that the last scripts get before a stop, as in keepalived."""
 
 
@@ -101,7 +101,7 @@ class LvsNotifications:
                 self.virtual_server(ReportVirtualServer(service.key, False))
 
     async def settle(self) -> None:
-        await self._notifications.finish(_LAST_SCRIPTS)
+        await self._notifications.finish(_STOP_GRACE_SECONDS)
 
     def _notify(self, server: RealServer, endpoint: Endpoint, service: ServiceKey, alive: bool) -> None:
         """Run the script of a real server, and write the line for the FIFOs."""

@@ -26,7 +26,7 @@ from pyvrrp.observe.control import DIFFERENCES, HEALTH, METRICS, OVERVIEW, SERVI
 
 _STEP: Final = 32
 """Maximum number of real servers that are written, and of services that are read, at a time."""
-_TOGETHER: Final = 4
+_BATCH_SIZE: Final = 4
 """Number of virtual servers whose services are read together."""
 
 ReadCounters = Callable[[Table], Dump | None]
@@ -79,7 +79,7 @@ def _virtual_servers(
 ) -> Iterator[Iterable[str]]:
     """The pieces of each wanted virtual server. `chosen`: the keys among which they are; None: all."""
     virtuals = balancer.virtual_servers(chosen)
-    while batch := list(islice(virtuals, _TOGETHER)):
+    while batch := list(islice(virtuals, _BATCH_SIZE)):
         batch = [virtual for virtual in batch if is_wanted(virtual)]
         # One may be removed before its counters are read, so its wanted entries are needed first.
         wanted = {key: balancer.entry(key) for virtual in batch for key in virtual.services}

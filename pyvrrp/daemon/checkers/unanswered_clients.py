@@ -22,8 +22,8 @@ _PACKETS: Final = 4
 CONNECTIONS: Final = 3
 """Number of connections that nobody has answered. A single one may be a moment old."""
 _MOST: Final = 10_000
-_PATIENCE: Final[Micros] = 3 * SECOND
-_FORGET: Final[Micros] = 2 * MINUTE
+_ANSWER_TIMEOUT: Final[Micros] = 3 * SECOND
+_MAX_AGE: Final[Micros] = 2 * MINUTE
 """Without further clients, nobody knows whether they would get an answer now."""
 
 
@@ -56,7 +56,7 @@ class UnansweredClients:
         self.missing: dict[ServiceKey, Instant] = {}
         """The services without answers, and since when."""
 
-    def look(self, key: ServiceKey, received: int, sent: int, at: Instant) -> None:
+    def observe(self, key: ServiceKey, received: int, sent: int, at: Instant) -> None:
         """Compare the numbers of packets of a service with earlier ones."""
         if key.protocol not in (Protocol.TCP, None):
             return
@@ -65,14 +65,14 @@ class UnansweredClients:
             seen is None
             or sent != seen.sent
             or received < seen.latest
-            or (received == seen.latest and at - seen.at > _FORGET)
+            or (received == seen.latest and at - seen.at > _MAX_AGE)
         ):
             self._seen[key] = _Counters(sent, received, at, received, at)
             self.missing.pop(key, None)
             return
         if received > seen.latest:
             seen.latest, seen.at = received, at
-        if received - seen.received >= _PACKETS and at - seen.answered >= _PATIENCE and self._is_counted(key):
+        if received - seen.received >= _PACKETS and at - seen.answered >= _ANSWER_TIMEOUT and self._is_counted(key):
             self.missing.setdefault(key, seen.answered)
 
     def judge(self, dump: Dump, at: Instant) -> Dump:
@@ -83,7 +83,7 @@ class UnansweredClients:
             for destination in destinations.values()
         )
         for key, (state, destinations) in dump.items():
-            self.look(key, state.traffic.in_packets, state.traffic.out_packets, at)
+            self.observe(key, state.traffic.in_packets, state.traffic.out_packets, at)
             if key.protocol is Protocol.TCP and key.endpoint is not None and not self._is_counted(key):
                 # With many connections, the table takes long to read.
                 if destinations and connections <= _MOST and self._is_unanswered(key.endpoint):

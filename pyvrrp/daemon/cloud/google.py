@@ -19,7 +19,7 @@ from zlib import crc32
 
 from pyvrrp.daemon.cloud.provider import (
     METADATA_SERVICE,
-    NEARBY,
+    METADATA_TIMEOUT_SECONDS,
     CloudError,
     Joined,
     Provider,
@@ -54,12 +54,12 @@ _INSTANCES: Final = (
     "items/*/instances(selfLink,networkInterfaces(name,network,fingerprint,aliasIpRanges)),nextPageToken"
 )
 """The parts of the instances that are needed."""
-_EARLY: Final = 240.0
+_REFRESH_MARGIN_SECONDS: Final = 240.0
 """Seconds before it expires, the token is read again. The metadata server has a new one five minutes before."""
-_LONGEST: Final = 60.0
+_OPERATION_TIMEOUT_SECONDS: Final = 60.0
 """Seconds after which an operation that has not ended counts as failed."""
-_POLL: Final = 0.5
-_TOGETHER: Final = 0.02
+_POLL_SECONDS: Final = 0.5
+_BATCH_WINDOW_SECONDS: Final = 0.02
 """Seconds in which aliases join a request that moves them all."""
 _USUAL_PRIORITY: Final = 1000
 
@@ -107,12 +107,12 @@ class Google(Provider):
         best = min(route["priority"] for route in routes)
         return all(self._leads_here(route) for route in routes if route["priority"] == best)
 
-    async def rehearse(self, address: Address, device: str) -> None:
+    async def dry_run(self, address: Address, device: str) -> None:
         own = await self.interface(device)
         if own.find_range(address) is not None:
             allowed = await self._call("POST", f"{self._own}/testIamPermissions", {"permissions": [UPDATE]})
             if UPDATE not in allowed.get("permissions", ()):
-                raise await self._missing_right(UPDATE)
+                raise await self._missing_permission(UPDATE)
             return
         (route, *_) = await self._routes(address, own)
         if not (await self._describe()).get("canIpForward"):
@@ -129,7 +129,7 @@ class Google(Provider):
         self._wanted[address] = device
         try:
             async with self._changing:
-                await asyncio.sleep(_TOGETHER)
+                await asyncio.sleep(_BATCH_WINDOW_SECONDS)
                 if address not in self._wanted:  # it was moved with another one
                     return
                 try:
@@ -300,12 +300,14 @@ class Google(Provider):
 
     async def _finish(self, operation: JSON) -> None:
         """Return when an operation has ended."""
-        until = time.monotonic() + _LONGEST
+        until = time.monotonic() + _OPERATION_TIMEOUT_SECONDS
         with reading("operation"):
             while operation and operation["status"] != "DONE":
                 if time.monotonic() > until:
-                    raise CloudError(f"the operation {operation['name']} has not ended after {_LONGEST:.0f} s")
-                await asyncio.sleep(_POLL)
+                    raise CloudError(
+                        f"the operation {operation['name']} has not ended after {_OPERATION_TIMEOUT_SECONDS:.0f} s"
+                    )
+                await asyncio.sleep(_POLL_SECONDS)
                 operation = await self._call("GET", _path(operation["selfLink"]))
             for error in operation.get("error", {}).get("errors", ()):
                 raise CloudError(f"{operation['operationType']}: {error['code']}: {error['message']}")
@@ -328,21 +330,21 @@ class Google(Provider):
         if status == 401:
             self._token_ends = 0.0
         elif status == 403:
-            right = next((word.strip("'") for word in message.split() if word.startswith("'compute.")), None)
-            if right is not None:
-                raise await self._missing_right(right)
+            permission = next((word.strip("'") for word in message.split() if word.startswith("'compute.")), None)
+            if permission is not None:
+                raise await self._missing_permission(permission)
             if "scope" in message:
                 cure = f"gcloud compute instances set-service-account {self._place()} --scopes=cloud-platform"
                 raise CloudError(f"the access scopes of this machine are too small: {message}", cure)
         raise CloudError(f"{question}: {message} (status {status})")
 
-    async def _missing_right(self, right: str) -> CloudError:
+    async def _missing_permission(self, permission: str) -> CloudError:
         project = self._own.split("/")[2]
         account = await self._ask("instance/service-accounts/default/email")
         create = f"gcloud iam roles create pyvrrp --project={project} --permissions={','.join(RIGHTS)}"
         member = f"--member=serviceAccount:{account} --role=projects/{project}/roles/pyvrrp"
         cure = f"{create} && gcloud projects add-iam-policy-binding {project} {member}"
-        return CloudError(f"the service account of this machine lacks the right {right}", cure)
+        return CloudError(f"the service account of this machine lacks the right {permission}", cure)
 
     def _place(self) -> str:
         _, _, project, _, zone, _, name = self._own.split("/")
@@ -352,12 +354,15 @@ class Google(Provider):
         missing = CloudError("this machine has no service account: attach one")
         with reading("token"):
             answer = json.loads(await self._ask("instance/service-accounts/default/token", missing))
-            self._token, self._token_ends = answer["access_token"], time.monotonic() + answer["expires_in"] - _EARLY
+            self._token, self._token_ends = (
+                answer["access_token"],
+                time.monotonic() + answer["expires_in"] - _REFRESH_MARGIN_SECONDS,
+            )
 
     async def _ask(self, path: str, missing: CloudError | None = None) -> str:
         """Read from the metadata server. `missing`: the error if there is nothing."""
         url = f"{self._metadata}/{path}{'?recursive=true' if path.endswith('/') else ''}"
-        status, answer = await request("GET", url, {"Metadata-Flavor": "Google"}, limit=NEARBY)
+        status, answer = await request("GET", url, {"Metadata-Flavor": "Google"}, limit=METADATA_TIMEOUT_SECONDS)
         if status != 200 or not answer.strip():
             raise missing or CloudError(f"the metadata server has no {path} (status {status})")
         return answer.decode(errors="replace").strip()

@@ -9,7 +9,7 @@ from errno import EACCES, EADDRINUSE
 from random import sample
 from typing import Final
 
-from pyvrrp.daemon.connections.director_link import FIRST_FREE_PORT, PORT, SILENCE, DirectorLink
+from pyvrrp.daemon.connections.director_link import FIRST_FREE_PORT, PEER_TIMEOUT_SECONDS, PORT, DirectorLink
 from pyvrrp.daemon.connections.messages import Messages
 from pyvrrp.daemon.connections.place import DirectorPlace
 
@@ -69,7 +69,7 @@ def listen(place: DirectorPlace) -> socket.socket:
 def _socket(place: DirectorPlace, address: str) -> socket.socket:
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     sock.setblocking(False)
-    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * SILENCE))
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * PEER_TIMEOUT_SECONDS))
     with suppress(PermissionError):  # kernels before 5.7
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
     if not place.peers:  # then all directors are in the network of the interface

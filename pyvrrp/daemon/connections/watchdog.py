@@ -6,11 +6,11 @@ import asyncio
 from collections.abc import Callable
 from typing import Final
 
-_TIMEOUT: Final = 6
+_TIMEOUT_SECONDS: Final = 6
 """Seconds without a report of the process. The kernel removes the address after 9."""
-_START_TIMEOUT: Final = 15
+_START_TIMEOUT_SECONDS: Final = 15
 """The same for its first report."""
-_RECOVERY: Final = 30
+_RECOVERY_SECONDS: Final = 30
 """Seconds for which it must work again until this director takes part in elections as usual."""
 
 
@@ -20,7 +20,7 @@ class Watchdog:
     def __init__(self, report: Callable[[bool], None]) -> None:
         """`report` gets True each second while another director should be MASTER, and then False once."""
         self._report = report
-        self._time_left = _START_TIMEOUT
+        self._time_left = _START_TIMEOUT_SECONDS
         self._recovery_left = 0
         self._timer = asyncio.get_running_loop().call_later(1, self._tick)
 
@@ -30,7 +30,7 @@ class Watchdog:
 
     def reset(self) -> None:
         """The process works."""
-        self._time_left = _TIMEOUT
+        self._time_left = _TIMEOUT_SECONDS
 
     def close(self) -> None:
         self._timer.cancel()
@@ -41,5 +41,5 @@ class Watchdog:
         self._timer = asyncio.get_running_loop().call_later(1, self._tick)
         self._time_left -= 1
         if self.has_expired or self._recovery_left:
-            self._recovery_left = _RECOVERY if self.has_expired else self._recovery_left - 1
+            self._recovery_left = _RECOVERY_SECONDS if self.has_expired else self._recovery_left - 1
             self._report(self._recovery_left > 0)

@@ -255,11 +255,11 @@ class Exports:
         self._log(Level.INFO, f"Deleted DBus object for instance {exported.instance.name}")
 
 
-_RETRY: Final = 5.0
+_RETRY_SECONDS: Final = 5.0
 """Seconds between two attempts to connect."""
-_TIMEOUT: Final = 5.0
+_TIMEOUT_SECONDS: Final = 5.0
 """Maximum time to connect to the bus, in seconds."""
-_LAST_SIGNALS: Final = 1.0
+_DRAIN_SECONDS: Final = 1.0
 """Maximum time to send the last signals, in seconds."""
 _POLICY: Final = f"{sys.prefix}/share/dbus-1/system.d/org.keepalived.Vrrp1.conf"
 """The policy file that pip has installed."""
@@ -323,7 +323,7 @@ class DbusService(Part):
             if not continues:
                 self._exports.stop()
             with suppress(DBusFastError, OSError, EOFError, TimeoutError):
-                async with asyncio.timeout(_LAST_SIGNALS):
+                async with asyncio.timeout(_DRAIN_SECONDS):
                     await self._exports.bus.release_name(_service_name(self._observers))  # the signals are read before
             self._log(Level.INFO, "Released DBus")
         self._work.cancel()
@@ -355,16 +355,16 @@ class DbusService(Part):
                 self._errors.report(error)
                 problem = f"unexpected error {error!r}."
             if problem != logged:
-                self._log(Level.ERROR, f"D-Bus: {problem} Trying again every {_RETRY:.0f} s")
+                self._log(Level.ERROR, f"D-Bus: {problem} Trying again every {_RETRY_SECONDS:.0f} s")
                 logged = problem
-            await asyncio.sleep(_RETRY)
+            await asyncio.sleep(_RETRY_SECONDS)
 
     async def _serve(self, name: str) -> None:
         """Connect to the bus, and serve until the connection ends. This always raises an error."""
-        bus = MessageBus(bus_type=BusType.SYSTEM, auth_timeout=_TIMEOUT)
+        bus = MessageBus(bus_type=BusType.SYSTEM, auth_timeout=_TIMEOUT_SECONDS)
         exports, config = None, self._config
         try:
-            async with asyncio.timeout(_TIMEOUT):
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
                 await bus.connect()
                 exports = Exports(bus, self._log, self._actions, self._namespace, config.global_defs.instance)
                 exports.configure(config, self._histories)

@@ -38,12 +38,12 @@ SEGMENT: Final = 5001
 """Lines in a segment: events, and one with the format."""
 SEGMENTS: Final = 3
 """Number of segments. Only the newest one is incomplete, so between 10,000 and 15,000 events are kept."""
-_LONGEST: Final = 500
+_MAX_TEXT_LENGTH: Final = 500
 """Maximum length of a text in characters. The output of a script can be longer."""
-_MOST_CAUSES: Final = 8
+_MAX_CAUSES: Final = 8
 KEPT: Final = 2000
 """Events that are kept in memory while they cannot be written."""
-_QUIET: Final = 3600.0
+_LOG_INTERVAL_SECONDS: Final = 3600.0
 """Seconds after which a problem with the disk is logged again."""
 _APPEND: Final = os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW
 _DEFAULTS: Final = {field.name: field.default for field in fields(Event) if field.default is not MISSING}
@@ -106,7 +106,7 @@ class EventFiles:
             self._lines = 0  # look into the file again
             while len(self._waiting) > KEPT:
                 self._waiting.popleft()
-            if self._logged_at is None or time.monotonic() - self._logged_at > _QUIET:
+            if self._logged_at is None or time.monotonic() - self._logged_at > _LOG_INTERVAL_SECONDS:
                 self._logged_at = time.monotonic()
                 problem = f"cannot write events to {self._directory}: {reason_of(error)}"
                 self._log(Level.ERROR, f"{problem}. The last {KEPT} are kept in memory and written later")
@@ -179,7 +179,9 @@ class EventFiles:
 def _line(event: Event) -> bytes:
     """Write an event as a line, without members that have their default values."""
     short = replace(
-        event, text=event.text[:_LONGEST], causes=tuple(cause[:_LONGEST] for cause in event.causes[:_MOST_CAUSES])
+        event,
+        text=event.text[:_MAX_TEXT_LENGTH],
+        causes=tuple(cause[:_MAX_TEXT_LENGTH] for cause in event.causes[:_MAX_CAUSES]),
     )
     members = to_json(short)
     assert isinstance(members, dict)

@@ -16,7 +16,7 @@ from pyvrrp.daemon.events.files import KEPT, EventFiles
 from pyvrrp.daemon.events.limit import EventLimit
 from pyvrrp.daemon.log import ErrorLog, Log
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.child import PATIENCE, Call
+from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
@@ -29,13 +29,13 @@ from pyvrrp.units import MINUTE, Micros
 if TYPE_CHECKING:
     import asyncio
 
-_DELAY: Final = 0.2
+_DEBOUNCE_SECONDS: Final = 0.2
 """Seconds in which further notes may come before events are written."""
-_RETRY: Final = 60.0
+_RETRY_SECONDS: Final = 60.0
 """Seconds between two checks for merged events, and for space on the disk."""
-_LIMIT: Final = 60.0
+_WRITE_TIMEOUT_SECONDS: Final = 60.0
 """Seconds after which a child process is given up."""
-_CAUSAL: Final[Micros] = MINUTE
+_MAX_CAUSE_AGE: Final[Micros] = MINUTE
 """Maximum age of an event that can be the cause of another one."""
 _ADDRESSES: Final = 4
 """Maximum number of virtual addresses that the events of an instance name."""
@@ -73,7 +73,7 @@ class History:
     def add(self, notes: Iterable[Note]) -> None:
         notes, now = tuple(notes), monotonic()
         self._notes += [(now if note.at is None else note.at, note) for note in notes]
-        self._write_in(_DELAY)
+        self._write_in(_DEBOUNCE_SECONDS)
         for note in notes:
             for listener in self.listeners:
                 listener(note)
@@ -86,15 +86,15 @@ class History:
     def begin(self, loop: asyncio.AbstractEventLoop) -> None:
         """Write events from now on. At the start, the machine has more urgent work."""
         self._loop = loop
-        self._write_in(_DELAY)
+        self._write_in(_DEBOUNCE_SECONDS)
 
     def close(self) -> None:
         """Write all that is left, unless the disk does not answer. Further notes are possible."""
         if self._call is not None:
-            self._finish(self._call, PATIENCE)
+            self._finish(self._call, CHILD_TIMEOUT_SECONDS)
         self._start(ending=True)
         if self._call is not None:
-            self._finish(self._call, PATIENCE)
+            self._finish(self._call, CHILD_TIMEOUT_SECONDS)
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
@@ -103,7 +103,7 @@ class History:
         if self._loop is None:
             return
         if self._timer is not None:
-            if delay == _RETRY or self._timer.when() <= self._loop.time() + delay:
+            if delay == _RETRY_SECONDS or self._timer.when() <= self._loop.time() + delay:
                 return
             self._timer.cancel()
         self._timer = self._loop.call_later(delay, self._write)
@@ -112,15 +112,15 @@ class History:
         self._timer = None
         if self._call is not None:
             if time.monotonic() < self._until:
-                self._write_in(_DELAY)
+                self._write_in(_DEBOUNCE_SECONDS)
                 return
             self._finish(self._call, 0)
         self._start()
-        self._write_in(_RETRY)
+        self._write_in(_RETRY_SECONDS)
 
     def _start(self, *, ending: bool = False) -> None:
         """Let a child process write the notes. If there is no room for it, they wait."""
-        self._until = time.monotonic() + _LIMIT
+        self._until = time.monotonic() + _WRITE_TIMEOUT_SECONDS
         try:
             self._call = Call(partial(self._save, ending=ending))
         except (OSError, MemoryError) as error:
@@ -130,12 +130,12 @@ class History:
         if self._loop is not None:
             self._loop.add_reader(self._call, self._finish, self._call, 0)
 
-    def _finish(self, call: Call[EventWriter], patience: float) -> None:
+    def _finish(self, call: Call[EventWriter], timeout: float) -> None:
         """Continue with the state of the child process, or with the notes that it could not write."""
         if self._loop is not None:
             self._loop.remove_reader(call)
         try:
-            self._writer = call.wait(patience)
+            self._writer = call.wait(timeout)
         except Exception as error:
             self._notes = [*self._given, *self._notes][-KEPT:]
             self._errors.report(f"events wait in memory: {reason_of(error)}")
@@ -191,7 +191,7 @@ class EventWriter:
         files.write(sorted([*written, *self._limit.due(monotonic(), ending=ending)], key=lambda event: event.at))
         files.write_merged(self._limit.merged())
         files.close()
-        oldest = monotonic() - _CAUSAL
+        oldest = monotonic() - _MAX_CAUSE_AGE
         self._latest = {key: found for key, found in self._latest.items() if found[0] >= oldest}
 
     def _log(self, level: Level, text: str) -> None:
@@ -234,7 +234,7 @@ class EventWriter:
         recent = [
             candidate
             for candidate in found
-            if candidate is not None and at - candidate[0] < _CAUSAL and self._fits(note, *candidate)
+            if candidate is not None and at - candidate[0] < _MAX_CAUSE_AGE and self._fits(note, *candidate)
         ]
         return max(recent, key=lambda candidate: candidate[0])[1] if recent else None
 

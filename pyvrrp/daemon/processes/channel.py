@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 _LENGTH: Final = 4
 _CHUNK: Final = 1 << 18
-_MOST_DESCRIPTORS: Final = 4
+_MAX_DESCRIPTORS: Final = 4
 _RETRY_SECONDS: Final = 0.2
 """Seconds until the next attempt to read after a lack of memory."""
 
@@ -56,7 +56,7 @@ class Channel:
         try:
             while (frame := self._next()) is None:
                 data, descriptors, _, _ = socket.recv_fds(
-                    self._socket, _CHUNK, _MOST_DESCRIPTORS, socket.MSG_CMSG_CLOEXEC
+                    self._socket, _CHUNK, _MAX_DESCRIPTORS, socket.MSG_CMSG_CLOEXEC
                 )
                 if not data:
                     return None

@@ -46,7 +46,7 @@ from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_u
 from pyvrrp.kernel.system import NOBODY
 
 _T = TypeVar("_T")
-_LONGEST_LINE: Final = 8 << 20
+_MAX_LINE_LENGTH: Final = 8 << 20
 
 
 @asynccontextmanager
@@ -67,7 +67,7 @@ async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
         ours.close()
         raise
     try:
-        stdout, stdin = await asyncio.open_connection(sock=ours, limit=_LONGEST_LINE)
+        stdout, stdin = await asyncio.open_connection(sock=ours, limit=_MAX_LINE_LENGTH)
         try:
             yield Program(pid, stdin, stdout)
         finally:
@@ -130,10 +130,10 @@ def become_nobody(*capabilities: str) -> None:
     try:
         change_to_nobody()
     except OSError as error:
-        cure = "add the capabilities CAP_SETUID and CAP_SETGID to the service or the container"
+        fix = "add the capabilities CAP_SETUID and CAP_SETGID to the service or the container"
         if error.errno == errno.EINVAL:
-            cure = f"the container needs a user with the number {NOBODY}"
-        log(Level.WARNING, f"{_EXPOSED} runs as root, because it cannot become nobody ({error.strerror}): {cure}")
+            fix = f"the container needs a user with the number {NOBODY}"
+        log(Level.WARNING, f"{_EXPOSED} runs as root, because it cannot become nobody ({error.strerror}): {fix}")
     try:
         use_only(capabilities) if capabilities else give_up_all()
     except KernelError as error:

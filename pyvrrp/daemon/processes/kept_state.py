@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.files import write_file
 from pyvrrp.daemon.log import Log
-from pyvrrp.daemon.processes.restart import TEST_LIMIT, own_command, test_command
+from pyvrrp.daemon.processes.restart import TEST_TIMEOUT_SECONDS, own_command, test_command
 from pyvrrp.daemon.service_unit import RELEASE, is_restart, is_watched, unit_name
 from pyvrrp.daemon.takeover_time import has_decided, takeover_time
 from pyvrrp.kernel.child import in_child
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 
 START: Final[Micros] = 2 * SECOND
 """How long the next start may take. Another director must not take over earlier."""
-_LIMIT: Final = 5.0
+_TIMEOUT_SECONDS: Final = 5.0
 """Seconds for the answers of systemctl and of a worker."""
 _UNWATCHED: Final = (
     "if systemd does not start the daemon again, nobody removes its addresses. Add this line to the service, below "
@@ -47,9 +47,9 @@ async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Se
     `snapshot`: of the VRRP worker. `keywords`: as for `test_command`.
     """
     try:
-        if not await in_child(partial(is_restart, unit_name()), 2 * _LIMIT):
+        if not await in_child(partial(is_restart, unit_name()), 2 * _TIMEOUT_SECONDS):
             return "systemd does not start the daemon again"
-        if not await in_child(partial(is_watched, unit_name()), 2 * _LIMIT):
+        if not await in_child(partial(is_watched, unit_name()), 2 * _TIMEOUT_SECONDS):
             return _UNWATCHED.format(shlex.join(own_command()))
         masters = _masters(snapshot)
         for instance in config.vrrp_instances:
@@ -57,7 +57,7 @@ async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Se
             if instance.name in masters and rest < START:
                 text = f"another director can take over {instance.name} {format_seconds(rest)} s after the stop"
                 return f"{text}: use pyvrrp restart, or a longer advert_int"
-        reason = await in_child(partial(test_command, own_command(), keywords), 1.5 * TEST_LIMIT)
+        reason = await in_child(partial(test_command, own_command(), keywords), 1.5 * TEST_TIMEOUT_SECONDS)
     except OSError as error:
         reason = str(error)
     return None if reason is None else f"the daemon could not start again: {reason}"
@@ -71,7 +71,7 @@ def _masters(snapshot: bytes | None) -> set[str]:
 async def warn_if_unwatched(log: Log) -> None:
     """Say at the start what the service lacks. A stop would be too late."""
     try:
-        is_safe = await in_child(lambda: is_watched(unit_name()), 2 * _LIMIT)
+        is_safe = await in_child(lambda: is_watched(unit_name()), 2 * _TIMEOUT_SECONDS)
     except OSError:  # the stop tries again
         return
     if not is_safe:
@@ -83,7 +83,7 @@ async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
     snapshots: dict[str, str] = {}
     for worker in sorted(workers, key=lambda worker: worker.traits.advertises):  # it advertises until the end
         with suppress(EOFError, TimeoutError):
-            async with asyncio.timeout(_LIMIT):
+            async with asyncio.timeout(_TIMEOUT_SECONDS):
                 snapshot = await worker.hand_over()
                 # Otherwise it has not advertised yet, and nobody would know how much time is left for the next start.
                 if not worker.traits.advertises or has_decided(snapshot):
@@ -98,7 +98,7 @@ async def leave(path: str, workers: Sequence[Succession], log: Log) -> None:
             worker.leave()
 
 
-_USABLE: Final[Micros] = 60 * SECOND
+_MAX_AGE: Final[Micros] = 60 * SECOND
 """An older state is ignored."""
 
 
@@ -117,6 +117,6 @@ def take(path: str) -> KeptState | None:
     with suppress(OSError, ValueError, LookupError), open(path, "rb") as file:
         os.unlink(path)
         values = json.load(file)
-        if 0 <= monotonic() - values["since"] <= _USABLE:
+        if 0 <= monotonic() - values["since"] <= _MAX_AGE:
             return KeptState(values["since"], {role: text.encode() for role, text in values["snapshots"].items()})
     return None

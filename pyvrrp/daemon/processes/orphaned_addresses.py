@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     from pyvrrp.core.vrrp.resources import Resource
 
-_AGAIN: Final = 1.0
+_RETRY_SECONDS: Final = 1.0
 """Seconds until the next attempt, if the kernel has refused a removal."""
 _REASON: Final = "no VRRP worker advertises it, and another director may take over"
 
@@ -96,7 +96,9 @@ class OrphanedAddresses:
     def _expire(self, loop: asyncio.AbstractEventLoop, since: Micros) -> None:
         from pyvrrp.core.vrrp.resources import wanted_resources
 
-        self._timer = loop.call_later(_AGAIN, self._expire, loop, since)  # first: there may be no memory for the rest
+        self._timer = loop.call_later(
+            _RETRY_SECONDS, self._expire, loop, since
+        )  # first: there may be no memory for the rest
         now = monotonic()
         due = [instance for instance in self._instances if takeover_time(instance, since) <= now]
         rest = [instance for instance in self._instances if takeover_time(instance, since) > now]

@@ -15,7 +15,7 @@ from importlib.machinery import ModuleSpec, PathFinder
 from struct import pack
 from typing import Final
 
-from pyvrrp.kernel.child import PATIENCE, Call, is_silent, kept
+from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call, is_silent, kept
 from pyvrrp.kernel.libc import memfd_create
 
 _PACKAGE: Final = "pyvrrp"
@@ -93,7 +93,7 @@ def save() -> None:
     try:
         _start_writer()
         if _writer is not None:
-            _writer.wait(PATIENCE)
+            _writer.wait(CHILD_TIMEOUT_SECONDS)
     except OSError as error:
         if is_silent(error):
             raise

@@ -101,7 +101,7 @@ def limit(kept: Privileges, log: Callable[[Level, str], None], *, core_files: bo
 _WORDS: Final = {"vrrp": "vrrp", "checkers": "checker", "bfd": "bfd"}
 """The first part of the keywords of each role."""
 _NAMES: Final = {"vrrp": "keepalived_vrrp", "checkers": "keepalived_lvs", "bfd": "keepalived_bfd"}
-_SHORTEST_RUN: Final = SECOND
+_MIN_RTTIME: Final = SECOND
 """Minimum of the real-time limit. keepalived uses ten milliseconds, but a Python program may run longer without a
 pause."""
 
@@ -126,7 +126,7 @@ def wanted_settings(role: str | None, definitions: GlobalDefs) -> ProcessSetting
         nice=of("priority"),
         real_time=of("rt_priority"),
         highest_real_time=highest,
-        longest_run=max(of("rlimit_rttime"), _SHORTEST_RUN) if of("rt_priority") or highest else 0,
+        longest_run=max(of("rlimit_rttime"), _MIN_RTTIME) if of("rt_priority") or highest else 0,
         processors=frozenset(map(int, of("cpu_affinity"))),
         no_swap=of("no_swap"),
         name=name,

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 TEST_OPTION: Final = "--restart-test"
-TEST_LIMIT: Final = 60.0
+TEST_TIMEOUT_SECONDS: Final = 60.0
 """Time limit for the test of the new program, in seconds."""
 _SIGNALS: Final = frozenset(
     {
@@ -48,7 +48,9 @@ def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | 
 
     `keywords`: those in use that version 0.1.0 cannot continue (`Supervisor.blocks_downgrade`).
     """
-    run = partial(subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_LIMIT)
+    run = partial(
+        subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_TIMEOUT_SECONDS
+    )
     try:
         if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stderr:
             problem = f"{command[0]} is the older version 0.1.0, which cannot take over {', '.join(keywords)}"

@@ -46,7 +46,7 @@ from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import StartedWorker, start_worker
 from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import (
-    LONGEST_DELAY,
+    BACKOFF_MAX,
     Death,
     Phase,
     State,
@@ -321,8 +321,8 @@ class Succession:
         self.advance()
         return self.worker is not None
 
-    def stop(self, patience: Micros) -> None:
-        """Stop the worker, and kill it if it still runs after `patience`. `Workers.ended` is called when no process is
+    def stop(self, timeout: Micros) -> None:
+        """Stop the worker, and kill it if it still runs after `timeout`. `Workers.ended` is called when no process is
         left."""
         self.is_stopping, now, worker = True, monotonic(), self.worker
         for process in self._processes:
@@ -331,7 +331,7 @@ class Succession:
                     self._left = process.state
                 process.leave(now + _EXIT_TIMEOUT)
             elif process.phase < Phase.STOPPING:
-                process.stop(now + patience)
+                process.stop(now + timeout)
             process.signal(signal.SIGCONT)  # it may be suspended
         self.advance()
 
@@ -499,7 +499,7 @@ class Succession:
             self._died(process, death)
         else:  # it was started in advance, and nobody misses it
             has_loaded = process.phase is Phase.WAITING
-            self._start_at = monotonic() + (_STANDBY_DELAY if has_loaded else LONGEST_DELAY)
+            self._start_at = monotonic() + (_STANDBY_DELAY if has_loaded else BACKOFF_MAX)
 
     def _died(self, process: WorkerProcess, death: Death) -> None:
         """Have another process started, if the daemon continues."""
@@ -515,12 +515,12 @@ class Succession:
 
 
 TOO_LARGE: Final = "the daemon does not have enough memory for its status"
-_ANSWER_TIMEOUT: Final = 1.0
+_ANSWER_TIMEOUT_SECONDS: Final = 1.0
 """Time limit for a snapshot, in seconds."""
 _BYTES_PER_SECOND: Final = 1_000_000
 """The time limit is extended by one second for this number of bytes, because a worker with many instances needs
 longer."""
-_BUSY_TIMEOUT: Final = 5.0
+_BUSY_TIMEOUT_SECONDS: Final = 5.0
 """Additional seconds for a worker that computes or waits for the CPU, as on a slow machine after a start."""
 _BUSY_POLL_SECONDS: Final = 0.1
 
@@ -529,13 +529,13 @@ async def ask(worker: Succession, part: str = "") -> tuple[WorkerSnapshot, bytes
     """What is known of a worker, and its present snapshot as JSON; None if it does not answer."""
     is_large = worker.traits.is_large
     # It may have tens of thousands of checks to make meanwhile. If it is stuck, it is replaced.
-    timeout = None if is_large else _ANSWER_TIMEOUT + len(worker.snapshot or b"") / _BYTES_PER_SECOND
+    timeout = None if is_large else _ANSWER_TIMEOUT_SECONDS + len(worker.snapshot or b"") / _BYTES_PER_SECOND
     request = asyncio.ensure_future(worker.request(lambda number: SendSnapshot(number, part if is_large else "")))
     request.add_done_callback(lambda done: done.cancelled() or done.exception())  # this task may be cancelled first
     try:
         await asyncio.wait([request], timeout=timeout)
         extra, is_busy = 0.0, True
-        while not request.done() and is_busy and extra < _BUSY_TIMEOUT:
+        while not request.done() and is_busy and extra < _BUSY_TIMEOUT_SECONDS:
             is_busy = worker.pid is not None and is_runnable(worker.pid)
             await asyncio.wait([request], timeout=_BUSY_POLL_SECONDS)  # the answer may have arrived meanwhile
             extra += _BUSY_POLL_SECONDS

@@ -48,7 +48,7 @@ PERMANENT: Final = frozenset({ExitStatus.FATAL, ExitStatus.CONFIG, ExitStatus.PE
 
 EARLY: Final[Micros] = 60 * SECOND
 """A death is early if it happens within this time after the start of the worker."""
-LONGEST_DELAY: Final[Micros] = 60 * SECOND
+BACKOFF_MAX: Final[Micros] = 60 * SECOND
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +89,7 @@ def early_deaths(before: int, ran: Micros) -> int:
 
 def respawn_delay(deaths: int) -> Micros:
     """The time until the next start, after this number of early deaths: 0, 1, 2, 4 … 60 s, as in keepalived."""
-    return 0 if deaths <= 1 else min(LONGEST_DELAY, SECOND << min(deaths - 2, 6))
+    return 0 if deaths <= 1 else min(BACKOFF_MAX, SECOND << min(deaths - 2, 6))
 
 
 class Phase(IntEnum):
@@ -122,7 +122,7 @@ _WAKE_UP: Final[Micros] = SECOND // 2
 """Time that a process gets after a stall of the supervisor. It may have stalled too, and continue a moment later."""
 _LATE: Final[Micros] = SECOND
 """If the supervisor itself is delayed by this time, it does not judge the worker."""
-_CHECK_AFTER: Final = 0.1
+_CHECK_AFTER_SECONDS: Final = 0.1
 """Seconds from the end of the channel until the process is checked. Usually SIGCHLD comes first."""
 
 _SUSPENDED: Final = "is suspended by a signal (SIGSTOP)"
@@ -165,7 +165,7 @@ class WorkerProcess:
         """Error that it reported before it exited."""
         self.fault = ""
         """Why the supervisor has killed it."""
-        self.started_at = self._heard_at = monotonic()
+        self.started_at = self._last_message_at = monotonic()
         """When it was started, and later when it began."""
         self.silent_since: Micros | None = None
         """The time at which it stopped working, because a signal has suspended it, or because it hangs."""
@@ -199,7 +199,7 @@ class WorkerProcess:
         """Call `received` for each message, and `check` when the process has probably ended."""
 
         def closed() -> None:
-            loop.call_later(_CHECK_AFTER, check)
+            loop.call_later(_CHECK_AFTER_SECONDS, check)
 
         self._channel.attach(loop, lambda frame: received(self, frame), closed)
 
@@ -218,7 +218,7 @@ class WorkerProcess:
         self._channel.send(order_frame(order), descriptors)
         self._privileges = needed(self.role, order.config) | order.privileges
         self.phase, self.state = Phase.STARTING, State((order.config,), state.snapshot)
-        self.started_at = self._heard_at = monotonic()
+        self.started_at = self._last_message_at = monotonic()
         if reload:
             self._channel.send(reload)
             self.state.configs = (order.config, config)
@@ -295,7 +295,7 @@ class WorkerProcess:
 
     def read(self, frame: bytes) -> tuple[Body | None, bytes]:
         """Read a message. None if another version has sent it, and it is not known here."""
-        self._heard_at = monotonic()
+        self._last_message_at = monotonic()
         self._end_stall()
         if not self.is_former:
             return read_report(frame)
@@ -333,7 +333,7 @@ class WorkerProcess:
         if why is not None and not self.fault:
             # Without a backup, the next worker may keep the addresses, as after a crash.
             has_no_backup = self._stall is not None and self._stall.has_no_backup
-            self.silent_since = now if has_no_backup else self.silent_since or self._heard_at
+            self.silent_since = now if has_no_backup else self.silent_since or self._last_message_at
         return why
 
     def _expired_limit(self, now: Micros, late: Micros) -> str | None:
@@ -359,12 +359,12 @@ class WorkerProcess:
 
     def _ping(self, now: Micros, late: Micros) -> str | None:
         if late > _LATE:
-            self._heard_at = min(now, self._heard_at + late)  # it may have answered meanwhile
+            self._last_message_at = min(now, self._last_message_at + late)  # it may have answered meanwhile
         if now < self._ping_at:
             return None
         self._ping_at = now + self._traits.ping_interval
         timeout = self._traits.busy_timeout if self._is_busy else self._traits.answer_timeout
-        if now - self._heard_at >= timeout:
+        if now - self._last_message_at >= timeout:
             return f"has not answered for {format_seconds(timeout)} s"
         if self.phase is Phase.FROZEN:
             self._ping_at = now + _FREEZE_AGAIN

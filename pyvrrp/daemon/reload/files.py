@@ -16,7 +16,7 @@ from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.child import wait_for
 from pyvrrp.model.globals import Places
 
-FILES_LIMIT: Final = 30.0
+FILES_TIMEOUT_SECONDS: Final = 30.0
 """Seconds after which a disk, or the user database, counts as one that does not answer."""
 
 

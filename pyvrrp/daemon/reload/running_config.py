@@ -19,7 +19,7 @@ from pyvrrp.daemon.configuration import log_lines, needs_restart, reload_refusal
 from pyvrrp.daemon.events.history import History
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.processes.workers import Workers
-from pyvrrp.daemon.reload.files import FILES_LIMIT, reading_marker, refused_by_check
+from pyvrrp.daemon.reload.files import FILES_TIMEOUT_SECONDS, reading_marker, refused_by_check
 from pyvrrp.daemon.reload.jobs import Jobs
 from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.daemon.status import StatusReader
@@ -33,14 +33,14 @@ from pyvrrp.observe.codec import JSON
 
 _COLLECTION: Final = 8
 """Number of reloads between two runs of the garbage collector."""
-_READ_AGAIN: Final = 5.0
+_READ_RETRY_SECONDS: Final = 5.0
 """Seconds between attempts to read the settings made with commands, if the disk did not answer at the start."""
 _FILES: Final = "files"
 """The configuration files, among the parts of a reload."""
 _MODULES: Final = ("hmac", "mmap")
 """Modules of Python that the VRRP worker imports at a reload, if the new configuration needs them."""
 _NO_MEMORY: Final = "there is not enough memory for the configuration"
-_SAVE_AGAIN: Final = 30.0
+_SAVE_RETRY_SECONDS: Final = 30.0
 """Seconds between attempts to save the settings made with commands."""
 
 
@@ -197,7 +197,7 @@ class RunningConfig:
         Returns why a reload must be refused. None if this process and the workers can read them now.
         """
         try:
-            await in_child(self._read_files, FILES_LIMIT)
+            await in_child(self._read_files, FILES_TIMEOUT_SECONDS)
         except Exception as error:  # this process reports other reasons when it reads the files
             if is_silent(error):
                 return f"the configuration cannot be read: {reason_of(error)}"
@@ -314,7 +314,7 @@ class RunningConfig:
         self.overrides.save(command, value)
         if self.overrides.unsaved is not None and self._status.unsaved is None:
             self.log(Level.WARNING, f"{self.overrides.unsaved}; a restart forgets settings made with commands")
-            asyncio.get_running_loop().call_later(_SAVE_AGAIN, self._save_again)
+            asyncio.get_running_loop().call_later(_SAVE_RETRY_SECONDS, self._save_again)
         self._status.unsaved = self.overrides.unsaved
 
     def _save_again(self) -> None:
@@ -324,7 +324,7 @@ class RunningConfig:
         if self.overrides.unsaved is None:
             self.log(Level.INFO, f"{self.overrides.path} has been written: a restart keeps settings made with commands")
         else:
-            asyncio.get_running_loop().call_later(_SAVE_AGAIN, self._save_again)
+            asyncio.get_running_loop().call_later(_SAVE_RETRY_SECONDS, self._save_again)
 
     def read_overrides(self) -> None:
         """Apply the settings made with commands, if the disk did not answer at the start. Try again until it does."""
@@ -335,7 +335,7 @@ class RunningConfig:
             changed: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
             self._jobs.run_when_idle(partial(self._change, lambda loaded: loaded, changed))
         else:
-            asyncio.get_running_loop().call_later(_READ_AGAIN, self.read_overrides)
+            asyncio.get_running_loop().call_later(_READ_RETRY_SECONDS, self.read_overrides)
 
     async def _change_when_idle(self, edit: Callable[[Loaded], Loaded]) -> Result:
         waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()

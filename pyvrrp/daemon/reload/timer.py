@@ -13,11 +13,11 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import Log
-from pyvrrp.daemon.reload.files import FILES_LIMIT
+from pyvrrp.daemon.reload.files import FILES_TIMEOUT_SECONDS
 from pyvrrp.kernel.child import in_child
 from pyvrrp.model.globals import Places
 
-_INTERVAL: Final = 1.0
+_POLL_SECONDS: Final = 1.0
 """Seconds between two checks of the file with the time of the next reload."""
 _TIME: Final = re.compile(
     r"(?:(?P<year>\d\d|\d{4})-(?P<month>\d\d?)-(?P<day>\d\d?) )?(?P<clock>\d\d?:\d\d:\d\d)(?P<utc>Z?)"
@@ -76,14 +76,14 @@ class ReloadTimer:
             self._next_check = None
 
     def _check(self) -> None:
-        self._next_check = self._loop.call_later(_INTERVAL, self._check)
+        self._next_check = self._loop.call_later(_POLL_SECONDS, self._check)
         if self._task is None or self._task.done():
-            self._task = self._loop.create_task(self._look(self._places.reload_time_file or ""))
+            self._task = self._loop.create_task(self._poll(self._places.reload_time_file or ""))
 
-    async def _look(self, path: str) -> None:
+    async def _poll(self, path: str) -> None:
         """Look at the file in a child process, because its disk may not answer."""
         try:
-            version, text = await in_child(partial(_time_file, path), FILES_LIMIT)
+            version, text = await in_child(partial(_time_file, path), FILES_TIMEOUT_SECONDS)
             if path != self._places.reload_time_file:
                 return
             if version != self._last_read:
@@ -111,11 +111,11 @@ class ReloadTimer:
     async def _fire(self, path: str) -> None:
         self._due = None
         with suppress(OSError):
-            _, text = await in_child(partial(_time_file, path), FILES_LIMIT)
+            _, text = await in_child(partial(_time_file, path), FILES_TIMEOUT_SECONDS)
             if self._places.reload_repeat and "-" not in text:
                 self._schedule(text)
             else:
-                await in_child(partial(os.unlink, path), FILES_LIMIT)
+                await in_child(partial(os.unlink, path), FILES_TIMEOUT_SECONDS)
                 self._last_read = None
         self._reload()
 

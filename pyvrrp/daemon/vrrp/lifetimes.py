@@ -30,7 +30,7 @@ _BATCH: Final = 16
 """Addresses that are renewed together. The kernel needs 5 ms for them if the device has a thousand IPv6 addresses."""
 _BLOCKING_TIME: Final = 50 * MILLISECOND
 """How long a renewal can block."""
-_LONGEST_DELAY: Final = 250 * MILLISECOND
+_MAX_DELAY: Final = 250 * MILLISECOND
 """How long a round of renewals may wait for a gap between deadlines."""
 _EARLY_EXPIRY: Final = 100 * MILLISECOND
 """The kernel can remove an address 20 ms early, and a renewal must not arrive after that."""
@@ -149,7 +149,7 @@ class Lifetimes:
 
     def _renew_batch(self, began: Micros, due: list[tuple[Machine, VirtualAddress]]) -> None:
         left = self._time_left()
-        if due and (left <= 0 or (left < _BLOCKING_TIME and monotonic() < began + _LONGEST_DELAY)):
+        if due and (left <= 0 or (left < _BLOCKING_TIME and monotonic() < began + _MAX_DELAY)):
             self._schedule(max(left, 0) + MILLISECOND, lambda: self._renew_batch(began, due))
             return
         self._before_renewal()

@@ -8,9 +8,9 @@ from typing import Final
 
 from pyvrrp.core.notes import Level
 
-MOST: Final = 9
+MAX_LINES: Final = 9
 """Lines in a second. One more gives the number of omitted lines."""
-_WINDOW: Final = 1.0
+_WINDOW_SECONDS: Final = 1.0
 
 
 class LogThrottle:
@@ -23,8 +23,8 @@ class LogThrottle:
 
     def __call__(self, level: Level, text: str) -> None:
         if not self._logged:
-            asyncio.get_running_loop().call_later(_WINDOW, self._end_window)
-        if self._logged < MOST:
+            asyncio.get_running_loop().call_later(_WINDOW_SECONDS, self._end_window)
+        if self._logged < MAX_LINES:
             self._logged += 1
             self._log(level, text)
         else:

@@ -25,7 +25,7 @@ MAILS: Final = {
     "DELETED": ("Deleted", "VRRP Deleted at reload"),
 }
 """Subject and body of the mail, by state. Other states are not notified. `Notify` has a field notify_STATE for each."""
-_LAST_SCRIPTS: Final = 1.0
+_STOP_GRACE_SECONDS: Final = 1.0
 """Seconds that the scripts about a stop have to finish, as in keepalived."""
 
 
@@ -138,7 +138,7 @@ class VrrpNotifier:
 
     async def finish(self) -> None:
         """Wait a moment for the scripts about the stop."""
-        await self._notifications.finish(_LAST_SCRIPTS)
+        await self._notifications.finish(_STOP_GRACE_SECONDS)
 
     def _mail(self, kind: str, name: str, state: str) -> None:
         """Send a mail, unless the last one was about the same state."""

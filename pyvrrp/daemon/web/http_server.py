@@ -29,13 +29,13 @@ CLIENT_LIMIT: Final = 16
 """Maximum number of connections of one client address."""
 LIMIT: Final = 128
 """Maximum number of connections."""
-REQUEST_TIMEOUT: Final = 5.0
+REQUEST_TIMEOUT_SECONDS: Final = 5.0
 """Seconds that a client has for its request."""
-_ANSWER_TIMEOUT: Final = 10.0
+_ANSWER_TIMEOUT_SECONDS: Final = 10.0
 """Seconds that a client has to read the answer."""
-_RATE: Final = 100_000
+_MIN_BYTES_PER_SECOND: Final = 100_000
 """The time limit is extended by one second for this number of bytes of the answer."""
-_LINGER: Final = 1.0
+_LINGER_SECONDS: Final = 1.0
 """Seconds to wait until the client has closed the connection: a reset could destroy the answer."""
 _CHUNK: Final = 1 << 16
 _BACKLOG: Final = 128
@@ -184,12 +184,12 @@ class Server:
             writer.close()
             return
         client = client_key(peer[0])
-        self._make_room(client)
+        self._evict(client)
         connection = _Connection(client, writer)
         task = asyncio.get_running_loop().create_task(self._serve(connection, reader))
         self._connections[connection] = task
 
-    def _make_room(self, client: str) -> None:
+    def _evict(self, client: str) -> None:
         """Close a connection if there are too many: an idle one if possible, of this client or of the busiest one."""
         counts = Counter(connection.client for connection in self._connections)
         if counts[client] < CLIENT_LIMIT:
@@ -206,14 +206,14 @@ class Server:
     async def _serve(self, connection: _Connection, reader: asyncio.StreamReader) -> None:
         writer = connection.writer
         try:
-            async with asyncio.timeout(REQUEST_TIMEOUT):
+            async with asyncio.timeout(REQUEST_TIMEOUT_SECONDS):
                 request, response = await self._read(reader)
             connection.answering = True
             if request is not None:
                 response = await self.respond(request, parse_address(writer.get_extra_info("sockname")[0]))
-            async with asyncio.timeout(_ANSWER_TIMEOUT + len(response.body) / _RATE):
+            async with asyncio.timeout(_ANSWER_TIMEOUT_SECONDS + len(response.body) / _MIN_BYTES_PER_SECOND):
                 await _write(writer, response, with_body=request is None or request.method != "HEAD")
-            async with asyncio.timeout(_LINGER):
+            async with asyncio.timeout(_LINGER_SECONDS):
                 while await reader.read(_CHUNK):
                     pass
         except (OSError, TimeoutError, asyncio.IncompleteReadError):  # the client has gone, or is too slow
@@ -236,8 +236,8 @@ class Server:
         host = request.headers.get("host")
         try:
             if host is not None and local.is_loopback and not is_own_name(host):
-                cure = f"{host} is not a name of this machine: use localhost or an IP address\n"
-                return Response(cure.encode(), status=HTTPStatus.MISDIRECTED_REQUEST)
+                fix = f"{host} is not a name of this machine: use localhost or an IP address\n"
+                return Response(fix.encode(), status=HTTPStatus.MISDIRECTED_REQUEST)
             if request.method not in ("GET", "HEAD"):
                 return error_response(HTTPStatus.METHOD_NOT_ALLOWED, {"Allow": "GET, HEAD"})
             return await self._answer(request)

@@ -35,7 +35,7 @@ async def _cloud(instance: VrrpInstance, case: Case) -> AsyncIterator[ConfigProb
     cloud = provider(instance.cloud)
     for address in instance.cloud_addresses:
         try:
-            await cloud.rehearse(*address)
+            await cloud.dry_run(*address)
         except CloudError as error:
             yield _problem(case, f"{address[0]} cannot be moved to this director: {error}", error)
     if not instance.unicast_peer:  # `pyvrrp check` says that this cannot work

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.conflicts import OVER, Conflicts
+from pyvrrp.daemon.conflicts import RESOLVED_AFTER_SECONDS, Conflicts
 
 
 def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -25,8 +25,8 @@ def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.Monkey
     assert lines(0, other) == ["(V) another machine"]
     for now in range(10, 100, 20):
         assert lines(now, {}) == lines(now + 10, other) == []
-    assert lines(101 + OVER, {}) == ["(V) no other machine has the virtual addresses any more"]
-    assert lines(110 + OVER, other) == ["(V) another machine"]
-    assert lines(120 + OVER, {}, masters="") == [], "the other machine has the addresses now"
-    assert lines(130 + OVER, other) == ["(V) another machine"]
+    assert lines(101 + RESOLVED_AFTER_SECONDS, {}) == ["(V) no other machine has the virtual addresses any more"]
+    assert lines(110 + RESOLVED_AFTER_SECONDS, other) == ["(V) another machine"]
+    assert lines(120 + RESOLVED_AFTER_SECONDS, {}, masters="") == [], "the other machine has the addresses now"
+    assert lines(130 + RESOLVED_AFTER_SECONDS, other) == ["(V) another machine"]
     assert history.note.call_count == 4

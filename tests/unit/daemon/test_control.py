@@ -117,7 +117,7 @@ async def test_a_group_database_that_does_not_answer(tmp_path: Path, monkeypatch
     path = socket_path(os.getpid(), str(tmp_path))
     with monkeypatch.context() as patch:
         patch.setattr(control, "_group_id", wait)
-        patch.setattr(control, "_GROUP_LIMIT", 0.1)
+        patch.setattr(control, "_GROUP_TIMEOUT_SECONDS", 0.1)
         await server.open()
         assert await asyncio.to_thread(read_status, path, 5) == PICTURE
         assert not server.is_open
@@ -128,7 +128,7 @@ async def test_a_group_database_that_does_not_answer(tmp_path: Path, monkeypatch
 
 
 async def test_waiting_clients_receive_spaces(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(control, "_WAITING", 0.01)
+    monkeypatch.setattr(control, "_KEEPALIVE_SECONDS", 0.01)
     enough = asyncio.Event()
 
     async def picture() -> bytes:
@@ -160,8 +160,8 @@ async def test_a_client_that_stops_reading_is_disconnected(tmp_path: Path, monke
     async def record(request: RecordRequest) -> str:
         raise AssertionError
 
-    monkeypatch.setattr(control, "_TIMEOUT", 0.1)
-    monkeypatch.setattr(control, "_RATE", 1e9)
+    monkeypatch.setattr(control, "_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr(control, "_MIN_BYTES_PER_SECOND", 1e9)
     server = Control(str(tmp_path), picture, record)
     await server.open()
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as client:
@@ -175,7 +175,7 @@ async def test_a_client_that_stops_reading_is_disconnected(tmp_path: Path, monke
 
 
 async def test_clients_that_wait_together_get_one_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(control, "_WAITING", 0.01)
+    monkeypatch.setattr(control, "_KEEPALIVE_SECONDS", 0.01)
     begun, go_on, readings = [0], asyncio.Event(), SharedReadings()
 
     async def read(part: str = "") -> bytes:
@@ -213,7 +213,7 @@ async def test_clients_that_wait_together_get_one_reading(tmp_path: Path, monkey
 async def test_a_client_that_has_gone_is_not_mentioned(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    monkeypatch.setattr(control, "_WAITING", 0.001)
+    monkeypatch.setattr(control, "_KEEPALIVE_SECONDS", 0.001)
 
     async def picture() -> bytes:
         await asyncio.sleep(60)

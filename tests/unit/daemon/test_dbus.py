@@ -52,7 +52,7 @@ def test_snapshots_that_cannot_be_read() -> None:
 
 
 async def test_the_service_tries_again_after_an_unexpected_error(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(dbus, "_RETRY", 0)
+    monkeypatch.setattr(dbus, "_RETRY_SECONDS", 0)
     service = DbusService(Mock(), None, Mock(), Mock(), Mock())
     serve = AsyncMock(side_effect=[ZeroDivisionError, asyncio.CancelledError])
     monkeypatch.setattr(service, "_serve", serve)

@@ -43,7 +43,7 @@ async def test_a_file_has_the_state_of_its_signal(tmp_path: Path, monkeypatch: p
 
 async def test_a_master_does_not_wait_for_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    monkeypatch.setattr(dump_files, "_LIMIT", 0.1)
+    monkeypatch.setattr(dump_files, "_WRITE_TIMEOUT_SECONDS", 0.1)
     d, lines = director(instance()), list[str]()
     d.start()
     files = dump_files_of(d, lines)

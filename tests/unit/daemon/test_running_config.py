@@ -231,7 +231,7 @@ async def test_a_reload_is_refused_if_a_worker_could_not_import_its_modules(monk
     test = os.getpid()
     monkeypatch.delitem(sys.modules, "mmap", raising=False)
     monkeypatch.setattr(sys, "meta_path", [SilentDisk, *sys.meta_path])
-    monkeypatch.setattr(running_config, "FILES_LIMIT", 5)
+    monkeypatch.setattr(running_config, "FILES_TIMEOUT_SECONDS", 5)
     running = object.__new__(RunningConfig)
     running._loaded = SimpleNamespace(config="old")
     running._read = lambda: SimpleNamespace(config="old")

@@ -59,7 +59,7 @@ def test_connections_that_nobody_answers_with_direct_routing(states: list[str], 
 def test_other_services_have_no_answers_to_count() -> None:
     direct, udp = UnansweredClients(lambda key: False), UnansweredClients(lambda key: True)
     for second in (0, 10):
-        direct.look(KEY, 100 * second, 0, second * SECOND)
-        udp.look(ServiceKey.of(Endpoint.parse("192.0.2.10:53"), Protocol.UDP), 100 * second, 0, second * SECOND)
+        direct.observe(KEY, 100 * second, 0, second * SECOND)
+        udp.observe(ServiceKey.of(Endpoint.parse("192.0.2.10:53"), Protocol.UDP), 100 * second, 0, second * SECOND)
     assert not direct.missing
     assert not udp.missing

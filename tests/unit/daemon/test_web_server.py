@@ -131,9 +131,9 @@ async def test_the_client_with_most_connections_loses_one(running: Running, monk
 
 
 async def test_slow_clients_are_disconnected(running: Running, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(web, "REQUEST_TIMEOUT", 0.1)
-    monkeypatch.setattr(web, "_ANSWER_TIMEOUT", 0.1)
-    monkeypatch.setattr(web, "_RATE", 1e12)
+    monkeypatch.setattr(web, "REQUEST_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr(web, "_ANSWER_TIMEOUT_SECONDS", 0.1)
+    monkeypatch.setattr(web, "_MIN_BYTES_PER_SECOND", 1e12)
     silent = await running.connect()
     assert await silent[0].read() == b""
     silent[1].close()

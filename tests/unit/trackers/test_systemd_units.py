@@ -113,7 +113,7 @@ async def test_aliases_and_names_that_are_not_valid(monkeypatch: pytest.MonkeyPa
 
 async def test_a_restart_of_a_unit_has_no_effect(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(systemd_units, "MessageBus", Systemd)
-    monkeypatch.setattr(systemd_units, "_RESTART", 3600)
+    monkeypatch.setattr(systemd_units, "_RESTART_GRACE_SECONDS", 3600)
     reports: list[tuple[str, bool, str]] = []
     tracker = UnitTracker(lambda *_: None, lambda *report: reports.append(report))
     tracker.watch([TrackUnit(name="u", unit="real.service")])
@@ -130,7 +130,7 @@ async def test_a_restart_of_a_unit_has_no_effect(monkeypatch: pytest.MonkeyPatch
     change("deactivating", "failed")
     assert reports[1:] == [("u", False, "real.service is failed")]
     change("activating", "active")
-    monkeypatch.setattr(systemd_units, "_RESTART", 0.01)
+    monkeypatch.setattr(systemd_units, "_RESTART_GRACE_SECONDS", 0.01)
     change("deactivating", "inactive")
     await eventually(lambda: reports[-1] == ("u", False, "real.service is inactive"))
     tracker.close()
@@ -145,8 +145,8 @@ async def test_a_bus_that_ends_the_login_is_tried_again(monkeypatch: pytest.Monk
             raise EOFError
 
     monkeypatch.setattr(systemd_units, "MessageBus", Closed)
-    monkeypatch.setattr(systemd_units, "_PAUSE", 0.01)
-    monkeypatch.setattr(systemd_units, "_RETRY", 0.01)
+    monkeypatch.setattr(systemd_units, "_RETRY_MIN_SECONDS", 0.01)
+    monkeypatch.setattr(systemd_units, "_RETRY_SECONDS", 0.01)
     lines: list[str] = []
     tracker = UnitTracker(lambda _, text: lines.append(text), lambda *_: None)
     tracker.watch([TrackUnit(name="u", unit="u.service")])

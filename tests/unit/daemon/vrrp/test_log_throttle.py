@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.vrrp.log_throttle import MOST, LogThrottle
+from pyvrrp.daemon.vrrp.log_throttle import MAX_LINES, LogThrottle
 from tests.waiting import eventually
 
 
@@ -12,8 +12,8 @@ async def test_surplus_lines_are_counted() -> None:
     throttle = LogThrottle(lambda _, text: lines.append(text))
     for number in range(1000):
         throttle(Level.INFO, f"line {number}")
-    assert lines == [f"line {number}" for number in range(MOST)]
-    await eventually(lambda: len(lines) > MOST)
-    assert lines[MOST:] == [f"{1000 - MOST} more lines about advertisements were left out in a second"]
+    assert lines == [f"line {number}" for number in range(MAX_LINES)]
+    await eventually(lambda: len(lines) > MAX_LINES)
+    assert lines[MAX_LINES:] == [f"{1000 - MAX_LINES} more lines about advertisements were left out in a second"]
     throttle(Level.INFO, "another")
     assert lines[-1] == "another"
