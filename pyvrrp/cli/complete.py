@@ -36,27 +36,21 @@ def complete_subjects(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """For `pyvrrp events`: the names that begin like this."""
-    return [
-        name for name in dict.fromkeys(_query_names(names, socket, netns, directory)) if name.startswith(incomplete)
-    ]
+    return [name for name in dict.fromkeys(_query(names, socket, netns, directory)) if name.startswith(incomplete)]
 
 
 def complete_electors(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """The sync groups, and the instances without one, that begin like this."""
-    return [
-        name
-        for name in _query_names(_failover_names, socket, netns, directory, OVERVIEW)
-        if name.startswith(incomplete)
-    ]
+    return [name for name in _query(_failover_names, socket, netns, directory, OVERVIEW) if name.startswith(incomplete)]
 
 
 def complete_servers(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """The real servers that begin like this."""
-    return [name for name in _query_names(_real_servers, socket, netns, directory) if name.startswith(incomplete)]
+    return [name for name in _query(_real_servers, socket, netns, directory) if name.startswith(incomplete)]
 
 
 def complete_virtual_servers(
@@ -64,9 +58,7 @@ def complete_virtual_servers(
 ) -> list[str]:
     """The virtual servers that begin like this."""
     return [
-        name
-        for name in _query_names(_virtual_servers, socket, netns, directory, SERVICES)
-        if name.startswith(incomplete)
+        name for name in _query(_virtual_servers, socket, netns, directory, SERVICES) if name.startswith(incomplete)
     ]
 
 
@@ -89,7 +81,7 @@ def _failover_names(status: Status) -> list[str]:
     return [*(group.name for group in status.vrrp.sync_groups), *alone]
 
 
-def _query_names(
+def _query(
     choose: Callable[[Status], list[str]], socket: str | None, netns: str | None, directory: str, part: str = ""
 ) -> list[str]:
     """The names in that part of the daemon's status; none if there is no answer."""

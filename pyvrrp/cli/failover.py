@@ -29,11 +29,8 @@ def _refuse_failing_successor(status: Status, name: str) -> None:
     """CommandFailedError if the other director fails a check that succeeds here."""
     failures = status.other_failures
     for instance in status.instances:
-        there = (
-            failures.get(instance.name)
-            if instance.state == "MASTER" and name == (instance.sync_group or instance.name)
-            else None
-        )
+        is_affected = instance.state == "MASTER" and name == (instance.sync_group or instance.name)
+        there = failures.get(instance.name) if is_affected else None
         if there is not None and there.fail_only_there(instance):
             text = f"{name} stays master here. {status.successors[instance.name].text}"
             advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."

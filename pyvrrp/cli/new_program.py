@@ -90,9 +90,7 @@ def _wait_for_successor(path: str, before: Status) -> Status:
         except (NoDaemonError, SilentError):
             if os.path.exists(path):
                 there_at = time.monotonic()
-            if time.monotonic() > min(
-                deadline, there_at + _SOCKET_GRACE_SECONDS
-            ):  # perhaps somebody has stopped the daemon
+            if time.monotonic() > min(deadline, there_at + _SOCKET_GRACE_SECONDS):  # the daemon may have been stopped
                 raise
         if time.monotonic() > deadline:
             raise SilentError(f"the new program is not ready after {_START_TIMEOUT_SECONDS:.0f} s: see the log")

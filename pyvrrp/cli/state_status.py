@@ -21,9 +21,8 @@ ALONE: Final = 13
 
 def exit_status_of(status: Status) -> int:
     """The exit status for the worst state of all instances in `status`. SilentError if their states are unknown."""
-    return max((STATES.get(instance.state, NOT_MASTER) for instance in status.instances), default=0) or _no_instance(
-        status
-    )
+    worst = max((STATES.get(instance.state, NOT_MASTER) for instance in status.instances), default=0)
+    return worst or _no_instance(status)
 
 
 def takeover_status_of(status: Status) -> int:

@@ -309,9 +309,8 @@ class Client:
             wanted, server = self._offer.address.ip, self._offer.server
         kind = Kind.DISCOVER if self._state is State.SELECTING else Kind.REQUEST
         seconds = int(now - self._began)
-        identifier = self._identifier or (
-            b"" if self._variant & _Variant.NO_CLIENT_ID else dhcp.usual_identifier(self._mac)
-        )
+        default = b"" if self._variant & _Variant.NO_CLIENT_ID else dhcp.usual_identifier(self._mac)
+        identifier = self._identifier or default
         message = dhcp.encode(
             kind, self._number, self._mac, seconds=seconds, own=own, wanted=wanted, server=server,
             identifier=identifier, to_all=bool(self._variant & _Variant.BROADCAST) and own is NOBODY,

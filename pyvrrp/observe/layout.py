@@ -99,11 +99,11 @@ class Table:
         if count <= MANY:
             return self
         shown: list[Row] = []
-        room = _MAX_SHORTENED_LINES
+        lines_left = _MAX_SHORTENED_LINES
         for row in self.rows:
             if row.is_urgent:
-                room -= 1 + len(row.beneath)
-                if room < 0 and shown:
+                lines_left -= 1 + len(row.beneath)
+                if lines_left < 0 and shown:
                     if row.is_part and not shown[-1].is_part:  # the row above has no parts left
                         shown.pop()
                     break

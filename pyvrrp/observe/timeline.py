@@ -110,7 +110,7 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline
         if director.is_there and director.since < ended - _PROPAGATION_DELAY:
             heard[director.address] = ended - _PROPAGATION_DELAY
     if begin is None:
-        times = [event.at for some in found.values() for event in some if event.kind == Kind.STATE] or [end]
+        times = [event.at for history in found.values() for event in history if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)
     return make_timeline(found, begin, end, lost, heard)
 
@@ -148,8 +148,8 @@ def make_timeline(
     lost, heard = lost or {}, heard or {}
     tracks = [
         track
-        for name, some in events.items()
-        for track in _tracks(name, some, min(end, lost.get(name, end)), heard.get(name, 0))
+        for name, history in events.items()
+        for track in _tracks(name, history, min(end, lost.get(name, end)), heard.get(name, 0))
     ]
     histories = []
     while tracks:
@@ -242,7 +242,7 @@ def _extend_master(tracks: Sequence[_Track]) -> None:
 
 def _all_known_until(tracks: Sequence[_Track], spans: Mapping[str, Sequence[StateSpan]], end: Micros) -> Micros:
     """Until when the changes of the other directors have arrived."""
-    last = {name: some[-1].state for name, some in spans.items() if some and name != HERE}
+    last = {name: periods[-1].state for name, periods in spans.items() if periods and name != HERE}
     running = (track.changes[-1].at for track in tracks if last.get(track.director, OFF) != OFF)
     return min((max(at, end - _PROPAGATION_DELAY) for at in running), default=end)
 
@@ -338,11 +338,13 @@ def _ownerships(
     directors may not have arrived yet.
     """
     times = sorted(
-        {*chain(*vacancies), *(at for some in spans.values() for span in some for at in (span.begin, span.end))}
+        {*chain(*vacancies), *(at for periods in spans.values() for span in periods for at in (span.begin, span.end))}
     )
     last: Ownership | None = None
     for begin, end in pairwise(times):
-        present = ((name, some[bisect(some, begin, key=_BEGIN) - 1]) for name, some in spans.items() if some)
+        present = (
+            (name, periods[bisect(periods, begin, key=_BEGIN) - 1]) for name, periods in spans.items() if periods
+        )
         states = {name: span.state for name, span in present if span.begin <= begin < span.end}
         owners = tuple(name for name, state in states.items() if state == MASTER)
         is_known = len(states) == len(spans) > 1

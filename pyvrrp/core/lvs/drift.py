@@ -36,12 +36,12 @@ def differences(wanted: Table, present: Table) -> Iterator[Difference]:
         if destinations == others:
             continue
         for endpoint in dict.fromkeys([*destinations, *others]):
-            mine, theirs = destinations.get(endpoint), others.get(endpoint)
-            if mine != theirs:
+            ours, theirs = destinations.get(endpoint), others.get(endpoint)
+            if ours != theirs:
                 yield Difference(
                     service=name,
                     destination=str(endpoint),
-                    wanted=None if mine is None else destination_text(mine),
+                    wanted=None if ours is None else destination_text(ours),
                     present=None if theirs is None else destination_text(theirs),
                 )
 

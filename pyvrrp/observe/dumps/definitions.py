@@ -158,8 +158,8 @@ def _scheduling(defs: GlobalDefs) -> Iterator[str]:
         yield f"{title} process priority = {getattr(scheduling, f'{word}_priority')}"
         yield f"{title} don't swap = {true(getattr(scheduling, f'{word}_no_swap'))}"
         yield f"{title} realtime priority = {getattr(scheduling, f'{word}_rt_priority')}"
-        if processors := getattr(scheduling, f"{word}_cpu_affinity"):
-            yield f"{title} CPU Affinity = {' '.join(processors)}"
+        if cpus := getattr(scheduling, f"{word}_cpu_affinity"):
+            yield f"{title} CPU Affinity = {' '.join(cpus)}"
         yield f"{title} realtime limit = {getattr(scheduling, f'{word}_rlimit_rttime')}"
 
 

@@ -58,11 +58,8 @@ def _group(group: VirtualServerGroup) -> Iterator[str]:
     families = {f"IPv{number}": yes(kind in group.families) for number, kind in ((4, AF_INET), (6, AF_INET6))}
     yield f"Virtual Server Group = {group.name}, {', '.join(f'{name} = {has}' for name, has in families.items())}"
     for vip_range in group.ranges:
-        addresses = (
-            f"VIP = {vip_range.first}"
-            if vip_range.first == vip_range.last
-            else f"VIP Range = {vip_range.first}-{vip_range.last}"
-        )
+        first, last = vip_range.first, vip_range.last
+        addresses = f"VIP = {first}" if first == last else f"VIP Range = {first}-{last}"
         yield f"  {addresses}, VPORT = {vip_range.port}"
     for mark in group.marks:
         version = "" if mark.family is None else " IPv4" if mark.family == AF_INET else " IPv6"
