@@ -38,7 +38,7 @@ def unknown_hosts(uses: Iterable[HostUse], resolve: Callable[[str], str | None])
     for use in uses:
         if (reason := reasons[use.name]) is not None:
             message = f"`{use.name}` cannot be looked up: {reason}"
-            cure = separate_port(use.name, "smtp_server ") or suggest_host(use.name)
-            problem = ConfigProblem(use.span, Severity.ERROR, message, "no mail is sent", cure, ProblemClass.GENERAL)
+            fix = separate_port(use.name, "smtp_server ") or suggest_host(use.name)
+            problem = ConfigProblem(use.span, Severity.ERROR, message, "no mail is sent", fix, ProblemClass.GENERAL)
             found.append(problem)
     return tuple(found)

@@ -1,1 +1,1 @@
-"""Programs for people. The daemon imports none of them."""
+"""The operator's tools. The daemon imports none of them."""

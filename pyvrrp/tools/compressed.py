@@ -1,4 +1,4 @@
-"""Opens files that people have compressed, such as captures and recordings, as if they had not."""
+"""Opens compressed files, such as captures and recordings, transparently."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _FORMATS: Final[dict[bytes, Callable[..., Any]]] = {
     b"BZh": bz2.open,
     b"\xfd7zXZ\0": lzma.open,
 }
-"""By the first bytes of a file."""
+"""By magic number."""
 _OTHERS: Final = {
     b"\x28\xb5\x2f\xfd": "zstd -d",
     b"\x04\x22\x4d\x18": "lz4 -d",
@@ -48,7 +48,7 @@ def read_input(path: str, limit: int) -> bytes:
 
 
 class _Decompressed(io.RawIOBase):
-    """What can be decompressed: a file that is cut or damaged ends there."""
+    """The decompressed stream. A truncated or corrupt file ends at the damage."""
 
     def __init__(self, file: Any) -> None:
         self._file = file

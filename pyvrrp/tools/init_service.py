@@ -57,9 +57,9 @@ _UNITS: Final = {
 }
 """The usual unit of a service that has several names."""
 _PROCESS_NAME_MAX: Final = 15
-"""The kernel cuts the name of a process after so many bytes."""
+"""The kernel truncates a process name to this many bytes."""
 _SYSTEM_BUS: Final = "/run/dbus/system_bus_socket"
-_SYSTEMCTL_TIMEOUT: Final = 10
+_SYSTEMCTL_TIMEOUT_SECONDS: Final = 10
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,7 +130,7 @@ def _read_unit(name: str) -> dict[str, str]:
     """Some properties of a service. Empty if systemd does not run, or has no such unit."""
     command = ["systemctl", "show", "--property=Id,LoadState,Type", f"{name}.service"]
     try:
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_SYSTEMCTL_TIMEOUT, check=False)
+        done = subprocess.run(command, capture_output=True, text=True, timeout=_SYSTEMCTL_TIMEOUT_SECONDS, check=False)
     except (OSError, subprocess.TimeoutExpired):
         return {}
     unit = dict(re.findall(r"(\w+)=(.*)", done.stdout))

@@ -19,7 +19,7 @@ from pyvrrp.observe.events import OWNER_FILE, find_events
 
 
 def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:
-    """What the last daemon that ran in this or that network namespace has left, with the command that removes it."""
+    """The VIPs that the last daemon in the network namespace left behind, with the commands that remove them."""
     try:
         with open(os.path.join(find_events(socket=socket, netns=netns), OWNER_FILE), "rb") as file:
             owner = json.load(file)
@@ -32,12 +32,12 @@ def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:
         return []
     enter = f"ip netns exec {quote(place)} " if place else ""
     found = []
-    for _, one in left_addresses(config.vrrp_instances, devices):
-        if (one.dev, one.address) not in added:  # the file may have changed, and now name the machine's own address
+    for _, vip in left_addresses(config.vrrp_instances, devices):
+        if (vip.dev, vip.address) not in added:  # the file may have changed, and now name the machine's own address
             continue
-        command = removal(one, promote=has_secondaries(one.interface, devices[one.dev]))
+        command = removal(vip, promote=has_secondaries(vip.interface, devices[vip.dev]))
         found.append(
-            f"{one.address} is still on {one.dev}, and another director may have it too."
+            f"{vip.address} is still on {vip.dev}, and another director may have it too."
             f" Start pyvrrpd, or remove it: {enter}{command.replace('&& ', f'&& {enter}')}"
         )
     return found

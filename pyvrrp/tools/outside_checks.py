@@ -1,4 +1,4 @@
-"""The checks of ``pyvrrpd -t`` and `pyvrrp check` that a daemon does not make.
+"""The checks of ``pyvrrpd -t`` and `pyvrrp check` that a daemon does not run.
 
 A daemon must not wait for the resolver, and its instances log how many addresses they advertise.
 """
@@ -10,11 +10,13 @@ from typing import Final
 
 from pyvrrp.config.host_names import unknown_hosts
 from pyvrrp.config.loaded import Loaded
+from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.errors import ConfigProblem, KernelError, ProblemClass, Severity
 from pyvrrp.kernel.host_lookup import lookup
+from pyvrrp.kernel.links import LinuxLinks
 
 FEW: Final = 64
-"""So many addresses fit into an advertisement on any usual interface."""
+"""This many addresses fit into an advertisement on any usual interface."""
 PACKET_MAX: Final = 65_535
 """Maximum size of a packet, in bytes."""
 
@@ -27,9 +29,6 @@ def count_addresses(loaded: Loaded) -> Loaded:
     """Add a problem for each instance whose addresses do not fit into one advertisement."""
     if not any(len(instance.virtual_ipaddress) > FEW for instance in loaded.config.vrrp_instances):
         return loaded
-    from pyvrrp.core.vrrp.advertiser import addresses_that_fit
-    from pyvrrp.kernel.links import LinuxLinks
-
     try:
         with closing(LinuxLinks()) as links:
             present = links.dump()
@@ -37,15 +36,15 @@ def count_addresses(loaded: Loaded) -> Loaded:
         present = {}
     places = {use.user: use.span for use in loaded.interfaces}
     found = []
-    for instance in (one for one in loaded.config.vrrp_instances if one.name in places):
+    for instance in (instance for instance in loaded.config.vrrp_instances if instance.name in places):
         facts, total = present.get(instance.interface), len(instance.virtual_ipaddress)
         fitting = len(addresses_that_fit(instance, PACKET_MAX if facts is None else facts.mtu))
         if fitting < total:
             message = f"{instance.name} has {total} addresses, but an advertisement has room for {fitting}"
             effect = "the others are added and removed too, but not advertised"
-            cure = "move them to virtual_ipaddress_excluded on all directors"
+            fix = "move them to virtual_ipaddress_excluded on all directors"
             place, kind = places[instance.name], ProblemClass.GENERAL
-            found.append(ConfigProblem(place, Severity.WARNING, message, effect, cure, kind, minor=True))
+            found.append(ConfigProblem(place, Severity.WARNING, message, effect, fix, kind, minor=True))
     return loaded.with_problems(found)
 
 

@@ -60,23 +60,23 @@ def probe(path: str, server: str | None, *, json_output: bool, config_id: str | 
     if start_status(reading) is not ExitStatus.OK:
         sys.stderr.writelines(f"{text}\n" for _, text in log_lines(reading.problems))
         return 3
-    probes = [one for one in _probes(reading.config) if server is None or is_address_of(server, one.server)]
+    probes = [probe for probe in _probes(reading.config) if server is None or is_address_of(server, probe.server)]
     if not probes:
         sys.stderr.write(f"pyvrrp probe: {path} has no health check{f' for {server}' if server else ''}\n")
         return 2
-    answers = asyncio.run(_ask({one.question for one in probes}, reading.config))
+    answers = asyncio.run(_run_checks({probe.question for probe in probes}, reading.config))
     if json_output:
         found = [
             {
-                "virtual_server": one.virtual,
-                "real_server": one.server,
-                "kind": one.kind,
-                "target": one.target,
-                "result": answers[one.question].result,
-                "milliseconds": round(answers[one.question].milliseconds, 3),
-                "reason": answers[one.question].reason,
+                "virtual_server": probe.virtual,
+                "real_server": probe.server,
+                "kind": probe.kind,
+                "target": probe.target,
+                "result": answers[probe.question].result,
+                "milliseconds": round(answers[probe.question].milliseconds, 3),
+                "reason": answers[probe.question].reason,
             }
-            for one in probes
+            for probe in probes
         ]
         sys.stdout.write(json.dumps(found) + "\n")
     else:
@@ -109,14 +109,14 @@ def _is_address(text: str) -> bool:
     return False
 
 
-async def _ask(questions: set[Checker], config: Config) -> dict[Checker, Answer]:
-    turn = asyncio.Semaphore(AT_A_TIME)
+async def _run_checks(questions: set[Checker], config: Config) -> dict[Checker, Answer]:
+    slots = asyncio.Semaphore(AT_A_TIME)
     starter = Starter()
     starter.attach()
     spawn = partial(Programs(config.global_defs.scripts, starter).start, mortal=True)
 
-    async def one(question: Checker) -> Answer:
-        async with turn:
+    async def run_one(question: Checker) -> Answer:
+        async with slots:
             begin = time.perf_counter()
             outcome = await run_check(question, spawn)
             took = (time.perf_counter() - begin) * 1000
@@ -127,18 +127,18 @@ async def _ask(questions: set[Checker], config: Config) -> dict[Checker, Answer]
 
     ordered = list(questions)
     with closing(starter):
-        return dict(zip(ordered, await asyncio.gather(*map(one, ordered)), strict=True))
+        return dict(zip(ordered, await asyncio.gather(*map(run_one, ordered)), strict=True))
 
 
 def _lines(probes: list[Probe], answers: dict[Checker, Answer]) -> Iterator[str]:
-    targets = (f"{one.target} ".removeprefix(f"{one.server} ") for one in probes)  # usually the server itself
-    names = [f"{one.server} {one.kind} {target}".rstrip() for one, target in zip(probes, targets, strict=True)]
+    targets = (f"{probe.target} ".removeprefix(f"{probe.server} ") for probe in probes)  # usually the server itself
+    names = [f"{probe.server} {probe.kind} {target}".rstrip() for probe, target in zip(probes, targets, strict=True)]
     width = max(map(len, names))
     virtual = None
-    for one, name in zip(probes, names, strict=True):
-        if one.virtual != virtual:
-            virtual = one.virtual
+    for probe, name in zip(probes, names, strict=True):
+        if probe.virtual != virtual:
+            virtual = probe.virtual
             yield f"{virtual}\n"
-        answer = answers[one.question]
+        answer = answers[probe.question]
         reason = f"  {answer.reason}" if answer.reason else ""
         yield f"  {name:{width}}  {answer.result:8}  {answer.milliseconds:8.1f} ms{reason}".rstrip() + "\n"

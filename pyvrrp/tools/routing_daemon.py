@@ -1,6 +1,6 @@
-"""Asks the local routing daemon, BIRD or FRR, what it does with the addresses of `announce`.
+"""Queries the local routing daemon, BIRD or FRR, about the addresses of `announce`.
 
-`birdc` and `vtysh` are asked here, and not by the daemon, because they may take long to answer.
+`birdc` and `vtysh` run here, and not in the daemon, because they can be slow.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from typing import Any, Final
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
 from pyvrrp.observe.status import Status
 
-LIMIT: Final = 3.0
-"""Seconds for all questions together."""
+TIMEOUT_SECONDS: Final = 3.0
+"""Timeout for all queries together, in seconds."""
 _DAEMONS: Final = re.compile(r"bird|zebra|bgpd|ospfd|ospf6d")
 """Names of the processes of BIRD and FRR."""
 _NEIGHBORS: Final = frozenset({"BGP", "OSPF", "RIP", "Babel"})
 """Protocols of BIRD that announce routes to other routers."""
 _BIRD_OPTIONS: Final = {"-s": "-s"}
 _FRR_OPTIONS: Final = {"--vty_socket": "--vty_socket", "-N": "-N", "--pathspace": "-N"}
-"""Options of the daemons, and the same of `birdc` and `vtysh`."""
+"""Options of the daemons, and their equivalents for `birdc` and `vtysh`."""
 
 
 class NoAnswerError(Exception):
@@ -37,9 +37,9 @@ class RoutingDaemon:
     name: str
     """`BIRD` or `FRR`."""
     client: tuple[str, ...]
-    """The command that asks it."""
+    """The client command."""
     processes: frozenset[str]
-    """Names of its processes. `vtysh` ends at the first question for one that does not run."""
+    """Names of its processes. `vtysh` exits at the first query for one that does not run."""
 
 
 def with_routes(status: Status) -> Status:
@@ -50,14 +50,16 @@ def with_routes(status: Status) -> Status:
     running = find_routing_daemon(status.daemon.net_namespace_id)
     if running is None:
         return status
-    end = time.monotonic() + LIMIT
+    end = time.monotonic() + TIMEOUT_SECONDS
     try:
-        ask = _ask_bird if running.name == "BIRD" else _ask_frr
+        ask = _query_bird if running.name == "BIRD" else _query_frr
         routes = ask(running, lvs.announcements, end)
     except NoAnswerError as error:
         problem = RouteSnapshot(daemon=running.name, known=False, problem=str(error))
-        routes = dict.fromkeys((one.address for one in lvs.announcements), problem)
-    announcements = tuple(replace(one, route=routes.get(one.address)) for one in lvs.announcements)
+        routes = dict.fromkeys((announcement.address for announcement in lvs.announcements), problem)
+    announcements = tuple(
+        replace(announcement, route=routes.get(announcement.address)) for announcement in lvs.announcements
+    )
     return replace(status, lvs=replace(lvs, announcements=announcements))
 
 
@@ -73,7 +75,7 @@ def find_routing_daemon(namespace: int) -> RoutingDaemon | None:
             if _DAEMONS.fullmatch(name) and not _is_elsewhere(entry, namespace):
                 with open(f"/proc/{entry}/cmdline", "rb") as binary:
                     found[name] = binary.read().decode(errors="surrogateescape").split("\0")[1:]
-        except OSError:  # it has ended
+        except OSError:  # it has exited
             continue
     if not found:
         return None
@@ -114,7 +116,7 @@ def _run(running: RoutingDaemon, end: float, *arguments: str) -> str:
             check=False,
         )
     except subprocess.TimeoutExpired as error:
-        raise NoAnswerError(f"{name} has not answered for {LIMIT:g} s") from error
+        raise NoAnswerError(f"{name} has not answered for {TIMEOUT_SECONDS:g} s") from error
     except OSError as error:
         raise NoAnswerError(f"{name}: {error.strerror}") from error
     lines = (done.stderr or done.stdout).strip().splitlines()
@@ -123,7 +125,7 @@ def _run(running: RoutingDaemon, end: float, *arguments: str) -> str:
     return done.stdout
 
 
-def _ask_bird(
+def _query_bird(
     running: RoutingDaemon, announcements: Sequence[AnnouncementSnapshot], end: float
 ) -> dict[str, RouteSnapshot]:
     rows = [line.split() for line in _run(running, end, "show", "protocols").splitlines()]
@@ -131,7 +133,9 @@ def _ask_bird(
     known: set[str] = set()
     sent: dict[str, list[str]] = {}
     for version in (4, 6):
-        networks = [one.network for one in announcements if (":" in one.network) == (version == 6)]
+        networks = [
+            announcement.network for announcement in announcements if (":" in announcement.network) == (version == 6)
+        ]
         if not networks:
             continue
         where = f"where net ~ [ {', '.join(networks)} ]"
@@ -140,8 +144,10 @@ def _ask_bird(
             for network in _networks(_run(running, end, f"show route export {protocol} {where}")):
                 sent.setdefault(network, []).append(protocol)
     return {
-        one.address: RouteSnapshot(daemon="BIRD", known=one.network in known, sent=tuple(sent.get(one.network, ())))
-        for one in announcements
+        announcement.address: RouteSnapshot(
+            daemon="BIRD", known=announcement.network in known, sent=tuple(sent.get(announcement.network, ()))
+        )
+        for announcement in announcements
     }
 
 
@@ -153,11 +159,11 @@ def _networks(output: str) -> Iterator[str]:
             yield word
 
 
-def _ask_frr(
+def _query_frr(
     running: RoutingDaemon, announcements: Sequence[AnnouncementSnapshot], end: float
 ) -> dict[str, RouteSnapshot]:
     questions: list[str] = []
-    for network in dict.fromkeys(one.network for one in announcements):
+    for network in dict.fromkeys(announcement.network for announcement in announcements):
         kind, ip = ("ipv6", "ipv6") if ":" in network else ("ipv4", "ip")
         questions += ["-c", f"show {ip} route {network} json"]
         if "bgpd" in running.processes:
@@ -172,7 +178,7 @@ def _ask_frr(
     for answer in _documents(_run(running, end, *questions)):
         # With add-path, a neighbor may get several paths, and each path has its own list of neighbors.
         peers = dict.fromkeys(
-            peer for one in (answer, *answer.get("paths", ())) for peer in one.get("advertisedTo", ())
+            peer for path in (answer, *answer.get("paths", ())) for peer in path.get("advertisedTo", ())
         )
         if peers:
             sent.setdefault(answer["prefix"], []).extend(f"BGP to {peer}" for peer in peers)
@@ -183,8 +189,10 @@ def _ask_frr(
                 sent.setdefault(state["payload"], []).append("OSPF")
         known.update(network for network, routes in answer.items() if "/" in network and routes)
     return {
-        one.address: RouteSnapshot(daemon="FRR", known=one.network in known, sent=tuple(sent.get(one.network, ())))
-        for one in announcements
+        announcement.address: RouteSnapshot(
+            daemon="FRR", known=announcement.network in known, sent=tuple(sent.get(announcement.network, ()))
+        )
+        for announcement in announcements
     }
 
 

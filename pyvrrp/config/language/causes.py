@@ -78,10 +78,10 @@ def _name_templates(problems: Sequence[ConfigProblem], known: int) -> Sequence[C
     for index, problem in enumerate(problems[known:], known):
         if problem.severity not in CONSEQUENCES or (text := _placeholder(problem.span)) is None:
             continue
-        message, cure = f"`{text}` {TEMPLATE}", FILL_IN
+        message, fix = f"`{text}` {TEMPLATE}", FILL_IN
         at = first.setdefault(problem.span, index)
         if at == index:
-            named[index] = replace(problem, message=printable(message), suggestion=cure)
+            named[index] = replace(problem, message=printable(message), suggestion=fix)
         else:
             named[at] = _worst(named[at], problem)
     if not named:
@@ -146,9 +146,9 @@ def _join_semicolons(problems: list[ConfigProblem]) -> list[ConfigProblem]:
     others = len({problem.span.line for problem in ended}) - 1
     effect = f"{worst.effect}; {others} other {'line is' if others == 1 else 'lines are'} misread"
     both = ", on both directors" * any("both directors" in (problem.suggestion or "") for problem in ended)
-    message, cure = "a line does not end with `;`", f"delete the `;` at the end of all lines{both}"
+    message, fix = "a line does not end with `;`", f"delete the `;` at the end of all lines{both}"
     kind = max(problem.kind for problem in ended)
-    first = replace(worst, message=message, effect=effect, suggestion=cure, kind=kind)
+    first = replace(worst, message=message, effect=effect, suggestion=fix, kind=kind)
     known = {id(problem) for problem in ended}
     return [
         first if problem is worst else problem for problem in problems if problem is worst or id(problem) not in known

@@ -52,12 +52,12 @@ class AuthenticationDraft:
                     f"`{child.value}` is not an authentication type",
                     child.value.strip(PUNCTUATION).upper(),
                 )
-                cure = f"write `auth_type {plain}`" if plain in ("PASS", "AH") else "write PASS or AH, in capitals"
+                fix = f"write `auth_type {plain}`" if plain in ("PASS", "AH") else "write PASS or AH, in capitals"
                 if child.value[-1:] == ";" and any(
                     other.word == "auth_pass" and other.words[-1][-1:] == ";" for other in block.children
                 ):
-                    cure = "delete the `;`, after the password too"
-                problems.error(child.line, message, word=1, suggestion=cure)
+                    fix = "delete the `;`, after the password too"
+                problems.error(child.line, message, word=1, suggestion=fix)
 
     def finish(
         self, line: Line | None, version: int, family: int, problems: Problems, *, strict: bool, signed: bool

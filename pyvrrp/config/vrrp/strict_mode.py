@@ -58,13 +58,13 @@ def warn_unreachable(instance: VrrpInstance, lines: Mapping[str, Line], block: L
     found = describe_unreachable(instance)
     if found is None:
         return
-    message, cure = found
+    message, fix = found
     effect = "clients cannot use them" if len(instance.addresses) > 1 else "clients cannot use it"
     if "accept" in lines:
         message = f"strict mode ignores `accept` in version 2: {message}"
-        problems.error(lines["accept"], message, effect, suggestion=cure)
+        problems.error(lines["accept"], message, effect, suggestion=fix)
     else:
-        problems.warning(block, message, effect, kind=ProblemClass.OK, suggestion=cure)
+        problems.warning(block, message, effect, kind=ProblemClass.OK, suggestion=fix)
 
 
 def _reset(word: str, line: Line, value: str, problems: Problems) -> None:

@@ -26,12 +26,12 @@ def compare_all(directors: Sequence[Case]) -> tuple[ConfigProblem, ...]:
     is reported once, with all places in `origin`.
     """
     first, *others = directors
-    if not any(one.config.vrrp_instances or one.config.virtual_servers for one in directors):
+    if not any(director.config.vrrp_instances or director.config.virtual_servers for director in directors):
         message, effect = "no file has a vrrp_instance or a virtual_server that can be used", "nothing is compared"
         return (ConfigProblem(Span(first.source.name, 0), Severity.ERROR, message, effect),)
     found = [problem for other in others for problem in compare(first, other)]
-    for one, two in combinations(others, 2):
-        found += own_settings(Pair(one, two), _partners(one, two))
+    for left, right in combinations(others, 2):
+        found += own_settings(Pair(left, right), _partners(left, right))
     found += [problem for director in directors for problem in problems_on_all(director)]
     merged: dict[object, ConfigProblem] = {}
     for problem in found:
@@ -45,11 +45,13 @@ def compare_all(directors: Sequence[Case]) -> tuple[ConfigProblem, ...]:
 
 
 def compare(left: Case, right: Case) -> tuple[ConfigProblem, ...]:
-    """The differences because of which two directors do not work together."""
+    """The differences that keep two directors from working together."""
     pair, partners = Pair(left, right), _partners(left, right)
-    found = [*_alone(left, right, [one for one, _ in partners]), *_alone(right, left, [two for _, two in partners])]
-    for one, two in partners:
-        found += (*differing_settings(pair, one, two), *lost_advertisements(pair, one, two), *_clouds(pair, one, two))
+    found = list(_unmatched(left, right, [ours for ours, _ in partners]))
+    found += _unmatched(right, left, [theirs for _, theirs in partners])
+    for ours, theirs in partners:
+        for examine in (differing_settings, lost_advertisements, _clouds):
+            found += examine(pair, ours, theirs)
     found += (*own_settings(pair, partners), *_sync_groups(pair), *compare_virtual_servers(left, right))
     return tuple(found)
 
@@ -67,36 +69,37 @@ def _partners(left: Case, right: Case) -> list[tuple[VrrpInstance, VrrpInstance]
         lambda a, b: a.name == b.name,
         lambda a, b: (a.virtual_router_id, a.family) == (b.virtual_router_id, b.family),
     ):
-        for one in list(ours):
-            two = next((other for other in theirs if same(one, other)), None)
-            if two is not None:
-                pairs.append((one, two))
-                ours.remove(one)
-                theirs.remove(two)
+        for instance in list(ours):
+            partner = next((other for other in theirs if same(instance, other)), None)
+            if partner is not None:
+                pairs.append((instance, partner))
+                ours.remove(instance)
+                theirs.remove(partner)
     return pairs
 
 
-def _alone(side: Case, other: Case, known: Sequence[VrrpInstance]) -> Iterator[ConfigProblem]:
+def _unmatched(side: Case, other: Case, known: Sequence[VrrpInstance]) -> Iterator[ConfigProblem]:
     """The instances without a partner."""
-    names = {one.name for one in known}
-    for one in (one for one in side.config.vrrp_instances if one.name not in names):
-        message = f"{one.name} (virtual_router_id {one.virtual_router_id}) has no counterpart in {other.source.name}"
+    names = {instance.name for instance in known}
+    for instance in (instance for instance in side.config.vrrp_instances if instance.name not in names):
+        vrid = instance.virtual_router_id
+        message = f"{instance.name} (virtual_router_id {vrid}) has no counterpart in {other.source.name}"
         effect = "no director takes over its addresses"
-        yield difference(side.place(one), Span(other.source.name, 0), Severity.ERROR, message, effect)
+        yield difference(side.place(instance), Span(other.source.name, 0), Severity.ERROR, message, effect)
 
 
-def _clouds(pair: Pair, one: VrrpInstance, two: VrrpInstance) -> Iterator[ConfigProblem]:
-    if (one.cloud is None) != (two.cloud is None):
-        without, where = (one, "there") if one.cloud is None else (two, "here")
+def _clouds(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:
+    if (left.cloud is None) != (right.cloud is None):
+        without, where = (left, "there") if left.cloud is None else (right, "here")
         scripts = without.notify
         has_script = scripts is not None and (scripts.notify_master or scripts.notify) is not None
         severity = Severity.NOTICE if has_script else Severity.WARNING
         effect = "on the other director, which may be keepalived, a notify_master script must move the addresses"
-        yield pair.differs(one, two, severity, f"cloud only {where}", effect, "cloud")
+        yield pair.differs(left, right, severity, f"cloud only {where}", effect, "cloud")
 
 
 def _sync_groups(pair: Pair) -> Iterator[ConfigProblem]:
-    ours, theirs = ({one.name: one for one in side.config.vrrp_sync_groups} for side in pair)
+    ours, theirs = ({group.name: group for group in side.config.vrrp_sync_groups} for side in pair)
     for side, other, groups, others in ((*pair, ours, theirs), (*pair.swapped, theirs, ours)):
         for group in (group for name, group in groups.items() if name not in others):
             message = f"sync group {group.name} is only in {side.source.name}"
@@ -118,7 +121,7 @@ def _sync_groups(pair: Pair) -> Iterator[ConfigProblem]:
 
 def _preferred(pair: Pair, group: SyncGroup) -> dict[bool, str]:
     """The first member that has the higher priority on the left director (True), and on the right one."""
-    ours, theirs = ({one.name: one.priority for one in side.config.vrrp_instances} for side in pair)
+    ours, theirs = ({instance.name: instance.priority for instance in side.config.vrrp_instances} for side in pair)
     better: dict[bool, str] = {}
     for name in group.members:
         if name in ours and name in theirs and ours[name] != theirs[name]:

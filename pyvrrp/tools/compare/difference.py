@@ -10,7 +10,7 @@ from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.tools.diagnosis.case import Case
 
 Named: TypeAlias = VrrpInstance | SyncGroup
-"""What has a block with its name."""
+"""Something that a named block defines."""
 
 
 def difference(here: Span, there: Span, severity: Severity, message: str, effect: str) -> ConfigProblem:

@@ -13,7 +13,7 @@ from pyvrrp.tools.compare.difference import Pair, difference
 from pyvrrp.tools.diagnosis.failover import GIVES_UP, deciding_sessions, tracked_weights
 from pyvrrp.tools.diagnosis.machine import own_addresses
 
-_NOT_REACHED: Final = "one director gets no advertisements of the other, and both become master"
+_NOT_REACHED: Final = "one director gets no advertisements from the other, and both become master (split brain)"
 
 
 def own_settings(pair: Pair, partners: Iterable[tuple[VrrpInstance, VrrpInstance]]) -> Iterator[ConfigProblem]:
@@ -23,27 +23,27 @@ def own_settings(pair: Pair, partners: Iterable[tuple[VrrpInstance, VrrpInstance
         here, there = (side.place("global_defs", "router_id") for side in pair)
         effect = "mails do not show which director sent them"
         yield difference(here, there, Severity.WARNING, f"both have router_id {name}", effect)
-    for one, two in partners:
-        yield from _preferences(pair, one, two)
-        yield from _senders(pair, one, two)
-        yield from _one_way(pair, one, two)
-        yield from _one_way(pair.swapped, two, one)
+    for left, right in partners:
+        yield from _preferences(pair, left, right)
+        yield from _senders(pair, left, right)
+        yield from _one_way(pair, left, right)
+        yield from _one_way(pair.swapped, right, left)
 
 
-def _preferences(pair: Pair, one: VrrpInstance, two: VrrpInstance) -> Iterator[ConfigProblem]:
+def _preferences(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:
     """Who becomes master, and whether a failure changes it."""
-    differs = partial(pair.differs, one, two)
-    if one.priority == two.priority:
+    differs = partial(pair.differs, left, right)
+    if left.priority == right.priority:
         effect = "the addresses of the interfaces decide which director is master"
-        yield differs(Severity.WARNING, f"both have priority {one.priority}", effect, "priority")
-    if one.state is State.MASTER and two.state is State.MASTER:
-        effect = "the state does not decide which director is master, but the priority"
+        yield differs(Severity.WARNING, f"both have priority {left.priority}", effect, "priority")
+    if left.state is State.MASTER and right.state is State.MASTER:
+        effect = "the priority decides which director is master, not the state"
         yield differs(Severity.NOTICE, "both have state MASTER", effect, "state")
-    first, second = (one, two) if _range(one)[1] > _range(two)[1] else (two, one)
+    first, second = (left, right) if _range(left)[1] > _range(right)[1] else (right, left)
     best, worst = _range(first), _range(second)
     # With equal priorities, the master stays.
     if best[0] != best[1] > worst[1] <= best[0]:
-        where = "here" if first is one else "there"
+        where = "here" if first is left else "there"
         message = f"the weights {where} lower the priority from {best[1]} to {best[0]}, not below {worst[1]}"
         effect = "the weights are too small: a failed tracker cannot cause a failover"
         yield differs(Severity.WARNING, message, effect, "track_interface", "track_script")
@@ -59,30 +59,30 @@ def _range(instance: VrrpInstance) -> tuple[int, int]:
     return max(1, low), min(254, high)
 
 
-def _senders(pair: Pair, one: VrrpInstance, two: VrrpInstance) -> Iterator[ConfigProblem]:
+def _senders(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:
     """Addresses that only one director can have."""
-    if one.mcast_src_ip is not None and one.mcast_src_ip == two.mcast_src_ip:
+    if left.mcast_src_ip is not None and left.mcast_src_ip == right.mcast_src_ip:
         words = ("unicast_src_ip", "mcast_src_ip")
         effect = "each director ignores the other's advertisements, because they seem to be its own"
-        yield pair.differs(one, two, Severity.ERROR, f"both send from {one.mcast_src_ip}", effect, *words)
-    if len(one.unicast_peer) == 1 and one.unicast_peer == two.unicast_peer:
-        message = f"both have the unicast_peer {one.unicast_peer[0]}"
+        yield pair.differs(left, right, Severity.ERROR, f"both send from {left.mcast_src_ip}", effect, *words)
+    if len(left.unicast_peer) == 1 and left.unicast_peer == right.unicast_peer:
+        message = f"both have the unicast_peer {left.unicast_peer[0]}"
         effect = f"one of them sends to itself, and {_NOT_REACHED}"
-        yield pair.differs(one, two, Severity.ERROR, message, effect, "unicast_peer")
+        yield pair.differs(left, right, Severity.ERROR, message, effect, "unicast_peer")
 
 
-def _one_way(pair: Pair, one: VrrpInstance, two: VrrpInstance) -> Iterator[ConfigProblem]:
-    """What the left director does not get from the right one, or wrongly depends on."""
+def _one_way(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:
+    """Advertisements of the right director that the left one misses, and BFD sessions that it should not track."""
     held = {own.address for own in own_addresses(pair.right.config)}
-    if found := deciding_sessions(one, pair.left.config, {*one.unicast_peer, *held}):
+    if found := deciding_sessions(left, pair.left.config, {*left.unicast_peer, *held}):
         message = f"tracks {listing(found)}, a BFD session with the other director"
-        yield pair.differs(one, two, Severity.ERROR, message, GIVES_UP, "track_bfd")
-    source, peers = two.mcast_src_ip, one.unicast_peer
-    if source is None or source in peers or not (peers and two.unicast_peer) or peers == two.unicast_peer[:1]:
+        yield pair.differs(left, right, Severity.ERROR, message, GIVES_UP, "track_bfd")
+    source, peers = right.mcast_src_ip, left.unicast_peer
+    if source is None or source in peers or not (peers and right.unicast_peer) or peers == right.unicast_peer[:1]:
         return
     message = f"the other director sends from {source}, which is not a unicast_peer"
-    if one.check_unicast_src:
-        yield pair.differs(one, two, Severity.ERROR, message, _NOT_REACHED, "unicast_peer")
+    if left.check_unicast_src:
+        yield pair.differs(left, right, Severity.ERROR, message, _NOT_REACHED, "unicast_peer")
     elif held.isdisjoint(peers):
         effect = f"if the other director does not have {' or '.join(map(str, peers))}, {_NOT_REACHED}"
-        yield pair.differs(one, two, Severity.WARNING, message, effect, "unicast_peer")
+        yield pair.differs(left, right, Severity.WARNING, message, effect, "unicast_peer")

@@ -1,6 +1,6 @@
 """Sends an advertisement from one configured instance to another, without a network.
 
-The code of the daemon makes and checks it, so every setting counts that can make a director refuse an advertisement.
+The daemon's own code builds and validates it, so every setting that can make a director refuse it is covered.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 
 _ANY_SENDER: Final = {4: ip_address("192.0.2.1"), 6: ip_address("fe80::1")}
-"""Stands for an address of the sender's interface, by IP version."""
+"""A placeholder for an address of the sender's interface, by IP version."""
 _DEFAULT_TTL: Final = 64
 """What Linux uses if the configuration does not choose the TTL."""
 _MTU: Final = 1500
@@ -62,7 +62,7 @@ def _datagrams(sender: VrrpInstance, receiver: VrrpInstance) -> Iterator[Datagra
 
 
 def _with_known_keys(instance: VrrpInstance, other: VrrpInstance) -> VrrpInstance:
-    """Give each key that one of both reads from a file the same value: the other director's files are not here."""
+    """Use one value for each key that either director reads from a file: the other director's files are not here."""
     hmac = instance.auth_hmac
     if hmac is None or other.auth_hmac is None:
         return instance

@@ -68,9 +68,9 @@ def problems_on_all(director: Case) -> Iterator[ConfigProblem]:
     for server in director.config.virtual_servers:
         if not is_on_all(server, director):
             continue
-        for keywords, message, effect, cure in obstacles(server):
+        for keywords, message, effect, fix in obstacles(server):
             message = f"virtual server {server.key}: {message}"
-            yield ConfigProblem(director.place(server, *keywords), Severity.WARNING, message, effect, cure)
+            yield ConfigProblem(director.place(server, *keywords), Severity.WARNING, message, effect, fix)
 
 
 def is_on_all(server: VirtualServer, director: Case) -> bool:
@@ -87,22 +87,23 @@ def _missing(server: VirtualServer, here: Span, director: Case) -> ConfigProblem
 
 
 def _settings(server: VirtualServer) -> Settings:
-    """Those that must be equal."""
+    """The settings that must be equal."""
     entries = () if server.group is None else (*server.group.ranges, *server.group.marks)
     return {**settings_of_server(server), **{f"{entry} in the group": "" for entry in entries}}
 
 
-def _on_all(one: VirtualServer, two: VirtualServer) -> Iterator[str]:
-    """More differences because of which directors that are active at the same time choose different servers."""
-    ours, theirs = ({server.endpoint: server for server in each.real_servers} for each in (one, two))
+def _on_all(left: VirtualServer, right: VirtualServer) -> Iterator[str]:
+    """More differences that make active-active directors choose different servers."""
+    ours, theirs = ({server.endpoint: server for server in virtual.real_servers} for virtual in (left, right))
     common = [endpoint for endpoint in ours if endpoint in theirs]
     for endpoint in common:
         a, b = _checks(ours[endpoint]), _checks(theirs[endpoint])
         if a != b:
             yield f"real_server {endpoint} is checked with {a} here and {b} there"
-    if one.scheduler == two.scheduler in _ORDERED and common != [endpoint for endpoint in theirs if endpoint in ours]:
-        share = "some" if one.scheduler == "mh" else "most"
-        yield f"the real servers are in another order, which matters for {share} connections with {one.scheduler}"
+    their_order = [endpoint for endpoint in theirs if endpoint in ours]
+    if left.scheduler == right.scheduler in _ORDERED and common != their_order:
+        share = "some" if left.scheduler == "mh" else "most"
+        yield f"the real servers are in another order, which matters for {share} connections with {left.scheduler}"
 
 
 def _checks(server: RealServer) -> str:

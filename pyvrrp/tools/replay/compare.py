@@ -55,7 +55,7 @@ def _where(old: Any, new: Any, recorded: Mapping[int, frozenset[str]]) -> str | 
         return ""
     if isinstance(old, tuple | list) and len(old) == len(new):
         return next(
-            (where for one in zip(old, new, strict=True) if (where := _where(*one, recorded)) is not None), None
+            (where for pair in zip(old, new, strict=True) if (where := _where(*pair, recorded)) is not None), None
         )
     if not is_dataclass(old):
         return None if old == new else ""

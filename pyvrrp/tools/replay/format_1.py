@@ -240,7 +240,7 @@ class _Graph:
         """The value at this place; `_MISSING` if there is none."""
         for names in path.split("."):
             node = self.object(node)
-            name = next((one for one in names.split("/") if isinstance(node, dict) and one in node), None)
+            name = next((name for name in names.split("/") if isinstance(node, dict) and name in node), None)
             if name is None:
                 return _MISSING
             node = node[name]
@@ -319,14 +319,14 @@ def _router(graph: _Graph) -> tuple[JSON, Members]:
     router = graph.root
     machines = graph.values(router, "_machines")
     groups = graph.values(router, "_named_groups/_groups")
-    static = [graph.whole(one) for one in graph.items(router, "_static._wanted")]
-    addresses = [one for one in static if one["~"].endswith(".VirtualAddress")]
+    static = [graph.whole(entry) for entry in graph.items(router, "_static._wanted")]
+    addresses = [entry for entry in static if entry["~"].endswith(".VirtualAddress")]
     config = _config(
         vrrp_instances=(graph.whole(graph.get(machine, "config")) for machine in machines),
         vrrp_sync_groups=(_group_config(graph, group) for group in groups),
         interface_up_down_delays=map(graph.whole, graph.values(router, "_debounce._delays")),
         static_ipaddress=addresses,
-        static_routes=(one for one in static if one not in addresses),
+        static_routes=(entry for entry in static if entry not in addresses),
     )
     memory = {**graph.table(router, ROUTER), "timers": graph.timers(router, machines)}
     snapshot = {
@@ -371,13 +371,13 @@ def _balancer(graph: _Graph) -> tuple[JSON, Members]:
     balancer = graph.root
     marks = ((graph.items(owner), mark) for owner, mark in graph.items(balancer, "_marks.given"))
     memory = graph.table(balancer, BALANCER)
-    memory["checks"] = [_check(graph, one) for one in graph.values(balancer, "_shared_checks/_probes._by_id")]
+    memory["checks"] = [_check(graph, check) for check in graph.values(balancer, "_shared_checks/_probes._by_id")]
     if graph.get(balancer, "_announcements") not in (None, _MISSING):
         memory["announcements"] = _announcements(graph, graph.get(balancer, "_announcements"))
     snapshot = {
         **graph.table(balancer, BALANCER_SHOWN, graph.plain),
         "marks": [[group, _PROTOCOLS[graph.plain(protocol)], mark] for (group, protocol), mark in marks],
-        "virtual_servers": [_virtual_server(graph, one) for one in graph.values(balancer, "_states/_virtuals")],
+        "virtual_servers": [_virtual_server(graph, server) for server in graph.values(balancer, "_states/_virtuals")],
         "memory": memory,
     }
     return graph.whole(graph.get(balancer, "_config")), snapshot
@@ -391,8 +391,8 @@ def _virtual_server(graph: _Graph, virtual: JSON) -> Members:
             "checkers": [
                 *(_checker(graph, checker) for checker in graph.items(server, "checkers")),
                 *(
-                    {"memory": graph.table(one, TRACKED_CHECK)}
-                    for one in graph.items(server, "tracked_checks/followers")
+                    {"memory": graph.table(follower, TRACKED_CHECK)}
+                    for follower in graph.items(server, "tracked_checks/followers")
                 ),
             ],
             "memory": {"own_weight": graph.get(server, "weight")},
@@ -447,7 +447,8 @@ def _sessions(graph: _Graph) -> tuple[JSON, Members]:
     sessions = graph.values(graph.root, "_sessions")
     snapshot = {
         "sessions": [
-            {**graph.table(one, SESSION_SHOWN, graph.plain), "memory": graph.table(one, SESSION)} for one in sessions
+            {**graph.table(session, SESSION_SHOWN, graph.plain), "memory": graph.table(session, SESSION)}
+            for session in sessions
         ],
         "refused": graph.plain(graph.get(graph.root, "_refused")),
         "memory": {
@@ -456,7 +457,7 @@ def _sessions(graph: _Graph) -> tuple[JSON, Members]:
             "ended": [],
         },
     }
-    return _config(bfd_instances=(graph.whole(graph.get(one, "config")) for one in sessions)), snapshot
+    return _config(bfd_instances=(graph.whole(graph.get(session, "config")) for session in sessions)), snapshot
 
 
 _ROLES: Final[dict[str, tuple[Any, Any, Any]]] = {

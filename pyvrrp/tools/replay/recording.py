@@ -21,8 +21,8 @@ _STATES: Final[dict[str, Callable[[Any, Any], Machine]]] = {
 """For each role, the function that makes the state machine from the configuration and the snapshot."""
 LONGEST: Final = 256 << 20
 """Size limit of a line, in bytes. The first line holds the whole configuration."""
-_NEVER: Final[Micros] = 253_402_300_800 * SECOND
-"""The year 10000, which no calendar of Python has."""
+_TIME_MAX: Final[Micros] = 253_402_300_800 * SECOND
+"""The year 10000, which `datetime` cannot represent."""
 
 
 class RecordingError(ValueError):
@@ -99,13 +99,13 @@ class Recording:
                 raise RecordingError(f"line {number + 1}: {_reason(error)}") from error
             actions = entry.get("actions")
             if not isinstance(actions, list | None):
-                raise RecordingError(f"line {number + 1}: the actions are no list")
+                raise RecordingError(f"line {number + 1}: the actions are not a list")
             yield Entry(number, event, actions)
 
 
 def _time(value: Any) -> Micros:
-    """A time in the first line. ValueError if it is none that a calendar has."""
-    if not isinstance(value, int) or not 0 <= value < _NEVER:
+    """A time in the first line. Raises ValueError if it is out of range."""
+    if not isinstance(value, int) or not 0 <= value < _TIME_MAX:
         raise ValueError(f"{value!r} is not a time in microseconds")
     return value
 

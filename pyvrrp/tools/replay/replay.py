@@ -57,7 +57,7 @@ def replay(recording: Recording) -> Iterator[Decision]:
     is_vrrp = isinstance(machine, Router)
     began = recording.header.began
     for entry in recording.entries():
-        before = _taken(machine) if is_vrrp else {}
+        before = _last_triggers(machine) if is_vrrp else {}
         try:
             actions: list[Any] | None = handle(machine, entry.event)
         except Exception as error:
@@ -88,11 +88,11 @@ def _decision(
         actions=described,
         difference=find_difference(entry.actions, actions),
         instances=frozenset((*(name for name, _ in meant), *map(_instance, done))) - {""},
-        matters=_matters(done) or actions is None,
+        matters=_is_notable(done) or actions is None,
     )
 
 
-def _taken(router: Router) -> dict[str, object]:
+def _last_triggers(router: Router) -> dict[str, object]:
     return {machine.config.name: machine.last_trigger for machine in router.machines}
 
 
@@ -111,7 +111,7 @@ def _meaning(what: Trigger | str | None, where: Context | DatagramReceived) -> s
     return f"{what}: {where.detail}" if where.detail not in ("", NONE_HEARD) else str(what)
 
 
-def _matters(actions: list[Any]) -> bool:
+def _is_notable(actions: list[Any]) -> bool:
     """Whether there is an action that is not routine."""
     routine = (SendAdvert, StartCheck, SendPacket)
     return any(not isinstance(action, routine) for action in actions)

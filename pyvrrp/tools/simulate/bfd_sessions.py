@@ -55,23 +55,23 @@ class BfdSessions:
         configs: Mapping[str, Config],
         report: Callable[[Director, TrackerChanged], None],
     ) -> None:
-        """`report` tells a director the state of a session."""
+        """`report` sends the state of a session to a director."""
         self._simulation = simulation
         self._report = report
         self._ends = list(_pairs(simulation.directors, configs, simulation.owners))
-        self._resting: set[End] = set()
+        self._idle: set[End] = set()
         """Ends whose packets are not simulated."""
         self._woken_at = -1
 
     def start(self, director: Director) -> None:
         """Start the sessions of a director. They are down at first."""
-        for end in self._of(director):
+        for end in self._ends_of(director):
             director.findings[Tracker.BFD, end.config.name] = False
             end.sessions = Sessions(self._simulation.random.randrange(_SEEDS))
             self._feed(end, Started(self._now(end), Config(bfd_instances=(end.config,))))
 
     def stop(self, director: Director, *, orderly: bool) -> None:
-        for end in self._of(director):
+        for end in self._ends_of(director):
             if end.sessions is not None and orderly:
                 self._feed(end, StopRequested(self._now(end)))
             end.sessions = end.last = None
@@ -79,9 +79,9 @@ class BfdSessions:
 
     def wake(self) -> None:
         """Simulate the packets of all sessions again, before something changes."""
-        resting, self._resting, self._woken_at = self._resting, set(), self._simulation.now
+        idle, self._idle, self._woken_at = self._idle, set(), self._simulation.now
         for end in self._ends:
-            if end in resting and end.last is not None:
+            if end in idle and end.last is not None:
                 self._feed(end, replace(end.last, at=self._now(end)))
 
     def both_ends(self, director: str, name: str) -> tuple[tuple[str, str], ...]:
@@ -91,7 +91,7 @@ class BfdSessions:
                 return (director, name), (end.peer.director.name, end.peer.config.name)
         return ((director, name),)
 
-    def _of(self, director: Director) -> list[End]:
+    def _ends_of(self, director: Director) -> list[End]:
         return [end for end in self._ends if end.director is director]
 
     def _now(self, end: End) -> int:
@@ -111,14 +111,14 @@ class BfdSessions:
     def _arm(self, end: End) -> None:
         assert end.sessions is not None
         end.ticket += 1
-        if self._may_rest(end) and self._may_rest(end.peer):
-            self._resting |= {end, end.peer}
+        if self._may_idle(end) and self._may_idle(end.peer):
+            self._idle |= {end, end.peer}
             end.peer.ticket += 1
         elif (due := end.sessions.deadline()) is not None:
             at = max(self._simulation.now, end.director.clock.world(due))
             self._simulation.call_at(at, lambda ticket=end.ticket: self._timer_due(end, ticket))  # type: ignore[misc]
 
-    def _may_rest(self, end: End) -> bool:
+    def _may_idle(self, end: End) -> bool:
         path = self._simulation.network.path(end.port, end.peer.port)
         if end.sessions is None or end.director.stalled_until is not None or path is None or path.loss:
             return False
@@ -147,7 +147,7 @@ class BfdSessions:
                 self._simulation.call_at(at, lambda: self._arrive(peer, packet))
 
     def _arrive(self, end: End, packet: PacketReceived) -> None:
-        if end.sessions is None or end in self._resting:
+        if end.sessions is None or end in self._idle:
             return
         received = replace(packet, at=self._now(end))
         stalled_until = end.director.stalled_until

@@ -134,9 +134,9 @@ class _Faults:
         return [(0, Quality("loss", self._random.randint(1, 400_000))), (1, Quality("loss", 0))]
 
     def _one_way(self) -> Fault:
-        one, other = self._random.sample(self._names, 2)
+        sender, other = self._random.sample(self._names, 2)
         share = self._random.choice((500_000, 1_000_000))
-        return [(0, Quality("loss", share, (one, other))), (1, Quality("loss", 0, (one, other)))]
+        return [(0, Quality("loss", share, (sender, other))), (1, Quality("loss", 0, (sender, other)))]
 
     def _slow(self) -> Fault:
         what, value = self._random.choice(

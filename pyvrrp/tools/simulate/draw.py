@@ -18,12 +18,12 @@ _RIGHT: Final = 24
 _BAR: Final = 22
 _GAP: Final = 5
 _PLOT: Final = _WIDTH - _LEFT - _RIGHT
-_MOST_MARKS: Final = 60
+_MARKS_MAX: Final = 60
 """Maximum number of steps that get numbers in the image."""
 _LEVELS: Final = 5
-_MOST_SENTENCES: Final = 8
+_SENTENCES_MAX: Final = 8
 
-_COLOURS: Final = {
+_COLORS: Final = {
     "MASTER": "#2f9e6e",
     "BACKUP": "#c9d6e8",
     "FAULT": "#f0a04b",
@@ -97,11 +97,11 @@ def _svg(results: Results, *, with_steps: bool) -> str:
     _axis(behind, top, bottom)
     _marks(canvas, results.steps, places, top, bottom)
     canvas.y = bottom + 26
-    for sentence in list(describe_violations(results))[:_MOST_SENTENCES]:
+    for sentence in list(describe_violations(results))[:_SENTENCES_MAX]:
         for line in wrap(sentence, 150, break_long_words=False, break_on_hyphens=False):
             canvas.text(16, canvas.y, line, "bad")
             canvas.y += 16
-    if with_steps and len(results.steps) <= _MOST_MARKS:
+    if with_steps and len(results.steps) <= _MARKS_MAX:
         _step_list(canvas, results.steps)
     height = canvas.y + 12
     body = "\n".join((*behind.parts, *canvas.parts))
@@ -116,7 +116,7 @@ def _svg(results: Results, *, with_steps: bool) -> str:
 
 def _legend(canvas: _Canvas, y: float) -> None:
     x = 16.0
-    named = [(_COLOURS[state], state) for state in ("MASTER", "BACKUP", "FAULT", "OFF")]
+    named = [(_COLORS[state], state) for state in ("MASTER", "BACKUP", "FAULT", "OFF")]
     named += [(_HELD[0][0], "held by nobody"), (_HELD[2][0], _HELD[2][1]), (_WRONG, "violation")]
     for colour, text in named:
         canvas.parts.append(
@@ -150,7 +150,7 @@ def _router(canvas: _Canvas, results: Results, name: str, rows_: Rows, services:
         changes = [c for c in results.changes if (c.director, c.instance) == (director, instance)]
         for begin, end, state, why in _states(changes, canvas.duration):
             tooltip = f"{director} is {state} from {clock_text(begin)} to {clock_text(end)}\n{why}"
-            canvas.bar(begin, end, canvas.y, _BAR, _COLOURS.get(state, "#ccc"), tooltip)
+            canvas.bar(begin, end, canvas.y, _BAR, _COLORS.get(state, "#ccc"), tooltip)
         canvas.y += _BAR + _GAP
     for number in services:
         service = results.services[number]
@@ -203,7 +203,7 @@ def _axis_text(seconds: int) -> str:
 
 def _places(canvas: _Canvas, steps: Sequence[ExecutedStep]) -> list[int]:
     """Choose a row for the number of each step, so that none covers another. -1: there is no room."""
-    if len(steps) > _MOST_MARKS:
+    if len(steps) > _MARKS_MAX:
         return [-1] * len(steps)
     ends = [-99.0] * _LEVELS
     places: list[int] = []

@@ -18,7 +18,7 @@ REORDERED = 50 * MILLISECOND
 
 @dataclass(frozen=True, slots=True)
 class Path:
-    """The quality of the connection between two directors. Shares are in millionths."""
+    """The quality of the connection between two directors. Probabilities are in millionths."""
 
     loss: int = 0
     duplicate: int = 0
@@ -48,9 +48,9 @@ class Network:
         """`addresses`: the interface that has each address. `usual`: quality at the start."""
         self._segments = segments
         self._addresses = addresses
-        self._usual = usual
+        self._initial = usual
         self._default = usual
-        self._special: dict[tuple[str, str], Path] = {}
+        self._overrides: dict[tuple[str, str], Path] = {}
         self._partitions: list[Partition] = []
         self._down: set[Port] = set()
         self._routes: dict[tuple[Port, Address | None], list[Route]] = {}
@@ -72,17 +72,17 @@ class Network:
     def heal(self) -> None:
         """End partitions and restore the initial quality. Links do not change."""
         self._partitions.clear()
-        self._special.clear()
-        self._default = self._usual
+        self._overrides.clear()
+        self._default = self._initial
         self._routes.clear()
 
     def change(self, step: Quality) -> None:
         change = {step.what: step.value}
         if step.path is None:
             self._default = replace(self._default, **change)
-            self._special = {path: replace(old, **change) for path, old in self._special.items()}
+            self._overrides = {path: replace(old, **change) for path, old in self._overrides.items()}
         else:
-            self._special[step.path] = replace(self._special.get(step.path, self._default), **change)
+            self._overrides[step.path] = replace(self._overrides.get(step.path, self._default), **change)
         self._routes.clear()
 
     # Queries.
@@ -90,7 +90,7 @@ class Network:
     @property
     def longest(self) -> Micros:
         """Maximum delay of a packet on any path."""
-        return max(path.longest for path in (self._default, *self._special.values()))
+        return max(path.longest for path in (self._default, *self._overrides.values()))
 
     def routes(self, port: Port, destination: Address) -> list[Route]:
         """Find the receivers of a packet to `destination`."""
@@ -108,9 +108,9 @@ class Network:
             return None
         segment = self._segments[sender] if self._segments[sender] == self._segments[receiver] else None
         for partition in self._partitions:
-            if partition.segment in (None, segment) and _apart(partition, sender[0], receiver[0]):
+            if partition.segment in (None, segment) and _are_separated(partition, sender[0], receiver[0]):
                 return None
-        path = self._special.get((sender[0], receiver[0]), self._default)
+        path = self._overrides.get((sender[0], receiver[0]), self._default)
         return None if path.loss >= CERTAIN else path
 
     def owner(self, address: Address) -> str | None:
@@ -137,8 +137,8 @@ class Network:
         return [other for other, where in self._segments.items() if where == segment and other[0] != port[0]]
 
 
-def _apart(partition: Partition, one: str, other: str) -> bool:
+def _are_separated(partition: Partition, first: str, other: str) -> bool:
     def side(name: str) -> int:
         return next((n for n, members in enumerate(partition.sides) if name in members), -1)
 
-    return side(one) != side(other)
+    return side(first) != side(other)

@@ -31,12 +31,12 @@ class Simulation:
             for name, config in configs.items()
         }
         self.queue: list[tuple[Micros, int, int, Callable[..., None], tuple[Any, ...]]] = []
-        self._tickets = 0
+        self._sequence = 0
 
     def put(self, at: Micros, rank: int, call: Callable[..., None], *arguments: object) -> None:
         """Call a function at this time. `rank` is its place among others at the same time."""
-        self._tickets += 1
-        heappush(self.queue, (at, rank, self._tickets, call, arguments))
+        self._sequence += 1
+        heappush(self.queue, (at, rank, self._sequence, call, arguments))
 
     def call_at(self, at: Micros, call: Callable[[], None]) -> None:
         """Call a function at this time, after everything else that happens then."""

@@ -1,4 +1,4 @@
-"""The steps of a scenario. `str` gives a step as a scenario has it."""
+"""The steps of a scenario. `str` formats a step as a line of a scenario."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ class Kill(_ToOne):
 
 @dataclass(frozen=True, slots=True)
 class Stall(_ToOne):
-    """The machine stands still for some time. Packets wait in its buffers."""
+    """The machine stalls for some time. Packets wait in its buffers."""
 
     VERB = "stall"
     duration: Micros

@@ -96,10 +96,10 @@ def answer(results: Results) -> Iterator[str]:
     if any(len(service.spans[-1].holders) > 1 for service in results.services if service.spans):
         yield "Two directors are master at the end. If they are connected, simulate a longer time with --for."
         return
-    none = max((one.longest_none for one in figures), default=0)
+    none = max((figure.longest_none for figure in figures), default=0)
     yield f"These directors work together: {addresses} had no master for {length_text(none)} at most."
-    two = max((one.longest_two for one in figures), default=0)
-    if two >= MILLISECOND:  # less is how long a packet takes: the old master yields when it hears the new one
+    two = max((figure.longest_two for figure in figures), default=0)
+    if two >= MILLISECOND:  # a shorter time is just packet delay: the old master yields when it hears the new one
         yield f"While they could not hear each other, both were master ({length_text(two)}): VRRP cannot avoid that."
 
 

@@ -35,7 +35,7 @@ _PACKET: Final = 0
 _STEP: Final = 1
 _TIMER: Final = 2
 """The order of events at the same instant (`simulation.CHECK`)."""
-_COPYING: Final[Micros] = 2 * SECOND
+_CONNECTION_SYNC_TIME: Final[Micros] = 2 * SECOND
 """How long a backup copies the connections of the master."""
 USUAL_TTL: Final = 64
 """TTL of packets if the daemon does not set it."""
@@ -68,10 +68,10 @@ class World(Simulation):
         self._bfd: BfdSessions | None = None
         if any(config.bfd_instances for config in configs.values()):
             self._bfd = BfdSessions(self, configs, self.report)
-        late = _begun_late(steps)
+        late = _late_starters(steps)
         for name in configs:
             if name not in late:
-                self.put(0, _STEP, self._begin, self.directors[name])
+                self.put(0, _STEP, self._start_daemon, self.directors[name])
         for timed in steps:
             self.put(timed.at, _STEP, self._take_step, timed.step)
 
@@ -115,16 +115,16 @@ class World(Simulation):
             case do.Quality():
                 self.network.change(step)
             case do.Track(name, Tracker.BFD, session, value) if self._bfd is not None:
-                for one, its_name in self._bfd.both_ends(name, session):
-                    self._do_to(self.directors[one], do.Track(one, Tracker.BFD, its_name, value))
+                for end_director, its_name in self._bfd.both_ends(name, session):
+                    self._apply_step(self.directors[end_director], do.Track(end_director, Tracker.BFD, its_name, value))
             case _:
-                self._do_to(self.directors[step.director], step)
+                self._apply_step(self.directors[step.director], step)
         self.monitor.changed()
 
-    def _do_to(self, director: Director, step: do.ToOne) -> None:
+    def _apply_step(self, director: Director, step: do.ToOne) -> None:
         if isinstance(step, do.Start):
             if director.router is None:
-                self._begin(director)
+                self._start_daemon(director)
             return
         if isinstance(step, do.Link):
             self._link(director, step)
@@ -149,14 +149,14 @@ class World(Simulation):
             case do.Kill():
                 before = director.router.snapshot()
                 director.router = None
-                self._begin(director, before)
+                self._start_daemon(director, before)
             case do.Stall(_, duration):
                 director.stalled_until = max(director.stalled_until or 0, self.now + duration)
                 self.put(director.stalled_until, _STEP, self._wake_up, director)
             case do.Track(_, kind, name, value):
                 self.report(director, events.TrackerChanged(self._local(director), kind, name, value))
             case do.RemoveAddress(_, address):
-                self._take_away(director, address)
+                self._remove_address(director, address)
             case do.Reload():
                 self.report(director, events.Reconfigured(self._local(director), director.config))
             case do.SetClockRate():
@@ -168,7 +168,7 @@ class World(Simulation):
         director.clock.set_rate(self.now, ppm)
         director.slowest = min(director.slowest, ppm)
 
-    def _begin(self, director: Director, before: VrrpSnapshot | None = None) -> None:
+    def _start_daemon(self, director: Director, before: VrrpSnapshot | None = None) -> None:
         """Start the daemon: first report its interfaces, then Started, then the states of its trackers."""
         if self._bfd is not None and before is None:
             self._bfd.start(director)
@@ -219,7 +219,7 @@ class World(Simulation):
         now = self._local(director)
         waiting, director.waiting = director.waiting, []
         for event in waiting:
-            # The kernel notes when a packet arrives. The daemon learns of everything else now.
+            # The kernel timestamps packets. The daemon learns of everything else now.
             self._feed(director, event if isinstance(event, events.DatagramReceived) else replace(event, at=now))
         self._feed(director, events.TimePassed(now))
         self.monitor.disturbed(director.name)
@@ -236,7 +236,7 @@ class World(Simulation):
         director.config = without_vmacs(self._reload(director.name, file))
         self.monitor.reconfigured()
 
-    def _take_away(self, director: Director, address: Address) -> None:
+    def _remove_address(self, director: Director, address: Address) -> None:
         for virtual in [virtual for virtual in director.held if virtual.address == address]:
             director.held.discard(virtual)
             self.monitor.removed(director.name, virtual)
@@ -273,7 +273,7 @@ class World(Simulation):
         self._arm(director)
 
     def _arm(self, director: Director) -> None:
-        """Schedule a wake-up for the next timer. If the timer moved to a later time, the present wake-up is kept."""
+        """Schedule a wake-up for the next timer. If the timer moved to a later time, the current wake-up is kept."""
         router = director.router
         if router is None or director.stalled_until is not None:
             return
@@ -352,11 +352,11 @@ class World(Simulation):
         return moved
 
     def _copy_connections(self, director: Director, name: str) -> None:
-        """With `keep_connections`, a backup copies the connections of the master. Before, it does not preempt."""
-        options = next(one.options for one in director.config.vrrp_instances if one.name == name)
+        """With `keep_connections`, a backup copies the connections of the master. Until then, it does not preempt."""
+        options = next(instance.options for instance in director.config.vrrp_instances if instance.name == name)
         if options is not None and options.keep_connections:
-            copied = events.ConnectionsCopied(director.clock.local(self.now + _COPYING), name)
-            self.put(self.now + _COPYING, _STEP, self.report, director, copied)
+            copied = events.ConnectionsCopied(director.clock.local(self.now + _CONNECTION_SYNC_TIME), name)
+            self.put(self.now + _CONNECTION_SYNC_TIME, _STEP, self.report, director, copied)
 
     def _send(self, director: Director, action: SendAdvert) -> None:
         self.results.adverts += 1
@@ -372,7 +372,7 @@ class World(Simulation):
                     self.put(at, _PACKET, self._arrive, route, action, destination)
 
 
-def _begun_late(steps: Sequence[TimedStep]) -> set[str]:
+def _late_starters(steps: Sequence[TimedStep]) -> set[str]:
     """Directors whose first step is `start`. They are off until then."""
     started: set[str] = set()
     late: set[str] = set()

@@ -73,7 +73,7 @@ def _where(vlan: int | None, interface: str) -> str:
 
 
 def _wrapped(head: str, text: str) -> Iterator[str]:
-    """Wrap the text in the column behind the head."""
+    """Wrap the text in the column after the head."""
     for number, line in enumerate(wrap(text, WIDTH - _MARGIN, break_long_words=False, break_on_hyphens=False) or [""]):
         yield f"{'' if number else head:<{_MARGIN}}{line}".rstrip()
 

@@ -47,9 +47,11 @@ class Validator:
 
     def _instance(self, interface: str, advert: Advert) -> VrrpInstance | None:
         """Find the instance in the same way as `Router`. The interface of a capture may be unknown."""
-        near = [one for one in self._instances if interface in ("", one.interface)]
+        near = [instance for instance in self._instances if interface in ("", instance.interface)]
         router = advert.virtual_router_id, advert.source.version
-        found = [one for one in near if (one.virtual_router_id, one.family) == router]
-        found = found or [one for one in near if any(own.address in advert.addresses for own in one.virtual_ipaddress)]
+        found = [instance for instance in near if (instance.virtual_router_id, instance.family) == router]
+        found = found or [
+            instance for instance in near if any(own.address in advert.addresses for own in instance.virtual_ipaddress)
+        ]
         peers = (instance for instance in found if advert.source in instance.unicast_peer)
         return next(peers, found[0] if found else None)

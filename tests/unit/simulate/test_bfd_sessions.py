@@ -92,11 +92,11 @@ def test_a_neighbor_outside_the_simulation_is_up() -> None:
 
 def test_stable_sessions_send_no_simulated_packets() -> None:
     world = played("", 10)
-    before = world._tickets
+    before = world._sequence
     world.run(3600 * SECOND)
-    with_sessions = world._tickets - before
+    with_sessions = world._sequence - before
     plain = World(pair(), ())
     plain.run(10 * SECOND)
-    before = plain._tickets
+    before = plain._sequence
     plain.run(3600 * SECOND)
-    assert with_sessions < 1.1 * (plain._tickets - before)
+    assert with_sessions < 1.1 * (plain._sequence - before)
