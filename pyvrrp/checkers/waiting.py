@@ -1,8 +1,8 @@
 """Lets a check wait for its socket while other checks run.
 
-There can be thousands of checks in a second. The functions of asyncio for sockets and time limits need several objects
+There can be thousands of checks in a second. The functions of asyncio for sockets and timeouts need several objects
 and system calls for each step, which take longer than the check itself. So the event loop watches one epoll set with
-all sockets, one timer is for all time limits, and a task continues at once when its socket is ready.
+all sockets, one timer serves all timeouts, and a task continues at once when its socket is ready.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Any, Final, Self
 
 _EVENTS: Final = select.EPOLLIN | select.EPOLLOUT | select.EPOLLET
 _PRECISION_SECONDS: Final = 0.02
-"""Seconds between two looks at the time limits, at least. Each one looks at all sockets."""
+"""Minimum seconds between timeout checks. Each check scans all sockets."""
 
 
 class _Sockets:
@@ -44,7 +44,7 @@ class _Sockets:
             self._timer = None
 
     def schedule_check(self, end: float) -> None:
-        """Look at the time limits at this time, or earlier."""
+        """Check the timeouts at this time, or earlier."""
         if self._timer is None or end < self._due:
             if self._timer is not None:
                 self._timer.cancel()
@@ -81,7 +81,7 @@ class Socket(socket.socket):
     _error: BaseException | None = None
     _sockets: _Sockets | None = None
     end = 0.0
-    """When the time limit ends."""
+    """The deadline."""
     _is_extended = False
 
     def __init__(self, family: int, kind: int, protocol: int = 0) -> None:
@@ -89,7 +89,7 @@ class Socket(socket.socket):
         self._loop = asyncio.get_running_loop()
 
     def limit(self, limit: float) -> None:
-        """Let the next steps take this many seconds together.
+        """Set one timeout, in seconds, for all following steps.
 
         If the limit takes effect late, for example after a pause of the virtual machine, it is extended once by the
         delay. So a stall does not fail a healthy server, and a busy worker still removes a dead one.
@@ -124,7 +124,7 @@ class Socket(socket.socket):
         super().close()
 
     def __await__(self) -> Generator[Self, None, None]:
-        """Wait until the socket can do more than before. The last step must have found that it cannot go on."""
+        """Wait for the next event on the socket. Call this only after an operation would have blocked."""
         if self._sockets is None:
             self._sockets = _sockets_of(self._loop)
             self._sockets.add(self)
@@ -159,7 +159,7 @@ class Socket(socket.socket):
             del wake, error  # since Python 3.12, the traceback of the error can refer to this frame
 
     def check_limit(self, now: float) -> None:
-        """Let the task continue if its time limit has passed."""
+        """Let the task continue if its timeout has passed."""
         late = now - self.end
         if late > 2 * _PRECISION_SECONDS and not self._is_extended:
             self.end, self._is_extended = now + late, True

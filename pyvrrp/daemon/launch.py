@@ -5,7 +5,7 @@ The launching process waits until the workers are ready or have failed, and exit
 at once.)
 
 In a container, the daemon is often the first process, and the kernel gives that one all processes that scripts leave
-behind. Somebody must read their exit statuses: otherwise no process can be started some day (`leave_first_process`).
+behind. They must be reaped, or zombies eventually fill the process table (`leave_first_process`).
 """
 
 from __future__ import annotations

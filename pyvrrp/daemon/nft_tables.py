@@ -1,5 +1,4 @@
-"""The nftables tables of a worker. They are written down before they are made, and restored if another program changes
-them."""
+"""The nftables tables of a worker. It saves their names first, and repairs them after changes by other programs."""
 
 from __future__ import annotations
 
@@ -48,7 +47,7 @@ class NftTables:
         self._record = SavedSettings(suffix=f".{role}{TABLES}") if make is LinuxFirewall else None
 
     def keep(self, name: str, families: Collection[int]) -> None:
-        """Write down the tables that are made next. Remove the others, also those of dead workers."""
+        """Save the names of the tables that are created next. Remove the others, also those of dead workers."""
         wanted = {removal(name, family): self._namespace or "" for family in families}
         if self._record is not None:
             with suppress(KernelError):  # the tables work without the record

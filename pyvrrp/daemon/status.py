@@ -29,7 +29,7 @@ _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
 
 
 class SharedReadings:
-    """Answers all equal requests that wait at the same time with one reading, because it can take seconds.
+    """Coalesces equal concurrent requests into one reading, because it can take seconds.
 
     A request that comes during a reading gets the next one: what its client has just changed must be in the answer.
     """

@@ -46,11 +46,11 @@ _EXTENSION: Final[Micros] = 30 * SECOND
 _START_MAX_SECONDS: Final = 600.0
 """Seconds after which no more time is requested for a start."""
 _STATUS_INTERVAL_SECONDS: Final = 1.0
-"""Seconds between two status lines."""
+"""Seconds between status lines."""
 
 
 def watchdog_interval(environment: Mapping[str, str] = os.environ) -> Micros | None:
-    """The longest pause that systemd accepts between two WATCHDOG=1 messages; None if it expects none."""
+    """The longest interval that systemd accepts between two WATCHDOG=1 messages; None if it expects none."""
     limit, pid = environment.get("WATCHDOG_USEC", ""), environment.get("WATCHDOG_PID")
     if not limit.isdecimal() or int(limit) == 0 or pid not in (None, str(os.getpid())):
         return None

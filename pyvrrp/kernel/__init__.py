@@ -1,1 +1,39 @@
+"""The interface to Linux: netlink, sockets, files and processes.
 
+| topic | modules |
+|---|---|
+| **Basics** | |
+| the protocols that the daemon uses and that tests fake | `api` |
+| errno to `KernelError`; calls that some builds of Python lack | `errors`, `libc` |
+| the netlink socket; messages about devices and addresses | `netlink`, `rtnetlink` |
+| the clock and timers; arrival times of packets | `timer`, `timestamps` |
+| network namespaces | `netns` |
+| sysctls; their original values, for the cleanup after a crash | `sysctl`, `saved_settings` |
+| **Devices, addresses and routes** | |
+| changes of devices and addresses; the link state from the driver | `links`, `link_state` |
+| VIPs; the addresses of `announce` and DHCP, which always expire | `addresses`, `expiring_addresses` |
+| macvlan and ipvlan devices | `vmacs` |
+| routes and policy rules, their messages; the route to a host | `routing`, `route_messages`, `route_lookups` |
+| the interface of `dhcp_address`; blocking it on a backup | `uplink`, `silence` |
+| **Packets** | |
+| advertisements and gratuitous ARP; their sockets | `packets`, `raw_sockets` |
+| BFD sockets | `bfd_sockets` |
+| socket filters; packet capture | `bpf`, `capture` |
+| whether one neighbor, such as a gateway, is reachable | `neighbor` |
+| which other machines have our VIPs (split brain) | `neighborhood` |
+| **Firewall and load balancing** | |
+| changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
+| connection tracking | `conntrack` |
+| the IPVS table; its messages | `ipvs`, `ipvs_messages` |
+| copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
+| **Processes** | |
+| running the user's scripts; the small process that spawns them | `processes`, `starter` |
+| running our own functions and programs in a child, with a timeout | `child` |
+| listing and watching all processes of the machine | `processlist` |
+| checking a script before it runs; why it cannot run; its user | `scripts`, `obstacles`, `users` |
+| scheduling of this process; its name in ps | `process_settings`, `process_title` |
+| dropping privileges; missing capabilities, open files and memory | `rights`, `system` |
+| **Files and names** | |
+| reading configuration files; watching files | `config_files`, `inotify` |
+| resolving host names | `host_lookup` |
+"""

@@ -122,7 +122,7 @@ class LinuxIpvs:
     `ready`."""
 
     def __init__(self, place: str | None = None, patience: float = 10.0) -> None:
-        """`patience`: how long `ready` may wait for modprobe, in seconds."""
+        """`patience`: the timeout of `ready` for modprobe, in seconds."""
         self._place = place
         self._modprobe_timeout = patience
         self._changes = Changes()
@@ -135,7 +135,7 @@ class LinuxIpvs:
         self._tried_modprobe = False
 
     def ready(self) -> None:
-        """Find IPVS, and load its module if necessary, but only once. Raises KernelError(UNSUPPORTED) with the cure."""
+        """Find IPVS, and load its module if necessary, but only once. Raises KernelError(UNSUPPORTED) with the fix."""
         # The number is read each time, because it changes when the module is loaded again.
         try:
             self._family = self._find()
@@ -225,7 +225,7 @@ class LinuxIpvs:
 
     def settings(self) -> Settings:
         """See `kernel.api.Ipvs`."""
-        (answer,) = self._get(ip_vs.GET_CONFIG, b"", "read the time-outs of IPVS")
+        (answer,) = self._get(ip_vs.GET_CONFIG, b"", "read the timeouts of IPVS")
         daemons = dict(ip_vs.decode_sync(_inner(body, ip_vs.DAEMON)) for body in self._dump(ip_vs.GET_DAEMON, b""))
         return Settings(timeouts=ip_vs.decode_timeouts(attributes(answer, ip_vs.GENL_HEADER.size)), daemons=daemons)
 
@@ -304,7 +304,7 @@ class LinuxIpvs:
 
 
 def _run_modprobe() -> None:
-    """Load the module. For a child process, because the disk may not answer."""
+    """Load the module. For a child process, because the disk may hang."""
     from shutil import which  # it takes long to import, and most kernels have the module at the start
 
     if (modprobe := which("modprobe", path=_SBIN)) is not None:

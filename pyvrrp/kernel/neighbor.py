@@ -1,4 +1,4 @@
-"""Asks whether a machine in the network of an interface answers."""
+"""Probes whether a neighbor on an interface is reachable, with the kernel's neighbor table (ARP)."""
 
 from __future__ import annotations
 
@@ -15,19 +15,19 @@ _RTM_NEWNEIGH, _RTM_GETNEIGH = 28, 30
 _MESSAGE: Final = Struct("=BxxxiHBB")
 """Family, index of the device, state, flags, type."""
 _PROBE: Final = 0x10
-"""State: ask the machine now. Packets to it do not wait for the answer."""
+"""State: probe the machine now. Packets to it do not wait for the answer."""
 _KNOWN: Final = 0xDE
 """Bits of the states in which the MAC address is known."""
 _USE: Final = 1
 """Flag: look for the machine, as if there were a packet for it."""
 _CALLS_PER_PROBE: Final = 10
-"""Number of calls between two questions."""
+"""Number of calls between probes."""
 _MAX_MISSES: Final = 5
 """Number of calls without an answer after which the machine is silent."""
 
 
 class Neighbor:
-    """Such a machine. `is_silent` must be called once a second."""
+    """A monitored neighbor. `is_silent` must be called once a second."""
 
     def __init__(self, address: IPv4Address, device: str) -> None:
         self.address, self.device = address, device

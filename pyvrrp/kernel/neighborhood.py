@@ -1,4 +1,4 @@
-"""Asks the networks which other machines have virtual addresses, and listens for advertisements."""
+"""Probes the network for other machines that have our VIPs, and listens for advertisements."""
 
 from __future__ import annotations
 
@@ -17,15 +17,15 @@ from pyvrrp.wire.frames import Advert, claimed_address, decode, is_virtual_mac
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
 _MAX_PROBES: Final = 250
-"""Maximum number of addresses for which the network is asked."""
+"""Maximum number of addresses that are probed."""
 
 Place: TypeAlias = tuple[str, Address]
-"""A network device, and a virtual address that its network knows."""
+"""A network device, and a VIP that its network knows."""
 
 
 class Neighborhood:
     def __init__(self, places: Collection[Place], *, all_groups: bool = True) -> None:
-        """Raises KernelError if a right is missing. What arrives from now on is kept for `adverts`."""
+        """Raises KernelError if a capability is missing. What arrives from now on is kept for `adverts`."""
         self.answers: dict[Place, bytes] = {}
         """The MAC addresses of other machines that have an address."""
         self._places = places

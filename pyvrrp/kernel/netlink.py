@@ -1,8 +1,8 @@
 """A small synchronous netlink socket, for rtnetlink and generic netlink.
 
-Other parts of the project use pyroute2. But `import pyroute2` takes 126 ms and imports ssl and multiprocessing, and the
-vrrp worker must start quickly. A takeover must be fast too, so many messages are sent in one system call, followed by
-an empty message (NLMSG_NOOP) that requests an acknowledgement.
+The tools use pyroute2. It is too slow for the daemon; docs/development/architecture.md has the figures. A takeover must
+be fast, so this socket sends many messages in one system call, followed by an empty message (NLMSG_NOOP) that requests
+an acknowledgement.
 
 This relies on the behaviour of the kernel: it handles all messages of one send in order, before the call returns. If
 one fails, the next ones are handled anyway. Errors are reported even without a requested acknowledgement. So each

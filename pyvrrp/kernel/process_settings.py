@@ -30,7 +30,7 @@ class ProcessSettings:
     highest_real_time: int = 0
     """The limit for `raise_priority`; 0: never real-time scheduling."""
     longest_run: int = 0
-    """Microseconds that it may run with real-time priority without a pause. Then the kernel kills it."""
+    """Microseconds that it may run with real-time priority without blocking. Then the kernel kills it."""
     processors: frozenset[int] = frozenset()
     """Empty: those at its start."""
     no_swap: bool = False
@@ -93,7 +93,7 @@ def _schedule(wanted: ProcessSettings, before: ProcessSettings) -> None:
 def _set_affinity(wanted: ProcessSettings, before: ProcessSettings) -> None:
     if wanted.processors != before.processors:
         processors = wanted.processors or _CPUS
-        with translated(f"run on processors {' '.join(map(str, sorted(processors)))}"):
+        with translated(f"run on CPUs {' '.join(map(str, sorted(processors)))}"):
             os.sched_setaffinity(0, processors)
 
 

@@ -1,7 +1,7 @@
 """Lists running processes, and receives the kernel's process events (proc connector, linux/cn_proc.h).
 
 The connector exists only in the first network namespace, so its socket is opened there. Without it, /proc must be read
-again and again.
+repeatedly.
 """
 
 from __future__ import annotations
@@ -184,7 +184,7 @@ def process_command(pid: int) -> bytes | None:
 
 
 def is_zombie(pid: int) -> bool:
-    """Whether a process has ended, and stays in /proc until its parent collects it."""
+    """Whether a process has ended, and stays in /proc until its parent reaps it."""
     return (_read(pid, "stat") or b"").rpartition(b") ")[2].startswith(b"Z")
 
 

@@ -1,4 +1,4 @@
-"""Gives up rights of this process: capabilities(7), more rights for programs that it starts, core files."""
+"""Drops the privileges of this process: capabilities(7), new privileges for programs that it starts, core dumps."""
 
 from __future__ import annotations
 
@@ -35,10 +35,10 @@ _PR_SET_NO_NEW_PRIVS: Final = 38
 
 
 def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> None:
-    """Give up all capabilities of this thread and its later threads except these. KernelError.
+    """Drop all capabilities of this thread and its later threads except these. KernelError.
 
     A program that this process starts as root has all capabilities again, unless `forbid_new_privileges` was called.
-    for_programs: give up only the effective capabilities, so that programs get the permitted ones also in a service or
+    for_programs: drop only the effective capabilities, so that programs get the permitted ones also in a service or
     container that forbids new privileges.
     """
     header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
@@ -52,7 +52,7 @@ def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> 
 
 
 def forbid_new_privileges() -> None:
-    """Programs that this process starts never get more rights than it has. KernelError."""
+    """Programs that this process starts never get more privileges than it has. KernelError."""
     _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 
 
@@ -75,7 +75,7 @@ def change_to_nobody() -> None:
 
 
 def use_only(names: Collection[str]) -> None:
-    """Use exactly these of the permitted capabilities, and give up all other rights. KernelError."""
+    """Use exactly these of the permitted capabilities, and drop all other privileges. KernelError."""
     wanted = sum(1 << NUMBERS[name] for name in names)
     lower, upper = wanted & 0xFFFFFFFF, wanted >> 32
     header, words = (ctypes.c_uint32 * 2)(_VERSION_3, 0), (ctypes.c_uint32 * _WORDS)(lower, lower, 0, upper, upper, 0)
@@ -84,13 +84,13 @@ def use_only(names: Collection[str]) -> None:
 
 
 def give_up_all() -> None:
-    """For a process that only uses the network: give up all rights. KernelError."""
+    """For a process that only uses the network: drop all privileges. KernelError."""
     keep_capabilities(())
     _seal()
 
 
 def _seal() -> None:
-    """Also after a change of the user: it can allow core files, and allows programs with more rights, such as su."""
+    """Also needed after a change of the user, which can allow core files, and allows setuid programs such as su."""
     forbid_new_privileges()
     forbid_core_files()
 

@@ -90,7 +90,7 @@ class SavedSettings:
         self._path = ""
         self._entries: dict[str, str] = {}
         self._is_complete = True
-        """Whether the file has all entries. Otherwise there was no room for them."""
+        """Whether the file has all entries. Otherwise the disk was full."""
         self._keeps_file = False
         self.has_others = False
         """Whether `adopt` has found files of processes that still run."""
@@ -100,7 +100,7 @@ class SavedSettings:
         return self._entries
 
     def keep_open(self) -> None:
-        """Open the file now, for a process that gives up root. `remove_empty` removes it later."""
+        """Open the file now, for a process that drops root. `remove_empty` removes it later."""
         self._keeps_file = True
         if self._fd is None:
             with translated("save the kernel settings that the daemon changes"):
@@ -123,7 +123,7 @@ class SavedSettings:
                     else:
                         os.close(fd)
                         self.has_others = True
-        with suppress(KernelError):  # without room for the entries, the files stay
+        with suppress(KernelError):  # if the disk is full, the files stay
             self.update({name: value for name, value in found.items() if name not in self._entries})
             for path, _ in done:
                 with suppress(FileNotFoundError):

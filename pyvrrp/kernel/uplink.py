@@ -1,8 +1,8 @@
 """Lets several directors use the same MAC address on the line to the provider, one at a time.
 
 Only one may send: the switch to the provider leads all answers to the last sender. On the others, the kernel drops all
-packets of the interface. That ends with this process, so the interface is also quiet without it: it has no address,
-does not use IPv6, and answers ARP for its own addresses only.
+packets of the interface. That ends with this process, so the interface must send nothing without it either: it has no
+address, does not use IPv6, and answers ARP for its own addresses only.
 """
 
 from __future__ import annotations
@@ -118,7 +118,7 @@ class Uplink:
             self._silence = silence(self._port)
         except KernelError as error:
             self.problem = (
-                f"other programs must not use {self._port}, because this machine cannot keep it quiet: {error}"
+                f"other programs must not use {self._port}, because this machine cannot block its packets: {error}"
             )
 
     def _let_pass(self) -> None:
@@ -127,7 +127,7 @@ class Uplink:
         self._silence, self.problem = None, ""
 
     def _set_sysctls(self, *, use: bool) -> None:
-        """Keep the interface quiet without this process. The device in use has IPv6 only if the port had it."""
+        """Keep the interface from sending without this process. The device in use has IPv6 only if the port had it."""
         no_ipv6 = _NO_IPV6.format(self._port)
         self.switch_on(_ARP_IGNORE.format(self._port))
         if use and self.name == self._port:
@@ -169,7 +169,7 @@ class Uplink:
         self._netlink.transact([(_RTM_DELLINKPROP, 0, body)], "remove a name of a device")
 
     def _choose_device(self) -> None:
-        """Take the device that the firewall names. If it names none, or cannot be read, that remains which exists."""
+        """Use the device that the firewall names. If it names none, or cannot be read, keep the existing one."""
         if not self._rules.has_changed():
             return
         names, found = self._rules.named({self._port, self._above}), self._vmacs.dump().get(self._above)

@@ -134,7 +134,7 @@ async def test_there_is_always_a_route(cloud: Local) -> None:
         ),
         (
             {"/instances/d1": (403, b'{"error": {"message": "Required \'compute.instances.get\' permission for x"}}')},
-            "the service account of this machine lacks the right compute.instances.get",
+            "the service account of this machine lacks the permission compute.instances.get",
         ),
         ({"/routes": (200, b'{"items": [], "nextPageToken": "1"}')}, "the answer has no end"),
         ({}, "it is in no range of the subnet 192.0.2.0/24, and no route of the network lab leads to 10.99.0.10/32"),

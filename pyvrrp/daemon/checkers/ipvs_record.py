@@ -70,7 +70,7 @@ class IpvsRecord:
         self._update({}, [*map(service_name, left.services), _TIMEOUTS, _SYNC])
 
     def add(self, operations: Iterable[Operation], former: IpvsTimeouts | None) -> None:
-        """Record what these operations change, before they are performed. `former`: the time-outs before the first
+        """Record what these operations change, before they are performed. `former`: the timeouts before the first
         change."""
         entries: dict[str, str] = {}
         for operation in operations:

@@ -26,7 +26,7 @@ _PLAIN: Final = (
     (" success.", " succeeded"),
     (" succeeded.", " succeeded"),
 )
-"""Words of keepalived's log lines about health checks, and what events have instead."""
+"""Phrases in keepalived's log lines about health checks, and their replacements in events."""
 
 
 def notes_of(reports: Iterable[Action]) -> Iterator[Note]:
@@ -66,7 +66,7 @@ def notes_of(reports: Iterable[Action]) -> Iterator[Note]:
 
 
 def _plain(text: str) -> str:
-    """A log line about a health check in the words of events."""
+    """Reword a log line about a health check for an event."""
     for theirs, ours in _PLAIN:
         text = text.replace(theirs, ours, 1)
     return text

@@ -34,9 +34,9 @@ ReadCounters = Callable[[Table], Dump | None]
 
 
 MANY: Final = 100
-"""Virtual and real servers of which an overview has all."""
+"""An overview is complete up to this number of virtual and real servers."""
 _SHOWN: Final = 20
-"""Maximum number of virtual servers in the overview of more. Those without quorum come first."""
+"""Maximum number of virtual servers in a truncated overview. Those without quorum come first."""
 
 
 def pieces(

@@ -24,7 +24,7 @@ CONNECTIONS: Final = 3
 _MOST: Final = 10_000
 _ANSWER_TIMEOUT: Final[Micros] = 3 * SECOND
 _MAX_AGE: Final[Micros] = 2 * MINUTE
-"""Without further clients, nobody knows whether they would get an answer now."""
+"""The result expires if no further clients come."""
 
 
 @dataclass(slots=True)
@@ -42,7 +42,7 @@ class _Counters:
 
 
 class UnansweredClients:
-    """What the counters of IPVS say about the answers to clients."""
+    """Detects unanswered clients from the IPVS counters."""
 
     def __init__(
         self,
@@ -95,7 +95,7 @@ class UnansweredClients:
         return {key: (self._marked(key, state), destinations) for key, (state, destinations) in dump.items()}
 
     def _is_unanswered(self, virtual: Endpoint) -> bool:
-        """Whether clients ask, and none gets an answer through DR or TUN."""
+        """Whether clients connect, but none gets an answer through DR or TUN."""
         states = self._read_states(virtual)
         return len(states) >= CONNECTIONS and set(states) == {HALF_OPEN}
 

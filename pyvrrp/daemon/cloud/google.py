@@ -1,7 +1,7 @@
 """Moves addresses to this machine in Google Cloud, by the documented requests of Compute Engine (API version 1).
 
-The service account of the machine gives the rights, and the metadata server has its token. An address in a range of the
-interface's subnet is an alias of the interface. Any other address is the destination of a route.
+The service account of the machine grants the permissions, and the metadata server has its token. An address in a range
+of the interface's subnet is an alias of the interface. Any other address is the destination of a route.
 """
 
 from __future__ import annotations
@@ -49,18 +49,18 @@ RIGHTS: Final = (
     "compute.globalOperations.get",
     "compute.instances.getEffectiveFirewalls",
 )
-"""What the service account needs. The last right is only for `pyvrrp doctor`."""
+"""The permissions that the service account needs. The last one is only for `pyvrrp doctor`."""
 _INSTANCES: Final = (
     "items/*/instances(selfLink,networkInterfaces(name,network,fingerprint,aliasIpRanges)),nextPageToken"
 )
 """The parts of the instances that are needed."""
 _REFRESH_MARGIN_SECONDS: Final = 240.0
-"""Seconds before it expires, the token is read again. The metadata server has a new one five minutes before."""
+"""The token is refreshed this many seconds early. The metadata server has a new one five minutes before."""
 _OPERATION_TIMEOUT_SECONDS: Final = 60.0
 """Seconds after which an operation that has not ended counts as failed."""
 _POLL_SECONDS: Final = 0.5
 _BATCH_WINDOW_SECONDS: Final = 0.02
-"""Seconds in which aliases join a request that moves them all."""
+"""Seconds for which aliases are collected into one request."""
 _USUAL_PRIORITY: Final = 1000
 
 
@@ -81,7 +81,7 @@ class Interface:
 
 
 class Google(Provider):
-    """Google Cloud, with the rights of this machine's service account."""
+    """Google Cloud, with the permissions of this machine's service account."""
 
     def __init__(self) -> None:
         host = os.environ.get("GCE_METADATA_HOST") or METADATA_SERVICE
@@ -118,7 +118,7 @@ class Google(Provider):
         if not (await self._describe()).get("canIpForward"):
             name = self._own.rpartition("/")[2]
             raise CloudError(f"IP forwarding of {name} is off, so that Google drops packets for the address")
-        # There is no such route. Without the right to delete routes, the answer is another one.
+        # There is no such route. Without the permission to delete routes, the error differs.
         await self._call("DELETE", f"{_path(route['selfLink']).rpartition('/')[0]}/pyvrrp-rehearsal", unless=404)
 
     async def move(self, address: Address, device: str) -> None:
@@ -344,7 +344,7 @@ class Google(Provider):
         create = f"gcloud iam roles create pyvrrp --project={project} --permissions={','.join(RIGHTS)}"
         member = f"--member=serviceAccount:{account} --role=projects/{project}/roles/pyvrrp"
         cure = f"{create} && gcloud projects add-iam-policy-binding {project} {member}"
-        return CloudError(f"the service account of this machine lacks the right {permission}", cure)
+        return CloudError(f"the service account of this machine lacks the permission {permission}", cure)
 
     def _place(self) -> str:
         _, _, project, _, zone, _, name = self._own.split("/")

@@ -36,7 +36,7 @@ class DirectorPlace:
     master_address: str | None
     """The address of the master's advertisements."""
     others: tuple[str, ...] = ()
-    """In the state FAULT, the known directors, and at the end a virtual address: one of them may be MASTER, but its
+    """In the state FAULT, the known directors, and at the end a VIP: one of them may be MASTER, but its
     advertisements are not read."""
     peers: tuple[str, ...]
     """The addresses of `unicast_peer`. Without them, all directors are in the network of the interface."""
@@ -47,7 +47,7 @@ class DirectorPlace:
     """Those of all instances and virtual servers."""
     dhcp_address: DhcpAddress | None = None
     gateway: str | None = None
-    """The virtual address through which the other directors reach the Internet, with its prefix length."""
+    """The VIP through which the other directors reach the Internet, with its prefix length."""
     messages: tuple[tuple[str, str], ...] = ()
     """What the other directors should know: topics and texts."""
 

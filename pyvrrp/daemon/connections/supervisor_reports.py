@@ -1,4 +1,4 @@
-"""What the process that copies connections tells the supervisor."""
+"""Reports of the connections helper to the supervisor."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from pyvrrp.daemon.state_follower import ASK, tell_event, tell_state
 from pyvrrp.observe.status import ConnectionsSnapshot
 
 HEARD: Final = "heard"
-"""Word of the process, before a message of another director: its address, the topic and the text."""
+"""Prefix of a line with a message of another director: its address, the topic and the text."""
 
 
 INTERNET: Final = "internet"
-"""Word of the process, before the snapshot of `dhcp_address`; alone: it has ended."""
+"""Prefix of a line with the snapshot of `dhcp_address`; alone: it has ended."""
 
 
 class SupervisorReports:

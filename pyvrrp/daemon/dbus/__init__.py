@@ -45,7 +45,7 @@ class Actions:
     """Write a dump file."""
     reload: Callable[[], None]
     send_garps: Callable[[str], None]
-    """Send gratuitous ARP packets for the virtual addresses of an instance. The argument is its name."""
+    """Send gratuitous ARP packets for the VIPs of an instance. The argument is its name."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -256,7 +256,7 @@ class Exports:
 
 
 _RETRY_SECONDS: Final = 5.0
-"""Seconds between two attempts to connect."""
+"""Seconds between attempts to connect."""
 _TIMEOUT_SECONDS: Final = 5.0
 """Maximum time to connect to the bus, in seconds."""
 _DRAIN_SECONDS: Final = 1.0
@@ -390,7 +390,7 @@ class _LostError(Exception):
 
 
 class _NameError(Exception):
-    """The bus refuses the name of the service. The text contains the cure."""
+    """The bus refuses the name of the service. The text contains the fix."""
 
 
 def _service_name(observers: Observers) -> str:

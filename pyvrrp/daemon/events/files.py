@@ -83,7 +83,7 @@ class EventFiles:
             return []
 
     def write_merged(self, events: Sequence[Event]) -> None:
-        """Replace the file with the merged events. If the disk is full, the next call tries again."""
+        """Replace the file with the merged events. If the disk is full, the next call retries."""
         lines = b"".join(map(_line, events))
         if lines == self._merged:
             return

@@ -1,7 +1,7 @@
 """Collects the events of the supervisor and its workers, and writes them to disk for `pyvrrp events`.
 
 Workers send their notes late and together, so that no packet waits for them. Child processes write them, because the
-disk may not answer.
+disk may hang.
 """
 
 from __future__ import annotations
@@ -32,15 +32,15 @@ if TYPE_CHECKING:
 _DEBOUNCE_SECONDS: Final = 0.2
 """Seconds in which further notes may come before events are written."""
 _RETRY_SECONDS: Final = 60.0
-"""Seconds between two checks for merged events, and for space on the disk."""
+"""Seconds between checks for merged events, and for space on the disk."""
 _WRITE_TIMEOUT_SECONDS: Final = 60.0
-"""Seconds after which a child process is given up."""
+"""Timeout for the child process that writes."""
 _MAX_CAUSE_AGE: Final[Micros] = MINUTE
 """Maximum age of an event that can be the cause of another one."""
 _ADDRESSES: Final = 4
-"""Maximum number of virtual addresses that the events of an instance name."""
+"""Maximum number of VIPs that the events of an instance name."""
 _FORMER: Final = 500
-"""Number of earlier events that count for the limit of frequent ones: the daemon itself may restart again and again."""
+"""Number of earlier events that count toward the rate limit: the daemon itself may restart repeatedly."""
 
 
 class History:
@@ -68,7 +68,7 @@ class History:
         self._given: list[tuple[Micros, Note]] = []
         """The notes that it has."""
         self._until = 0.0
-        """When it is given up."""
+        """Its deadline."""
 
     def add(self, notes: Iterable[Note]) -> None:
         notes, now = tuple(notes), monotonic()
@@ -89,7 +89,7 @@ class History:
         self._write_in(_DEBOUNCE_SECONDS)
 
     def close(self) -> None:
-        """Write all that is left, unless the disk does not answer. Further notes are possible."""
+        """Write all that is left, unless the disk hangs. Further notes are possible."""
         if self._call is not None:
             self._finish(self._call, CHILD_TIMEOUT_SECONDS)
         self._start(ending=True)
@@ -119,7 +119,7 @@ class History:
         self._write_in(_RETRY_SECONDS)
 
     def _start(self, *, ending: bool = False) -> None:
-        """Let a child process write the notes. If there is no room for it, they wait."""
+        """Let a child process write the notes. If it cannot be started, they stay queued."""
         self._until = time.monotonic() + _WRITE_TIMEOUT_SECONDS
         try:
             self._call = Call(partial(self._save, ending=ending))
@@ -180,7 +180,7 @@ class EventWriter:
         *,
         ending: bool,
     ) -> None:
-        """Write the notes. `names`: the sync groups and the virtual addresses of each instance."""
+        """Write the notes. `names`: the sync groups and the VIPs of each instance."""
         self.lines.clear()
         files = self._files or self._open(notes, describe())
         to_epoch = time.time_ns() // 1000 - monotonic()  # once, so that the order stays

@@ -1,4 +1,4 @@
-"""Merges frequent events, so that a flapping interface does not push all other events out of the files."""
+"""Rate limit for events: merges frequent ones, so that a flapping interface cannot displace all others."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ class Rate:
     """The rate at which events are written one by one."""
 
     burst: int
-    """Number of events that may come at once."""
+    """The burst size."""
     pause: Micros
     """After these, one event is written in this time."""
 
@@ -33,7 +33,7 @@ _SHOWN: Final = 200
 class _Budget:
     rate: Rate
     spent_until: Micros = 0
-    """Each event adds a pause to it."""
+    """Each event adds one interval to it."""
     merged: Event | None = None
     """The last event that was not written. It represents all of them."""
 
@@ -86,7 +86,7 @@ class EventLimit:
     def due(self, at: Micros, *, ending: bool = False) -> list[Event]:
         """The merged events that may be written now.
 
-        ending: the daemon ends, and so one more of each source may be written. Not all: it may start again and again.
+        ending: the daemon ends, and so one more of each source may be written. Not all: it may start repeatedly.
         """
         found = []
         for source, budget in list(self._budgets.items()):

@@ -22,7 +22,7 @@ _RETRY_SECONDS: Final = 0.2
 
 
 class Channel:
-    """One end of the channel. Sending never blocks: data for which the socket has no room is sent later."""
+    """One end of the channel. Sending never blocks: data is queued while the socket is full."""
 
     def __init__(self, end: socket.socket) -> None:
         end.setblocking(False)
@@ -140,7 +140,7 @@ class Channel:
         try:
             alive = self._read()
         except MemoryError:
-            # The socket stays readable: without a pause, the event loop would call this again at once.
+            # The socket stays readable: without a delay, the event loop would call this again at once.
             assert self._loop is not None
             self._loop.remove_reader(self._socket)
             self._loop.call_later(_RETRY_SECONDS, self._listen)

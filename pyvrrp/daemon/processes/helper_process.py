@@ -79,7 +79,7 @@ async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
 __getattr__ = old_names(__name__)
 
 
-# ---- The side of the helper. It has no log, so it writes to that of the supervisor.
+# ---- The helper's side. It has no log, so it writes to that of the supervisor.
 
 _EXPOSED: Final = "a process that talks to other machines"
 _channel: Channel
@@ -123,7 +123,7 @@ def _end_if_failed(task: asyncio.Task[None]) -> None:
 
 
 def become_nobody(*capabilities: str) -> None:
-    """Give up all privileges except these capabilities. What the kernel refuses is logged."""
+    """Drop all privileges except these capabilities. What the kernel refuses is logged."""
     if capabilities:
         with suppress(KernelError):  # then `use_only` fails, too
             keep_for_other_user()
@@ -137,7 +137,7 @@ def become_nobody(*capabilities: str) -> None:
     try:
         use_only(capabilities) if capabilities else give_up_all()
     except KernelError as error:
-        log(Level.WARNING, f"{_EXPOSED} keeps rights that it does not need: {error}")
+        log(Level.WARNING, f"{_EXPOSED} keeps privileges that it does not need: {error}")
 
 
 def log(level: Level, text: str) -> None:
@@ -151,7 +151,7 @@ def send(word: str, text: str = "") -> None:
 
 
 async def frames() -> AsyncIterator[bytes]:
-    """Yield what this helper has to do, and news. After the last frame, it must remove what it has outside, and end."""
+    """Yield the tasks and notifications for this helper. After the last frame, it must clean up and exit."""
     orders = asyncio.Queue[tuple[bytes | None, Body | None]]()
     last = None, None
     answers: Iterator[Body] = chain([Ready()], repeat(Reloaded(None)))

@@ -69,10 +69,10 @@ def _masters(snapshot: bytes | None) -> set[str]:
 
 
 async def warn_if_unwatched(log: Log) -> None:
-    """Say at the start what the service lacks. A stop would be too late."""
+    """Warn at the start about what the service lacks. A stop would be too late."""
     try:
         is_safe = await in_child(lambda: is_watched(unit_name()), 2 * _TIMEOUT_SECONDS)
-    except OSError:  # the stop tries again
+    except OSError:  # the stop retries
         return
     if not is_safe:
         log(Level.WARNING, f"keep_state_on_restart has no effect: {_UNWATCHED.format(shlex.join(own_command()))}")

@@ -74,7 +74,7 @@ class KernelCleanup:
         self.remove_leftovers("checkers", _ipvs_namespace(config))
 
     def remove_leftovers(self, role: str, namespace: str | None = None) -> None:
-        """Remove what dead workers of this role have written down, whatever the configuration is now. `namespace`: the
+        """Remove what dead workers of this role have saved, whatever the configuration is now. `namespace`: the
         path of the network namespace in which IPVS works; None for the present one."""
         if role == "vrrp":
             self._try(self._remove_left_resources)
@@ -120,7 +120,7 @@ class KernelCleanup:
         log_refused(self._log, refused)
         return not refused
 
-    # What workers have written down
+    # What workers have saved
 
     def _remove_left_resources(self) -> None:
         from pyvrrp.daemon.vrrp.resource_record import ResourceRecord

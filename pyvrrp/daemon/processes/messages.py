@@ -93,7 +93,7 @@ class Record:
 
 @dataclass(frozen=True, slots=True)
 class SendGarps:
-    """Order: send gratuitous ARP for the virtual addresses of a VRRP instance, if it is MASTER."""
+    """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
     instance: str
 
@@ -123,7 +123,7 @@ class Task:
     undo: bytes | None = None
     """The task with which another process removes what this one leaves outside if it is killed. None: nothing."""
     privileges: frozenset[str] = frozenset()
-    """What a process can get only at its start: rights, files, a port. If it lacks some, another one takes over."""
+    """What a process can get only at its start: privileges, files, a port. If it lacks some, another one takes over."""
 
     @property
     def config(self) -> Task:
@@ -136,7 +136,7 @@ NO_TASK: Final = Task(b"")
 
 @dataclass(frozen=True, slots=True)
 class Tell:
-    """Order for a helper: an answer, or news."""
+    """Order for a helper: an answer, or a notification."""
 
     frame: bytes
 

@@ -1,4 +1,4 @@
-"""Removes the virtual addresses, routes and rules of a crashed VRRP worker before another director takes over.
+"""Removes the VIPs, routes and rules of a crashed VRRP worker before another director takes over.
 
 After an upgrade, a running daemon of a released version imports this module and `takeover_time`, when its worker dies.
 """

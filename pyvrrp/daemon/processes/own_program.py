@@ -83,7 +83,7 @@ def use(number: int) -> None:
 
 def is_being_saved() -> bool:
     """Let a child process write the copy, without waiting. Returns whether it is busy with that; then call `save`."""
-    with suppress(OSError):  # `save` tries again
+    with suppress(OSError):  # `save` retries
         _start_writer()
     return _writer is not None and _writer.is_busy
 
@@ -97,7 +97,7 @@ def save() -> None:
     except OSError as error:
         if is_silent(error):
             raise
-        # Otherwise there is no memory, or no room for a process: the next call tries again.
+        # Otherwise there is no memory, or the fork failed: the next call retries.
     finally:
         end_writer()
 

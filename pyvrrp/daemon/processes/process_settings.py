@@ -1,4 +1,4 @@
-"""What each process of the daemon may do, and how the kernel runs it: rights, scheduling, memory, name and umask."""
+"""The settings of each process of the daemon: privileges, scheduling, memory, name and umask."""
 
 from __future__ import annotations
 
@@ -22,16 +22,16 @@ from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.globals import Buffers, Scheduling
 from pyvrrp.units import SECOND, Micros
 
-# ---- Which rights each process keeps. docs/security.md has the table for users.
+# ---- Which privileges each process keeps. docs/security.md has the table for users.
 #
-# The supervisor keeps all rights, because it starts the other processes. They give up theirs with `limit`. A process
-# cannot get rights back. So if a worker needs more after a reload, the supervisor replaces it (`succession`).
+# The supervisor keeps all privileges, because it starts the other processes. They drop theirs with `limit`. A process
+# cannot get privileges back. So if a worker needs more after a reload, the supervisor replaces it (`succession`).
 
 Privileges: TypeAlias = frozenset[str]
 """Names of capabilities, and `PROGRAMS`."""
 
 PROGRAMS: Final = "programs"
-"""The right to start programs with all rights of their user, which may be root."""
+"""The privilege to start programs with all privileges of their user, which may be root."""
 
 _ROLES: Final[dict[str, Privileges]] = {
     # CAP_DAC_OVERRIDE: files of other users, such as recordings.
@@ -79,7 +79,7 @@ def needed_here(role: str) -> Privileges:
 
 
 def limit(kept: Privileges, log: Callable[[Level, str], None], *, core_files: bool) -> None:
-    """Give up all other rights of this process.
+    """Drop all other privileges of this process.
 
     A daemon that does not run as root has only what the administrator granted. It keeps that, because its scripts may
     rely on it.
@@ -93,7 +93,7 @@ def limit(kept: Privileges, log: Callable[[Level, str], None], *, core_files: bo
             forbid_new_privileges()
         keep_capabilities(kept - {PROGRAMS}, for_programs=PROGRAMS in kept)
     except KernelError as error:
-        log(Level.WARNING, f"this process keeps rights that it does not need: {error}")
+        log(Level.WARNING, f"this process keeps privileges that it does not need: {error}")
 
 
 # ---- The settings of global_defs for each process.
@@ -102,8 +102,7 @@ _WORDS: Final = {"vrrp": "vrrp", "checkers": "checker", "bfd": "bfd"}
 """The first part of the keywords of each role."""
 _NAMES: Final = {"vrrp": "keepalived_vrrp", "checkers": "keepalived_lvs", "bfd": "keepalived_bfd"}
 _MIN_RTTIME: Final = SECOND
-"""Minimum of the real-time limit. keepalived uses ten milliseconds, but a Python program may run longer without a
-pause."""
+"""Minimum of RLIMIT_RTTIME. keepalived uses 10 ms, but a Python program may run longer without blocking."""
 
 
 def wanted_settings(role: str | None, definitions: GlobalDefs) -> ProcessSettings:

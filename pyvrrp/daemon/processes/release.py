@@ -1,4 +1,4 @@
-"""Remove all that a daemon has left which was killed, or which systemd does not start again."""
+"""Cleans up after a daemon that was killed, or that systemd does not start again."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 
 TEST_OPTION: Final = "--restart-test"
 TEST_TIMEOUT_SECONDS: Final = 60.0
-"""Time limit for the test of the new program, in seconds."""
+"""Timeout for the test of the new program, in seconds."""
 _SIGNALS: Final = frozenset(
     {
         *(signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2),

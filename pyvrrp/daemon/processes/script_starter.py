@@ -52,7 +52,7 @@ class SharedStarter:
         self._door: socket.socket | None = None
 
     def ends(self, role: str, config: object) -> list[int]:
-        """The file descriptors for a new process: the way to the starter, but only for a worker with scripts."""
+        """The file descriptors for a new process: the socket to the starter, but only for a worker with scripts."""
         if not any(scripts_of(role, config)):
             return []
         from pyvrrp.kernel.processes import launch
@@ -61,7 +61,7 @@ class SharedStarter:
             self._door.close()
             self._door = None
         if self._door is None:
-            with suppress(OSError):  # the worker tries again, and logs the reason
+            with suppress(OSError):  # the worker retries, and logs the reason
                 self._door = launch()
         return [] if self._door is None else [self._door.fileno()]
 

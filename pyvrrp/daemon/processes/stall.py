@@ -23,9 +23,9 @@ from pyvrrp.units import MILLISECOND, Micros
 POLL_INTERVAL: Final[Micros] = 100 * MILLISECOND
 # The limits count polls, not seconds. So a stall of the supervisor itself does not count against the worker.
 _BLOCKED_POLLS: Final = 10
-"""A worker hangs if it neither uses nor waits for the CPU in so many polls in a row."""
+"""A worker hangs if it neither uses nor waits for the CPU in this many polls in a row."""
 _BUSY_POLLS: Final = 50
-"""It also hangs if it is busy for so many polls, unless it reloads: it is in an endless loop, or gets no CPU."""
+"""It also hangs if it is busy for this many polls, unless it reloads: it is in an endless loop, or gets no CPU."""
 _PACKETS_PER_POLL: Final = 1000
 _AH_LENGTH: Final = 24
 

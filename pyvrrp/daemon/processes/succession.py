@@ -1,5 +1,5 @@
 """Decides which process does the work of a role: the worker. All processes begin in the same way, whatever the reason:
-the daemon starts, the worker has died or hangs, a reload needs more rights, systemd has restarted the daemon, or
+the daemon starts, the worker has died or hangs, a reload needs more privileges, systemd has restarted the daemon, or
 another program has replaced it.
 
 1. A successor is started. It loads its program, and reports AwaitsState.
@@ -70,7 +70,7 @@ FRESH_START: Final = 3
 """Number of early deaths in a row after which a worker starts without the state of the dead one, which may be the
 reason."""
 _RETRY_INTERVAL: Final[Micros] = SECOND
-"""Time between two attempts to start a process if the system has no room for one."""
+"""Time between two attempts to start a process if the system is out of resources."""
 _DECISION_TIMEOUT: Final[Micros] = 10 * SECOND
 """Time in which a new VRRP worker decides whether it keeps the addresses."""
 _HANDOVER_TIMEOUT: Final[Micros] = 15 * SECOND
@@ -252,7 +252,7 @@ class Succession:
         try:
             with self._workers.spare_descriptors.released():
                 if not self.traits.is_worker:
-                    own_program.save()  # a helper has fewer rights, and may not read the files later
+                    own_program.save()  # a helper has fewer privileges, and may not read the files later
                 process = WorkerProcess(started or start_worker(self.role, self._program))
         except Exception as error:  # no memory, no free descriptor, too many processes
             self._start_failed(error)
@@ -341,7 +341,7 @@ class Succession:
 
     def prepare_replacement(self) -> dict[str, object] | None:
         """What the program that replaces the daemon needs to know of the worker; nothing of a helper between two
-        crashes. None while a message is under way, or while it is being replaced or suspended."""
+        crashes. None while a message is in flight, or while it is being replaced or suspended."""
         if not self.traits.is_worker and not self._processes:
             return {}
         if self.worker is None or not self.is_settled or not self._has_decided:
@@ -396,7 +396,7 @@ class Succession:
     def _received(self, process: WorkerProcess, frame: bytes) -> None:
         report, snapshot = process.read(frame)
         if not self.traits.is_worker and isinstance(report, Failed | Mail | Happened | Recorded):
-            return  # it talks to other machines, and may say only what it needs
+            return  # a helper talks to other machines, so it may send only some reports
         match report:
             case AwaitsState():
                 process.phase = max(process.phase, Phase.WAITING)
@@ -446,7 +446,7 @@ class Succession:
     # Time, signals and death
 
     def _poll(self, planned: Micros) -> None:
-        """Kill the processes whose time is over, and ask the others whether they work."""
+        """Kill the processes that have timed out, and ping the others."""
         self._workers.check()  # this call may be late, and a process may have ended or continued meanwhile
         now = monotonic()
         for process in list(self._processes):
@@ -497,7 +497,7 @@ class Succession:
             self.worker.unfreeze()
         if was_worker or self.worker is None or self.worker.must_be_replaced:
             self._died(process, death)
-        else:  # it was started in advance, and nobody misses it
+        else:  # it was started in advance, and was not needed yet
             has_loaded = process.phase is Phase.WAITING
             self._start_at = monotonic() + (_STANDBY_DELAY if has_loaded else BACKOFF_MAX)
 
@@ -516,9 +516,9 @@ class Succession:
 
 TOO_LARGE: Final = "the daemon does not have enough memory for its status"
 _ANSWER_TIMEOUT_SECONDS: Final = 1.0
-"""Time limit for a snapshot, in seconds."""
+"""Timeout for a snapshot, in seconds."""
 _BYTES_PER_SECOND: Final = 1_000_000
-"""The time limit is extended by one second for this number of bytes, because a worker with many instances needs
+"""The timeout is extended by one second for this number of bytes, because a worker with many instances needs
 longer."""
 _BUSY_TIMEOUT_SECONDS: Final = 5.0
 """Additional seconds for a worker that computes or waits for the CPU, as on a slow machine after a start."""

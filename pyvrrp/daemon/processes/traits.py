@@ -11,7 +11,7 @@ class Traits(NamedTuple):
     """The defaults are those of a helper that only reports what happens."""
 
     is_worker: bool = False
-    """It runs a `Role`, has a pid file, and may send all reports. A helper gets a `Task`, and has fewer rights."""
+    """It runs a `Role`, has a pid file, and may send all reports. A helper gets a `Task`, and has fewer privileges."""
     keyword: str = ""
     """Helpers: the keyword that needs it."""
     module: str = "program"
@@ -27,11 +27,11 @@ class Traits(NamedTuple):
     """It can have tens of thousands of objects, and a snapshot of tens of megabytes. Clients may ask for a part."""
     ping_interval: Micros = 5 * SECOND // 2
     answer_timeout: Micros = 10 * SECOND
-    """It is replaced if it is silent for so long. What a helper has added to the kernel expires soon."""
+    """It is replaced if it is silent this long. What a helper has added to the kernel expires soon."""
     busy_timeout: Micros = 30 * SECOND
     """The same during its start and during a reload."""
     suspend_timeout: Micros = 2 * SECOND
-    """It is replaced if a signal suspends it for so long. One that advertises: when another director can take over."""
+    """It is replaced if a signal suspends it this long. One that advertises: when another director can take over."""
     stop_timeout: Micros = SECOND
     """Helpers: it is killed if its stop takes longer. Workers have the keyword `child_wait_time`."""
 

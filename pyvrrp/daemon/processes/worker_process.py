@@ -88,12 +88,12 @@ def early_deaths(before: int, ran: Micros) -> int:
 
 
 def respawn_delay(deaths: int) -> Micros:
-    """The time until the next start, after this number of early deaths: 0, 1, 2, 4 … 60 s, as in keepalived."""
+    """The backoff until the next start, after this number of early deaths: 0, 1, 2, 4 … 60 s, as in keepalived."""
     return 0 if deaths <= 1 else min(BACKOFF_MAX, SECOND << min(deaths - 2, 6))
 
 
 class Phase(IntEnum):
-    """How far a process has come. It goes back only from FROZEN to WORKING, if its successor fails."""
+    """The phase of a process. It goes back only from FROZEN to WORKING, if its successor fails."""
 
     LOADING = auto()
     """It imports its program."""
@@ -121,7 +121,7 @@ _KILL_TIMEOUT: Final[Micros] = 2 * SECOND
 _WAKE_UP: Final[Micros] = SECOND // 2
 """Time that a process gets after a stall of the supervisor. It may have stalled too, and continue a moment later."""
 _LATE: Final[Micros] = SECOND
-"""If the supervisor itself is delayed by this time, it does not judge the worker."""
+"""If the supervisor itself is delayed by this time, it postpones the timeouts of the worker."""
 _CHECK_AFTER_SECONDS: Final = 0.1
 """Seconds from the end of the channel until the process is checked. Usually SIGCHLD comes first."""
 
@@ -187,7 +187,7 @@ class WorkerProcess:
 
     @property
     def must_be_replaced(self) -> bool:
-        """Whether it belongs to another program, lacks rights for the wanted configuration, or had to hand over."""
+        """Whether it belongs to another program, lacks privileges for the wanted configuration, or had to hand over."""
         return self.is_former or self._has_yielded or bool(self._lacks)
 
     def attach(
@@ -224,7 +224,7 @@ class WorkerProcess:
             self.state.configs = (order.config, config)
 
     def reload(self, config: Config | Task) -> None:
-        """Use this configuration, unless it lacks rights for it, or another process takes over."""
+        """Use this configuration, unless it lacks privileges for it, or another process takes over."""
         if self.phase in (Phase.STARTING, Phase.WORKING) and not self.is_former and not self._has_yielded:
             self._lacks = needed(self.role, config) - self._privileges
             if not self._lacks:
@@ -411,7 +411,7 @@ class WorkerProcess:
                     request.set_exception(EOFError())
 
     def prepare_replacement(self) -> dict[str, object] | None:
-        """What the program that replaces the daemon needs to know. None while a message is under way."""
+        """What the program that replaces the daemon needs to know. None while a message is in flight."""
         if not self._channel.is_idle or self.silent_since is not None:
             return None
         return {"role": self.role, "pid": self.pid, "descriptor": self._channel.fileno()}

@@ -105,7 +105,7 @@ class Workers:
         self._tasks: dict[str, Task] = {}
         """What the helpers have to do."""
         self._listeners: dict[str, Callable[[str, str], None]] = {}
-        """Who gets what they say."""
+        """The callbacks for their output lines."""
         self._left: dict[str, Task] = {}
         """What must be done because helpers were killed: it removes what they have left outside."""
         self._record = SavedSettings(suffix=".tasks")
@@ -243,7 +243,7 @@ class Workers:
     # Helpers
 
     def run_helper(self, role: str, task: Task, said: Callable[[str, str], None]) -> None:
-        """Have a helper do this from now on. `said` gets what it says: a word, and the rest of the line."""
+        """Have a helper do this from now on. `said` gets each output line: its first word, and the rest of the line."""
         if not self._is_stopping and not self._keeps_state:
             self._tasks[role], self._listeners[role] = task, said
             if self._has_predecessor:  # it continues from there
@@ -258,11 +258,11 @@ class Workers:
         self._advance_helper(role)
 
     def tell(self, role: str, frame: bytes) -> None:
-        """Give a helper an answer, or news. They are lost if it does not run."""
+        """Send a helper an answer or a notification. It is lost if it does not run."""
         self.send(Tell(frame), role)
 
     def said(self, role: str, word: str, text: str) -> None:
-        """A helper has said something, perhaps for the log."""
+        """Handle an output line of a helper, which may be for the log."""
         if word.isdecimal():
             self.log(Level(int(word)), text)
         elif role in self._listeners:
@@ -422,7 +422,7 @@ class Workers:
         return Start(self._options, self._namespace, config, previous, times, handed_over=state.is_final)
 
     def unattended(self, role: str, state: State, since: Micros) -> None:
-        """Have the virtual addresses removed when another director can take over, unless a new worker is ready before.
+        """Have the VIPs removed when another director can take over, unless a new worker is ready before.
 
         `state`: what the last worker has left. `since`: when it stopped working.
         """
@@ -458,8 +458,7 @@ class Workers:
             self._jobs.done(worker.role)
 
     def worker_missing(self, worker: Succession, problem: str) -> None:
-        """No process can be started. The start of the daemon waits for one. A reload does not, because the next reload
-        may be the cure."""
+        """No process can be started. A start of the daemon waits for one. A reload does not: the next may fix it."""
         if self._was_reloaded and self._jobs.needs(worker.role) and not worker.is_stopping:
             self._problems.append(f"the {worker.role} worker {problem}")
             self._jobs.done(worker.role)
@@ -530,7 +529,7 @@ class Workers:
     def prepare_replacement(self) -> list[dict[str, object]] | None:
         """What the program that replaces the daemon needs to know of the workers.
 
-        None while a message is under way, or while a worker is being replaced.
+        None while a message is in flight, or while a worker is being replaced.
         """
         self.check()
         found = [succession.prepare_replacement() for succession in self._all]

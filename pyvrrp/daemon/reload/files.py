@@ -17,7 +17,7 @@ from pyvrrp.kernel.child import wait_for
 from pyvrrp.model.globals import Places
 
 FILES_TIMEOUT_SECONDS: Final = 30.0
-"""Seconds after which a disk, or the user database, counts as one that does not answer."""
+"""Timeout for the disk and the user database."""
 
 
 def refused_by_check(places: Places, problems: Iterable[ConfigProblem], lines: Iterable[str]) -> str | None:

@@ -26,14 +26,14 @@ class Overrides:
         self.unsaved: str | None = None
         """Why the file lacks the present values; None if it has them."""
         self.is_unread = False
-        """Whether the disk did not answer."""
+        """Whether the disk hung."""
         self._values: dict[str, JSON] = {}
         self._changes: dict[str, JSON] = {}
         """What has been set while the file could not be read. None: removed."""
         self.read()
 
     def read(self) -> bool:
-        """Read the file. Returns False if its disk does not answer."""
+        """Read the file. Returns False if its disk hangs."""
         self.is_unread, self.problem = False, None
         try:
             values = parse_json(wait_for(partial(_content, self.path), is_vital=True))

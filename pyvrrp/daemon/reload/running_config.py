@@ -34,7 +34,7 @@ from pyvrrp.observe.codec import JSON
 _COLLECTION: Final = 8
 """Number of reloads between two runs of the garbage collector."""
 _READ_RETRY_SECONDS: Final = 5.0
-"""Seconds between attempts to read the settings made with commands, if the disk did not answer at the start."""
+"""Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
 _FILES: Final = "files"
 """The configuration files, among the parts of a reload."""
 _MODULES: Final = ("hmac", "mmap")
@@ -192,7 +192,7 @@ class RunningConfig:
         self._jobs.done(_FILES)
 
     async def files_answer(self) -> str | None:
-        """Read all files for a reload in a child process first, because a disk or the user database may not answer.
+        """Read all files for a reload in a child process first, because a disk or the user database may hang.
 
         Returns why a reload must be refused. None if this process and the workers can read them now.
         """
@@ -327,7 +327,7 @@ class RunningConfig:
             asyncio.get_running_loop().call_later(_SAVE_RETRY_SECONDS, self._save_again)
 
     def read_overrides(self) -> None:
-        """Apply the settings made with commands, if the disk did not answer at the start. Try again until it does."""
+        """Apply the settings made with commands, if the disk hung at the start. Retry until it answers."""
         if not self.overrides.is_unread:
             return
         if self.overrides.read():

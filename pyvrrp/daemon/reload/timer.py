@@ -18,7 +18,7 @@ from pyvrrp.kernel.child import in_child
 from pyvrrp.model.globals import Places
 
 _POLL_SECONDS: Final = 1.0
-"""Seconds between two checks of the file with the time of the next reload."""
+"""Seconds between checks of the file with the time of the next reload."""
 _TIME: Final = re.compile(
     r"(?:(?P<year>\d\d|\d{4})-(?P<month>\d\d?)-(?P<day>\d\d?) )?(?P<clock>\d\d?:\d\d:\d\d)(?P<utc>Z?)"
 )
@@ -81,7 +81,7 @@ class ReloadTimer:
             self._task = self._loop.create_task(self._poll(self._places.reload_time_file or ""))
 
     async def _poll(self, path: str) -> None:
-        """Look at the file in a child process, because its disk may not answer."""
+        """Read the file in a child process, because its disk may hang."""
         try:
             version, text = await in_child(partial(_time_file, path), FILES_TIMEOUT_SECONDS)
             if path != self._places.reload_time_file:

@@ -1,4 +1,4 @@
-"""Renews the virtual addresses of instances with `vip_lifetime`. All other addresses are permanent.
+"""Renews the VIPs of instances with `vip_lifetime`. All other addresses are permanent.
 
 A renewal can block for 50 ms while containers start and stop. Advertisements must not wait for it, so addresses are
 renewed in small batches, and if possible long before the next deadline.
@@ -155,7 +155,7 @@ class Lifetimes:
         self._before_renewal()
         batch = {vip: self._lifetime(vip) for machine, vip in due[-_BATCH:] if vip in machine.present_resources}
         del due[-_BATCH:]
-        with suppress(KernelError):  # the next round tries again
+        with suppress(KernelError):  # the next round retries
             if not self.expired():  # during a handover, the instance stays MASTER although they have expired
                 self._addresses.renew(batch)
                 if due:

@@ -1,4 +1,4 @@
-"""Limits the log lines about received packets, which anyone can send."""
+"""Rate limit for the log lines about received packets, which anyone can send."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Keeps the machine's own IPv4 address the primary one of its subnet.
 
-A network manager can remove the own address and add it again. If a virtual address is there at that moment, the own one
-becomes secondary. Then connections come from the virtual address, and its removal can remove the own address too.
+A network manager can remove the own address and add it again. If a VIP is there at that moment, the own one
+becomes secondary. Then connections come from the VIP, and its removal can remove the own address too.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ class PrimaryAddresses:
     def displacing(
         self, addresses: Iterable[VirtualAddress], virtual: Collection[Address], devices: Mapping[str, InterfaceFacts]
     ) -> set[VirtualAddress]:
-        """Those of the `addresses` in whose subnet a virtual address has become primary since an earlier call."""
+        """Those of the `addresses` in whose subnet a VIP has become primary since an earlier call."""
         wanted: dict[_Subnet, list[VirtualAddress]] = {}
         for vip in addresses:
             if vip.address.version == 4 and vip.peer is None:

@@ -1,4 +1,4 @@
-"""Writes down how to remove the addresses, routes and rules that this worker has added.
+"""Saves how to remove the addresses, routes and rules that this worker has added.
 
 Whatever ends the worker, the next one in the same network namespace finds the file, and removes what its configuration
 does not have: after a crash, during `pyvrrp restart`, and at any later start.
@@ -28,7 +28,7 @@ SUFFIX: Final = ".added"
 _FROM: Final = " from "
 """Between an address and its device, in a description."""
 _AT_ONCE: Final = 16
-"""Changes that are written down before other events are handled. Each takes about 15 µs."""
+"""Changes that are saved before other events are handled. Each takes about 15 µs."""
 
 
 class ResourceRecord:
@@ -44,10 +44,10 @@ class ResourceRecord:
         """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
         self._waiting: deque[Change] = deque()
-        """Changes that are not written down yet."""
+        """Changes that are not saved yet."""
 
     def note(self, changes: Iterable[Change]) -> None:
-        """Write down soon what was added, and delete what was removed.
+        """Schedule an update of the file with what was added and removed.
 
         If a thousand instances become MASTER at the same time, the last one does not wait for this.
         """
@@ -62,7 +62,7 @@ class ResourceRecord:
             asyncio.get_running_loop().call_soon(self._write_some)
 
     def _write(self, number: int) -> None:
-        """Write down the first changes."""
+        """Save the first changes."""
         entries: dict[str, str | None] = {}
         for _ in range(min(number, len(self._waiting))):
             change = self._waiting.popleft()
@@ -79,7 +79,7 @@ class ResourceRecord:
     def remove_leftovers(self, wanted: Iterable[Resource], *, is_first: bool = True) -> bool:
         """Remove what workers have left that have ended, except for what is wanted.
 
-        Returns whether there is a worker that still runs: this one may replace it. Then another look must follow, with
+        Returns whether there is a worker that still runs: this one may replace it. Then another call must follow, with
         `is_first` False: this worker has added or removed meanwhile what is wanted.
         """
         self._write(len(self._waiting))

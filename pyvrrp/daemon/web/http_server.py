@@ -1,6 +1,6 @@
 """A small HTTP/1.1 server for GET requests without a body. Each connection serves one request.
 
-Slow clients do not block others: requests and answers have time limits. If there are too many connections, the oldest
+Slow clients do not block others: requests and answers have timeouts. If there are too many connections, the oldest
 one of the client with the most connections is closed.
 """
 
@@ -34,7 +34,7 @@ REQUEST_TIMEOUT_SECONDS: Final = 5.0
 _ANSWER_TIMEOUT_SECONDS: Final = 10.0
 """Seconds that a client has to read the answer."""
 _MIN_BYTES_PER_SECOND: Final = 100_000
-"""The time limit is extended by one second for this number of bytes of the answer."""
+"""The timeout is extended by one second for this number of bytes of the answer."""
 _LINGER_SECONDS: Final = 1.0
 """Seconds to wait until the client has closed the connection: a reset could destroy the answer."""
 _CHUNK: Final = 1 << 16

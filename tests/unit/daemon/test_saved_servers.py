@@ -130,8 +130,8 @@ server_changes {{
 @pytest.mark.parametrize(
     ("before", "include", "message"),
     [
-        (f"server_changes {{\n${{TEN}}.1:80 weight 2 {HTTP}\n}}\n".encode(), "", "pyvrrp-servers.conf:2 says how"),
-        (b"", f"server_changes {{\n10.0.0.1:80 weight 2 {HTTP}\n}}\n", "keepalived.conf:12 says how"),
+        (f"server_changes {{\n${{TEN}}.1:80 weight 2 {HTTP}\n}}\n".encode(), "", "pyvrrp-servers.conf:2 has a setting"),
+        (b"", f"server_changes {{\n10.0.0.1:80 weight 2 {HTTP}\n}}\n", "keepalived.conf:12 has a setting"),
         ("# Müller\n".encode("utf-16"), "", "is not saved as UTF-8"),
         (b"# one\r# two\r", "", "is not saved as UTF-8"),
         (b"virtual_server {\n", "", "a reload would be refused"),
