@@ -281,6 +281,12 @@ def test_refused_addresses() -> None:
     assert provider.answer(provider.wait(), Kind.ACK)
 
 
+def test_a_known_lease_with_a_refused_address_is_not_used() -> None:
+    provider = Provider(known(), refused=(IPv4Network(ADDRESS),))
+    assert provider.address is None
+    assert kind(provider.wait()) is Kind.DISCOVER
+
+
 @pytest.mark.parametrize("fault", ["number", "mac", "server"])
 def test_answers_to_others_change_nothing(fault: str) -> None:
     provider = Provider()

@@ -124,3 +124,23 @@ def test_only_sessions_that_are_due_are_handled() -> None:
     assert 1000 <= len(sent) <= 1400
     assert len({packet.my_discriminator for packet in sent}) == 100
     assert a.do(TimePassed(link.now)) == []
+
+
+def test_repeated_packets_with_a_low_ttl_do_not_keep_a_session_up() -> None:
+    link, a, b = connected()
+    b.running = False
+    a.receive(repeated := packet(a))
+    for _ in range(4):
+        link.run(50 * MILLISECOND)
+        a.receive(repeated, ttl=254)
+    assert a.view().state == "Down"
+
+
+def test_a_passive_session_answers_the_same_packet_after_a_timeout() -> None:
+    """Otherwise the neighbor keeps using the session until its own detection time ends."""
+    link, a, b = connected(session(passive=True))
+    b.running = False
+    a.receive(repeated := packet(a))
+    link.run(SECOND)
+    a.receive(repeated)
+    assert [sent.state for _, sent in a.sent(link.now)] == [SessionState.DOWN]

@@ -69,6 +69,7 @@ async def test_replies_with_several_lines_or_without_text_are_valid(replies: tup
     ("replies", "words"),
     [
         ((b"554 no\r\n",), "greeting answered with 554, not 220"),
+        ((b"421 shutting down\r\n",), "greeting answered with 421, not 220"),
         ((GOOD[0], b"501 no\r\n"), "HELO answered with 501, not 250"),
         ((b"SSH-2.0-OpenSSH\r\n",), "greeting answered with something that is not SMTP"),
         ((b"220-" + b"x" * 20000,), "greeting answered with more than 16384 bytes"),

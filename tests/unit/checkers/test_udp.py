@@ -112,6 +112,7 @@ async def test_the_payload_is_sent_and_any_reply_is_valid() -> None:
         (b"ping", {"require_reply": b"pong", "reply_mask": b"\xff\x00\xff\xff"}, None),
         (b"pink", {"require_reply": b"pong", "reply_mask": b"\xff\x00\xff\xff"}, "does not match require_reply"),
         (b"po", {"require_reply": b"pong", "min_reply_length": 3}, "reply of 2 bytes, not 3 to 255"),
+        (b"pong", {"require_reply": b"pong", "min_reply_length": 4, "max_reply_length": 4}, None),
         (b"pong!", {"require_reply": b"pong", "max_reply_length": 4}, "reply of 5 bytes, not 0 to 4"),
         # Lengths count only together with content.
         (b"x" * 300, {"require_reply": b""}, None),

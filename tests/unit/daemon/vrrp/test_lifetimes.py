@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -99,4 +100,52 @@ async def test_after_an_expiry_the_whole_sync_group_becomes_master_again() -> No
     first, second = ([(one.new, one.cause) for one in it.transitions[-2:]] for it in alone.picture().instances)
     assert (first[0], second[0]) == (("BACKUP", Cause.STALLED), ("BACKUP", Cause.GROUP))
     assert first[1][0] == second[1][0] == "MASTER"
+    await alone.leave()
+
+
+class Renewals:
+    """A master whose VIP has a lifetime of 60 s. The test sets the clock, and renewals follow each other quickly."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.now = 0
+        monkeypatch.setattr(lifetimes, "monotonic", lambda: self.now)
+        monkeypatch.setattr(type(EXPIRING), "renewal_interval", MILLISECOND)
+        self.kernel, self.before_renewal = Mock(), Mock()
+        self.master = Mock(config=EXPIRING, state=State.MASTER, present_resources=(VIP,), instance=Mock(since=0))
+        self.lifetimes = Lifetimes(self.kernel, lambda: [self.master], lambda: SECOND, self.before_renewal)
+        self.lifetimes.configure(Config(vrrp_instances=(EXPIRING,)))
+        self.lifetimes.start()
+
+    async def renewed(self) -> set[VirtualAddress]:
+        """Wait for the first renewal, and stop. Returns the renewed addresses."""
+        await eventually(lambda: self.before_renewal.called)
+        self.lifetimes.stop()
+        return {address for call in self.kernel.renew.mock_calls for address in call.args[0]}
+
+
+@pytest.mark.parametrize(("stall", "expired"), [(59 * SECOND, []), (60 * SECOND - 20 * MILLISECOND, ["V"])])
+async def test_an_address_that_the_kernel_may_have_removed_is_not_renewed(
+    monkeypatch: pytest.MonkeyPatch, stall: int, expired: list[str]
+) -> None:
+    """The kernel can remove it 20 ms early. A renewal would add it again, although another director has taken over."""
+    renewals = Renewals(monkeypatch)
+    renewals.now = stall
+    assert list(renewals.lifetimes.expired()) == expired
+    assert await renewals.renewed() == (set() if expired else {VIP})
+
+
+async def test_an_address_that_is_released_during_a_round_is_not_renewed(monkeypatch: pytest.MonkeyPatch) -> None:
+    renewals = Renewals(monkeypatch)
+    renewals.before_renewal.side_effect = lambda: renewals.master.configure_mock(present_resources=())
+    assert await renewals.renewed() == set()
+
+
+async def test_dont_release_vrrp_makes_the_addresses_permanent() -> None:
+    alone = Hosted(Segment(), 1, EXPIRING)
+    alone.options = replace(alone.options, dont_release_vrrp=True)
+    alone.start()
+    await eventually(lambda: alone.holds)
+    assert alone.kernel.addresses.lifetimes == {VIP: 60}
+    await alone.role.stop()
+    assert alone.kernel.addresses.lifetimes == {VIP: FOREVER}
     await alone.leave()

@@ -1,0 +1,30 @@
+"""Which addresses a worker records, so that the next one can remove them."""
+
+from __future__ import annotations
+
+from functools import partial
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.core.vrrp.messages import AddAddresses, RemoveAddresses
+from pyvrrp.daemon.vrrp import resource_record
+from pyvrrp.daemon.vrrp.resource_record import SUFFIX, ResourceRecord, read_description
+from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
+from tests.conformance.play import vip
+from tests.waiting import eventually
+
+
+async def test_an_address_that_may_be_the_machines_own_is_not_recorded(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(resource_record, "SavedSettings", partial(SavedSettings, str(tmp_path)))
+    recorded = partial(read_saved, SUFFIX, str(tmp_path))
+    virtual, own = addresses = vip("192.0.2.100/24"), vip("192.0.2.1/24")
+    record = ResourceRecord(lambda address: (0, 0, address.address.packed), print)
+    record.excluded.add(own)
+    record.note([AddAddresses("V", addresses)])
+    await eventually(recorded)
+    assert [read_description(text) for text in recorded().values()] == [("eth0", virtual.address)]
+    record.note([RemoveAddresses("V", addresses)])
+    await eventually(lambda: not recorded())
