@@ -18,7 +18,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 
 TIMEOUTS: Final = ("tcp", "tcpfin", "udp")
-TIMEOUT_MAX: Final = 31 * 86400
+TIMEOUT_MAX_SECONDS: Final = 31 * 86400
 """Maximum value of a timeout, in seconds."""
 SYNC_NUMBERS: Final[Mapping[str, tuple[int, int]]] = {
     "id": (0, 255),
@@ -41,7 +41,7 @@ def read_timeouts(statements: Iterable[Statement], problems: Problems) -> IpvsTi
             problems.error(line.line, "lvs_timeouts takes pairs of a name and a number", word=1, suggestion=suggestion)
             continue
         for at in _pairs(line, TIMEOUTS, problems):
-            seconds = _number(line, at, 0, TIMEOUT_MAX, problems)
+            seconds = _number(line, at, 0, TIMEOUT_MAX_SECONDS, problems)
             if seconds is not None:
                 found[line.words[at]] = seconds
                 check_timeout(line.words[at], seconds, line.line, at + 1, problems)

@@ -16,9 +16,9 @@ from pyvrrp.errors import ProblemClass, Severity
 from pyvrrp.model.routing import Metrics, Nexthop, Route
 from pyvrrp.net import Address, Interface
 
-RTT_MIN: Final = 200
+RTT_MIN_MS: Final = 200
 """Minimum of a time, in milliseconds (TCP_RTO_MIN in the kernel)."""
-RTT_MAX: Final = 120_000
+RTT_MAX_MS: Final = 120_000
 """Maximum of a time, in milliseconds."""
 TIME: Final = r"(?i)[ \t]*([0-9]*)(?:\.([0-9]*))?(m?)(s|secs?)?"
 STATES: Final = frozenset({"linkdown", "dead", "offload", "offload_failed", "rt_offload", "rt_trap", "trap"})
@@ -210,11 +210,11 @@ class _Reader(LineReader):
         digits = (match[1] or "0") + fraction.ljust(places + 1, "0")[: places + 1]
         number = (int(digits) + 5) // 10
         value = number * (units if match[4] else 1)
-        if number > RTT_MAX * units:
+        if number > RTT_MAX_MS * units:
             self.words.leave_out(f"{text} is out of range", kind=ProblemClass.INVALID_NUMBER)
-        used = min(max(value, RTT_MIN * units), RTT_MAX * units)
+        used = min(max(value, RTT_MIN_MS * units), RTT_MAX_MS * units)
         if value != used:
-            message = f"{text} is not between {RTT_MIN} ms and {RTT_MAX // 1000} s"
+            message = f"{text} is not between {RTT_MIN_MS} ms and {RTT_MAX_MS // 1000} s"
             line, effect = self.words.statement.line, f"{used // units} ms are used"
             self.words.problems.notice(line, message, effect, word=self.words.at - 1)
         return used

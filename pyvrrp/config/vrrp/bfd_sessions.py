@@ -12,11 +12,11 @@ from pyvrrp.config.language.values import fill
 from pyvrrp.config.vrrp.tracked_blocks import is_reversed
 from pyvrrp.model.tracked import BfdInstance
 from pyvrrp.net import Address
-from pyvrrp.units import MILLISECOND
+from pyvrrp.units import MILLISECOND, Micros
 
 _SESSION_NAME_MAX: Final = 31
 """Maximum length of a name, in characters."""
-_SLOW: Final = 10_000 * MILLISECOND
+_SLOW_INTERVAL: Final[Micros] = 10_000 * MILLISECOND
 """keepalived warns about longer intervals."""
 _SESSION_IGNORED: Final = "the session is ignored"
 
@@ -63,8 +63,8 @@ def _read_session(name: str, inside: Iterable[Statement]) -> BfdInstance | None:
 
 def _check_session(session: BfdInstance, block: Statement, problems: Problems) -> None:
     for line in block.children:
-        if line.word in ("min_rx", "min_tx", "idle_tx") and isinstance(line.value, int) and line.value > _SLOW:
-            message = f"{line.word} is longer than {_SLOW // MILLISECOND} ms"
+        if line.word in ("min_rx", "min_tx", "idle_tx") and isinstance(line.value, int) and line.value > _SLOW_INTERVAL:
+            message = f"{line.word} is longer than {_SLOW_INTERVAL // MILLISECOND} ms"
             problems.warning(line.line, message, "it is used", word=1)
     if session.neighbor_ip.version == 6 and session.neighbor_ip.is_link_local:
         message = f"{session.neighbor_ip} is a link-local address, which bfd_instance does not support"

@@ -17,8 +17,8 @@ from pyvrrp.units import SECOND
 
 TUTORIAL_VRID: Final = 51
 TUTORIAL_PASSWORD: Final = b"1111"
-_SHORTEST_LIFETIME: Final = 3
-"""Seconds. A busy machine can delay a renewal by more than a second."""
+_LIFETIME_MIN_SECONDS: Final = 3
+"""A busy machine can delay a renewal by more than a second."""
 _RENEWALS_PER_SECOND: Final = 200
 """A rate that a slow machine reaches with thousands of IPv6 addresses on one device."""
 
@@ -77,7 +77,7 @@ def limit_lifetimes(
     renewal = 1 + sum(len(instance.addresses) for instance in expiring) // _RENEWALS_PER_SECOND
     changed = {}
     for instance in expiring:
-        least = max(_SHORTEST_LIFETIME, renewal + math.ceil(instance.longest_takeover / SECOND))
+        least = max(_LIFETIME_MIN_SECONDS, renewal + math.ceil(instance.longest_takeover / SECOND))
         if (instance.vip_lifetime or 0) < least:
             children = blocks[instance.name][1].children
             line = [child.line for child in children if child.word == "vip_lifetime" and child.value is not None][-1]

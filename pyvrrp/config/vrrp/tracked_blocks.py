@@ -24,7 +24,7 @@ from pyvrrp.model.tracked import (
 
 NAME_MAX: Final = 15
 """Maximum length of a process name in the kernel, in bytes. For a longer name, the command line is compared."""
-SENSIBLE: Final = 254
+FILE_VALUE_MAX: Final = 254
 """The largest number in a tracked file that makes a difference, because priorities end at 254."""
 MATCHES: Final = ("initial", "partial")
 
@@ -56,8 +56,8 @@ def _init_file(statement: Statement, name: str, problems: Problems) -> InitFile:
             problems.error(statement.line, f"`{word}` is not an option of init_file", "it is ignored", word=at)
             continue
         value = number
-        if abs(number) > SENSIBLE:
-            message = f"init_file: {number} is not between -{SENSIBLE} and {SENSIBLE}"
+        if abs(number) > FILE_VALUE_MAX:
+            message = f"init_file: {number} is not between -{FILE_VALUE_MAX} and {FILE_VALUE_MAX}"
             problems.error(statement.line, message, "it is written to the file", word=at)
     return InitFile(value=value, overwrite=overwrite)
 

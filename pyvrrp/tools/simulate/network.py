@@ -12,7 +12,7 @@ from pyvrrp.tools.simulate.topology import Port
 from pyvrrp.units import MILLISECOND, Micros
 
 CERTAIN = 1_000_000
-REORDERED = 50 * MILLISECOND
+REORDER_DELAY_MAX: Micros = 50 * MILLISECOND
 """Maximum extra delay of a reordered packet."""
 
 
@@ -30,7 +30,7 @@ class Path:
     @property
     def longest(self) -> Micros:
         """Maximum delay of a packet."""
-        return self.delay + self.jitter + (REORDERED if self.reorder else 0)
+        return self.delay + self.jitter + (REORDER_DELAY_MAX if self.reorder else 0)
 
 
 @dataclass(slots=True, eq=False)
@@ -124,7 +124,7 @@ class Network:
             return ()
         first = at + path.delay + (random.randint(0, path.jitter) if path.jitter else 0)
         if path.reorder and random.randrange(CERTAIN) < path.reorder:
-            first += random.randint(0, REORDERED)
+            first += random.randint(0, REORDER_DELAY_MAX)
         if path.duplicate and random.randrange(CERTAIN) < path.duplicate:
             return first, at + path.delay + (random.randint(0, path.jitter) if path.jitter else 0)
         return (first,)

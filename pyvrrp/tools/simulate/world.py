@@ -37,7 +37,7 @@ _TIMER: Final = 2
 """The order of events at the same instant (`simulation.CHECK`)."""
 _CONNECTION_SYNC_TIME: Final[Micros] = 2 * SECOND
 """How long a backup copies the connections of the master."""
-USUAL_TTL: Final = 64
+DEFAULT_TTL: Final = 64
 """TTL of packets if the daemon does not set it."""
 NEW_YEAR: Final = 1_767_225_600 * 1_000_000
 """System time at the start, in microseconds since 1970. `auth_hmac` signs it."""
@@ -301,7 +301,7 @@ class World(Simulation):
         if router is None or not self.network.is_up((route.receiver, route.interface)):
             return
         now = director.clock.local(self.now)
-        ttl = USUAL_TTL if action.ttl is None else action.ttl
+        ttl = DEFAULT_TTL if action.ttl is None else action.ttl
         event = events.DatagramReceived(
             now,
             route.interface,

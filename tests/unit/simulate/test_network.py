@@ -4,7 +4,7 @@ from ipaddress import ip_address
 from random import Random
 
 from pyvrrp.net import VRRP_GROUP4
-from pyvrrp.tools.simulate.network import REORDERED, Network, Path
+from pyvrrp.tools.simulate.network import REORDER_DELAY_MAX, Network, Path
 from pyvrrp.tools.simulate.steps import Partition, Quality
 from pyvrrp.units import MILLISECOND
 
@@ -55,5 +55,5 @@ def test_shares_of_lost_duplicated_and_late_packets() -> None:
     assert 0.45 < sum(not times for times in arrivals) / 2000 < 0.55
     assert 0.45 < sum(len(times) == 2 for times in arrivals) / sum(len(times) > 0 for times in arrivals) < 0.55
     assert all(MILLISECOND <= at <= path.longest for times in arrivals for at in times)
-    assert path.longest == 2 * MILLISECOND + REORDERED
+    assert path.longest == 2 * MILLISECOND + REORDER_DELAY_MAX
     assert any(times and times[0] > 2 * MILLISECOND for times in arrivals)
