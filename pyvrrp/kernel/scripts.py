@@ -11,14 +11,13 @@ import stat
 from pyvrrp.config.scripts import Finding, Weakness
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.obstacles import beginning, find_obstacle
+from pyvrrp.kernel.users import account
 
 
 class ScriptFiles:
     """Reads accounts and files of this machine (`pyvrrp.config.scripts.Accounts`)."""
 
     def account(self, user: str | None, group: str | None) -> tuple[int, int] | str:
-        from pyvrrp.kernel.users import account  # `pyvrrpd -t` starts 5 ms earlier without ctypes
-
         return account(user, group)
 
     def shell(self) -> str:

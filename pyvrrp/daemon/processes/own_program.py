@@ -12,6 +12,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import cache_from_source
 from struct import pack
 from typing import Final
 
@@ -186,8 +187,6 @@ def _files() -> Iterator[tuple[str, bytes]]:
 
 def _compiled(path: str) -> bytes | None:
     """The compiled module that Python has saved for this source; None if there is none or an outdated one."""
-    from importlib.util import cache_from_source
-
     try:
         with open(cache_from_source(path), "rb") as file:
             data = file.read()
