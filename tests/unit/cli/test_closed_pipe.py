@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp import __version__
+
 ROOT = Path(__file__).parents[3]
 BIN = Path(sys.executable).parent
 CONFIGURATION = str(ROOT / "examples/lvs-nat/director1/keepalived.conf")
@@ -62,7 +64,8 @@ def test_the_status_of_a_simulation_remains(tmp_path: Path) -> None:
 def test_a_recording(tmp_path: Path) -> None:
     recording = tmp_path / "master.vrrp"
     recording.write_bytes(lzma.decompress((ROOT / "tests/unit/released/recordings/master-pass.vrrp.xz").read_bytes()))
-    assert run_with_closed_pipe("pyvrrp", "replay", str(recording), "--all") == (0, "")
+    warning = f"pyvrrp replay: recorded by pyvrrp 0.1.0, replayed by {__version__}: decisions may differ\n"
+    assert run_with_closed_pipe("pyvrrp", "replay", str(recording), "--all") == (0, warning)
 
 
 @pytest.mark.parametrize("argument", ["--version", "explain"])
