@@ -7,7 +7,7 @@ hangs delays no other one.
 To stay small, this module imports nothing of pyvrrp, and neither `typing`, `signal`, `socket` nor `threading`. It gets
 its code from the process that launches it, so that both are of the same release.
 
-A client sends a socket to the descriptor `DOOR`, and then talks on it. Each packet is a tuple in the format of
+A client sends a socket to the descriptor `LISTENER_FD`, and then talks on it. Each packet is a tuple in the format of
 `marshal`: its kind, the number of the script, and the values that are listed below.
 """
 
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from collections.abc import Sequence
     from typing import Any
 
-DOOR = 3
+LISTENER_FD = 3
 PACKET_MAX = 100_000
 
 START = "start"
@@ -52,10 +52,10 @@ NOT_STARTED = 127
 _HIDDEN = (b"IFS", b"LD_PRELOAD", b"LD_LIBRARY_PATH", b"NOTIFY_SOCKET")
 """Environment variables that scripts do not get."""
 _BURST = 10
-_YIELD = 5.0
+_YIELD_SECONDS = 5.0
 """A burst of more notifications than `_BURST` leaves the CPU to its client, for up to this many seconds."""
-_POLL = 0.005
-"""Seconds between two looks at another process."""
+_POLL_SECONDS = 0.005
+"""Seconds between polls of another process."""
 _STDERR_KEPT = 2048
 _SPAWN_FLAGS = 2 | 4 | 8
 """POSIX_SPAWN_SETPGROUP, POSIX_SPAWN_SETSIGDEF and POSIX_SPAWN_SETSIGMASK."""
@@ -66,7 +66,7 @@ _STRUCT = 1024
 _libc = ctypes.CDLL(None, use_errno=True)
 _close_from = getattr(_libc, "posix_spawn_file_actions_addclosefrom_np", None)
 """Since glibc 2.34. Without it, a script that waits for its disk has the descriptors of the starter until it runs."""
-_SCRIPT_FILES, _MOST_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
+_SCRIPT_FILES, _MAX_FILES = resource.getrlimit(resource.RLIMIT_NOFILE)
 """The limits of open files. The starter uses the hard one, except while a script inherits the soft one."""
 _environment = {name: value for name, value in os.environb.items() if name not in _HIDDEN}
 
@@ -222,7 +222,7 @@ class _Client:
             self._burst_began = None
             return False
         self._burst_began = self._burst_began or time.monotonic()
-        if time.monotonic() > self._burst_began + _YIELD:
+        if time.monotonic() > self._burst_began + _YIELD_SECONDS:
             return False
         try:
             with open(f"/proc/{self.pid}/stat", "rb", buffering=0) as file:
@@ -240,8 +240,8 @@ class _Client:
 
 class _Server:
     def __init__(self) -> None:
-        self._door: _socket.socket | None = _socket.socket(fileno=DOOR)
-        os.set_inheritable(DOOR, False)
+        self._listener: _socket.socket | None = _socket.socket(fileno=LISTENER_FD)
+        os.set_inheritable(LISTENER_FD, False)
         self._spare = os.dup(0)
         """Reserves a descriptor below the soft limit."""
         self._clients: list[_Client] = []
@@ -254,7 +254,7 @@ class _Server:
         self._pipes: dict[int, _Script] = {}
         self._woken, self._wake = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         self._epoll = select.epoll()
-        for descriptor in (DOOR, self._woken):
+        for descriptor in (LISTENER_FD, self._woken):
             self._epoll.register(descriptor, select.EPOLLIN)
         _signal.signal(_signal.SIGCHLD, lambda number, frame: None)
         _signal.set_wakeup_fd(self._wake, warn_on_full_buffer=False)
@@ -263,7 +263,7 @@ class _Server:
     def run(self) -> None:
         """Serve until all clients have ended, and their notifications have started."""
         timeout = -1.0
-        while self._door is not None or self._clients:
+        while self._listener is not None or self._clients:
             for descriptor, _ in self._epoll.poll(timeout, 64):
                 if descriptor == self._woken:
                     os.read(descriptor, 4096)
@@ -272,8 +272,8 @@ class _Server:
                     self._read_requests(descriptor)
                 elif descriptor in self._pipes:
                     self._read_stderr(self._pipes[descriptor])
-                elif descriptor == DOOR and self._door is not None:  # otherwise a closed pipe had this number
-                    self._accept(self._door)
+                elif descriptor == LISTENER_FD and self._listener is not None:  # else a closed pipe had this number
+                    self._accept(self._listener)
             timeout = self._start_next()
         for script in list(self._pipes.values()):
             self._discard_stderr(script)
@@ -296,14 +296,14 @@ class _Server:
                 self._clients.remove(client)
         if not any(client.checks or client.notifications for client in self._clients):
             return -1
-        return 0 if has_started else _POLL
+        return 0 if has_started else _POLL_SECONDS
 
-    def _accept(self, door: _socket.socket) -> None:
-        data, rights, _, _ = door.recvmsg(1, _socket.CMSG_LEN(4), _socket.MSG_CMSG_CLOEXEC)
+    def _accept(self, listener: _socket.socket) -> None:
+        data, ancillary, _, _ = listener.recvmsg(1, _socket.CMSG_LEN(4), _socket.MSG_CMSG_CLOEXEC)
         if not data:
-            self._epoll.unregister(DOOR)
-            self._door = None
-        for _, _, number in rights:
+            self._epoll.unregister(LISTENER_FD)
+            self._listener = None
+        for _, _, number in ancillary:
             connection = _socket.socket(fileno=(descriptor := int.from_bytes(number, sys.byteorder)))
             client = _Client(descriptor, connection.getsockopt(_socket.SOL_SOCKET, _socket.SO_PEERCRED))  # its pid
             self._clients.append(client)
@@ -369,13 +369,13 @@ class _Server:
             self._collect()
             return
         for _ in range(200):
-            if script.spawning.acquire(timeout=_POLL):
+            if script.spawning.acquire(timeout=_POLL_SECONDS):
                 script.spawning.release()
                 break
             if pid := self._find_pid(script):
                 script.tie_lifeline(pid)
                 break
-        _limit_open_files(_MOST_FILES)
+        _limit_open_files(_MAX_FILES)
         if script.client is not None and not script.error:
             script.client.reply(STARTED, script.number, self._find_pid(script))
         self._collect_threads()
@@ -483,7 +483,7 @@ def _signal_group(pid: int, number: int) -> None:
 
 def _limit_open_files(soft: int) -> None:
     try:
-        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, _MOST_FILES))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (soft, _MAX_FILES))
     except (OSError, ValueError):  # the hard limit was lowered from outside
         return
 
@@ -493,7 +493,7 @@ def main() -> None:
     if not os.getgroups():  # with keepalived, the group of a script is also a supplementary one
         _libc.setgroups(1, ctypes.byref(ctypes.c_uint32(os.getegid())))
     _thread.stack_size(256 * 1024)
-    _limit_open_files(_MOST_FILES)
+    _limit_open_files(_MAX_FILES)
     server = _Server()
     try:
         server.run()

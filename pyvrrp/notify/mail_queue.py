@@ -23,9 +23,9 @@ from pyvrrp.notify.mail import Envelope, envelope
 PROGRAM: Final = (sys.executable, "-P", "-m", "pyvrrp.notify.smtp")
 WAITING: Final = 200
 """Maximum number of mails in the queue. If there are more, the oldest ones are dropped, with a line in the log."""
-_MOST_ANSWERS: Final = 20
-"""Answers of a mail server to one mail, each with the time limit."""
-IDLE: Final = 30.0
+_MAX_REPLIES: Final = 20
+"""Answers of a mail server to one mail, each with the timeout."""
+IDLE_SECONDS: Final = 30.0
 """Seconds without mail after which the process ends."""
 
 
@@ -63,13 +63,13 @@ class MailQueue:
         if self._work is None or self._work.done():
             self._work = asyncio.get_running_loop().create_task(self._deliver())
 
-    async def close(self, patience: float) -> None:
-        """Send the waiting mails, for `patience` seconds at most."""
+    async def close(self, wait_seconds: float) -> None:
+        """Send the waiting mails, for `wait_seconds` at most."""
         if self._work is None:
             return
         self._closing = True
         self._arrived.set()
-        await asyncio.wait({self._work}, timeout=patience)
+        await asyncio.wait({self._work}, timeout=wait_seconds)
         if self._queue:
             self._log(Level.WARNING, f"{len(self._queue)} mails were not sent")
         self._work.cancel()
@@ -83,7 +83,7 @@ class MailQueue:
                     await self._send_all(process)
             except (BrokenPipeError, ConnectionResetError, EOFError):
                 self._log(Level.ERROR, "mail: the process that sends mail ended unexpectedly; one mail is lost")
-            except (OSError, RuntimeError) as error:  # RuntimeError: the system has no room for a thread
+            except (OSError, RuntimeError) as error:  # RuntimeError: no thread can be started
                 text = f"cannot start the process that sends mail: {reason_of(error)}"
                 self._log(Level.ERROR, f"{text}; mails lost: {len(self._queue)}")
                 self._queue.clear()
@@ -94,7 +94,7 @@ class MailQueue:
             mail = self._queue[0]
             try:
                 process.stdin.write(mail.line())
-                async with asyncio.timeout(_MOST_ANSWERS * mail.timeout):
+                async with asyncio.timeout(_MAX_REPLIES * mail.timeout):
                     answer = await process.stdout.readline()
             except TimeoutError:  # the process is suspended, for example
                 answer = b""
@@ -106,12 +106,12 @@ class MailQueue:
             self._note(mail, answer.decode(errors="replace").strip())
 
     async def _has_mail(self) -> bool:
-        """Wait for a mail, for IDLE seconds at most. Returns whether there is one."""
+        """Wait for a mail, for `IDLE_SECONDS` at most. Returns whether there is one."""
         if self._queue or self._closing:
             return bool(self._queue)
         self._arrived.clear()
         try:
-            async with asyncio.timeout(IDLE):
+            async with asyncio.timeout(IDLE_SECONDS):
                 await self._arrived.wait()
         except TimeoutError:
             return False

@@ -49,7 +49,7 @@ class SharedStarter:
     """In the supervisor."""
 
     def __init__(self) -> None:
-        self._door: socket.socket | None = None
+        self._listener: socket.socket | None = None
 
     def ends(self, role: str, config: object) -> list[int]:
         """The file descriptors for a new process: the socket to the starter, but only for a worker with scripts."""
@@ -57,16 +57,16 @@ class SharedStarter:
             return []
         from pyvrrp.kernel.processes import launch
 
-        if self._door is not None and _is_closed(self._door):
-            self._door.close()
-            self._door = None
-        if self._door is None:
+        if self._listener is not None and _is_closed(self._listener):
+            self._listener.close()
+            self._listener = None
+        if self._listener is None:
             with suppress(OSError):  # the worker retries, and logs the reason
-                self._door = launch()
-        return [] if self._door is None else [self._door.fileno()]
+                self._listener = launch()
+        return [] if self._listener is None else [self._listener.fileno()]
 
 
-def _is_closed(door: socket.socket) -> bool:
+def _is_closed(listener: socket.socket) -> bool:
     poll = select.poll()
-    poll.register(door, select.POLLHUP)
+    poll.register(listener, select.POLLHUP)
     return bool(poll.poll(0))

@@ -66,7 +66,7 @@ async def test_a_script_that_times_out_is_ended_with_its_children(tmp_path: Path
 
 
 async def test_a_script_that_ignores_sigterm_is_killed(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(misc, "KILL_DELAY", 0.1)
+    monkeypatch.setattr(misc, "KILL_DELAY_SECONDS", 0.1)
     script = "trap '' TERM; while :; do sleep 0.05; done"
     with pytest.raises(CheckFailed, match="timed out"):
         await run_check(check("/bin/sh", "-c", script, timeout=300 * MILLISECOND))

@@ -61,4 +61,4 @@ def test_a_user_with_too_many_processes_says_nothing_about_the_program() -> None
             resource.setrlimit(resource.RLIMIT_NPROC, before)
             other.kill()
     assert process.status() == 127
-    assert (process.problem, process.lacks_room) == ("cannot run /bin/true: Resource temporarily unavailable", True)
+    assert (process.problem, process.is_transient) == ("cannot run /bin/true: Resource temporarily unavailable", True)

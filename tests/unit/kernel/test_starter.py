@@ -36,9 +36,9 @@ from tests.waiting import eventually
 
 
 class Client:
-    def __init__(self, door: socket.socket | None = None) -> None:
+    def __init__(self, listener: socket.socket | None = None) -> None:
         self.warnings: list[str] = []
-        self.starter = Starter(self.warnings.append, door)
+        self.starter = Starter(self.warnings.append, listener)
         self.starter.attach()
         self.programs = Programs(None, self.starter)
 
@@ -105,7 +105,7 @@ async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch:
 
 
 async def test_time_in_the_queue_is_no_timeout(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(processes, "_PING_INTERVAL", 60)
+    monkeypatch.setattr(processes, "_PING_INTERVAL_SECONDS", 60)
     pid = await client.starter_pid()
     os.kill(pid, signal.SIGSTOP)
     asyncio.get_running_loop().call_later(2.2, os.kill, pid, signal.SIGCONT)
@@ -153,12 +153,12 @@ async def test_a_starter_that_dies_or_hangs_is_replaced(
 ) -> None:
     pid = await client.starter_pid()
     check, notification = await client.running(mortal=True), await client.running()
-    monkeypatch.setattr(processes, "_PING_INTERVAL", 0.05)
+    monkeypatch.setattr(processes, "_PING_INTERVAL_SECONDS", 0.05)
     monkeypatch.setattr(processes, "_BUSY_PING_LIMIT", 1000)
     os.kill(pid, number)
     assert (await ended(client.shell("exit 3"))).status() == 3
     assert client.warnings == [f"The script starter {why}; a new one starts the next scripts"]
-    assert (check.lacks_room, check.problem) == (True, f"/bin/sh has no exit status: the script starter {why}")
+    assert (check.is_transient, check.problem) == (True, f"/bin/sh has no exit status: the script starter {why}")
     await eventually(lambda: not lives(check.pid) and not lives(pid))
     assert lives(notification.pid)
     os.kill(notification.pid, signal.SIGKILL)
@@ -181,14 +181,14 @@ async def test_an_error_of_the_starter_is_logged(client: Client) -> None:
 async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", "/no/such/python")
-        assert (await ended(client.shell(""))).lacks_room
+        assert (await ended(client.shell(""))).is_transient
     assert (await ended(client.shell("exit 3"))).status() == 3
 
 
 async def test_the_end_of_a_client(tmp_path: Path) -> None:
     """Its checks end and its last notifications start, even after SIGTERM to all processes. Other clients continue."""
-    with launch() as door:
-        first, second = Client(door.dup()), Client(door.dup())
+    with launch() as listener:
+        first, second = Client(listener.dup()), Client(listener.dup())
     pid = await first.starter_pid()
     assert await second.starter_pid() == pid
     checks = [await each.running(mortal=True) for each in (first, second)]
