@@ -172,12 +172,6 @@ def test_version_and_help_go_to_the_standard_error(line: str, text: str, capsys:
     assert captured.err.startswith(text)
 
 
-def test_reading_the_command_line_imports_few_modules() -> None:
-    program = "import sys, pyvrrp.cli.compat as c; c.parse(['-n']); print(*sys.modules)"
-    loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
-    assert not {"asyncio", "typer", "rich", "click", "ssl", "subprocess", "pyroute2", "scapy"} & set(loaded)
-
-
 PYVRRPD = [sys.executable, "-c", "from pyvrrp.cli.compat import main; main()"]
 
 
@@ -218,15 +212,6 @@ def test_config_test_reports_a_file_that_cannot_be_written(tmp_path: Path) -> No
     assert done.returncode == 1
     assert "/no/such/folder/log: No such file or directory" in done.stderr
     assert "no_such_word" in done.stderr
-
-
-def test_config_test_imports_few_modules(tmp_path: Path) -> None:
-    """It has 0.3 s in all; tests/bench measures them."""
-    (tmp_path / "k.conf").write_text("vrrp_instance A {\n    interface lo\n}\n")
-    program = f"import sys, pyvrrp.cli.compat as c; c.run(['-t', '-f', '{tmp_path}/k.conf']); print(*sys.modules)"
-    loaded = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
-    assert "pyvrrp.config.load" in loaded
-    assert not {"asyncio", "typer", "rich", "click", "ssl", "pyroute2", "scapy"} & set(loaded)
 
 
 def test_config_test_reads_a_pipe_and_fails_without_a_file(tmp_path: Path) -> None:

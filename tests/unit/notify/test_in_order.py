@@ -77,6 +77,7 @@ async def test_a_script_that_cannot_be_started_does_not_stop_the_queue(tmp_path:
     play.run("backup")
     play.end("backup")
     await play.noted("backup", "end backup")
+    await play.bed.notifier.settle(10)
 
 
 async def test_at_the_end_of_the_daemon_the_last_scripts_start(tmp_path: Path) -> None:
