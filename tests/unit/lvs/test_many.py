@@ -29,6 +29,8 @@ from pyvrrp.units import SECOND
 from tests.linear import FEW, Life, assert_linear
 from tests.unit.lvs.samples import SORRY, Driver, config, endpoint, real_server, target_of, virtual_server
 
+pytestmark = pytest.mark.slow
+
 
 def places(number: int, net: int = 10) -> list[Endpoint]:
     return [endpoint(f"{net}.0.{one // 250}.{one % 250 + 1}:80") for one in range(number)]

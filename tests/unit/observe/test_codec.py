@@ -44,6 +44,7 @@ class Tree:
 TREE = Tree(Other(True), (Leaf(b"\x00\xff", Number.TWO), Other(False)), ("a", 1), (Tree(None, (), ("", 0)),))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cls", [DaemonSnapshot, VrrpSnapshot, LvsSnapshot, Status, Tree])
 def test_values_are_read_back_unchanged(cls: type[Any]) -> None:
     @settings(max_examples=20, deadline=None, suppress_health_check=list(HealthCheck))

@@ -22,6 +22,8 @@ from pyvrrp.observe.codec import to_json_text
 from tests.conformance.play import Director, instance, us, vip
 from tests.linear import Life, assert_linear
 
+pytestmark = pytest.mark.slow
+
 
 def texts(number: int) -> list[str]:
     return [f"10.{one // 250}.{one % 250}.1/32" for one in range(number)]
