@@ -1,4 +1,4 @@
-"""Limits on the memory and the processor time of a process under test."""
+"""Limits on the memory and the CPU time of a process under test."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import IO
 def limited(
     *command: str, memory: int = 1024, stdin: IO[bytes] | None = None, text: str | None = None
 ) -> subprocess.CompletedProcess[str]:
-    """Run a command with at most `memory` MiB of address space and 20 s of processor time.
+    """Run a command with at most `memory` MiB of address space and 20 s of CPU time.
 
     With `--pid PID` instead of a command, the limits are for a process that runs already.
     """

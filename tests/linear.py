@@ -16,11 +16,11 @@ TIMES: Final = 10
 MOST: Final = 2.5 * TIMES
 """The limit of the ratio. Quadratic work has a ratio of 100."""
 NOISE: Final = 0.001
-"""Seconds of processor time below which a ratio says nothing."""
+"""Seconds of CPU time below which a ratio says nothing."""
 
 
 def assert_linear(life: Callable[[int], Life], few: int = FEW) -> None:
-    """Compare the processor time of each step with `few` entries and with ten times as many.
+    """Compare the CPU time of each step with `few` entries and with ten times as many.
 
     Both are measured in the same moment, so a busy or slow machine changes nothing. What disturbs one measurement does
     not disturb all five.
@@ -36,7 +36,7 @@ def assert_linear(life: Callable[[int], Life], few: int = FEW) -> None:
 
 
 def measured(life: Life) -> dict[str, float]:
-    """The processor time of each step, without garbage collections, which come at any moment."""
+    """The CPU time of each step, without garbage collections, which come at any moment."""
     taken: dict[str, float] = {}
     gc.collect()
     gc.disable()

@@ -1,10 +1,10 @@
-"""Processor time and delays of health checks, pyvrrpd beside keepalived. Not a test: no result makes it fail.
+"""CPU time and delays of health checks, pyvrrpd beside keepalived. Not a test: no result makes it fail.
 
     sudo .venv/bin/python -m tests.bench.checks [--targets 1000] [--seconds 15] [--kind TCP] [--runs 3]
     sudo .venv/bin/python -m tests.bench.checks --scale
 
 keepalived's checkers need IPVS. On a kernel without it, the program runs in user-mode-linux, where a system call takes
-fifteen times as long. Processor time is that of the process with the checkers. The server counts the checks. Each
+fifteen times as long. CPU time is that of the process with the checkers. The server counts the checks. Each
 target has another address, because pyvrrpd makes identical checks only once.
 
 With --scale: only pyvrrpd, without IPVS, with 40,000 checkers (5,000 virtual servers of 8 real servers): start, memory,
@@ -297,7 +297,7 @@ def scale(virtuals: int, loop: int) -> None:
 
 
 def snapshot_steps(text: str) -> list[float]:
-    """Processor time of each part of a snapshot, made in this process. Checks can run between two parts."""
+    """CPU time of each part of a snapshot, made in this process. Checks can run between two parts."""
     balancer = Balancer(seed=1)
     balancer.handle(Started(0, loaded(text).config))
     gc.collect()

@@ -1,4 +1,4 @@
-"""Processor time of the commands that people and probes call often, compared with `pyvrrp show` in the same run."""
+"""CPU time of the commands that people and probes call often, compared with `pyvrrp show` in the same run."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.topology.daemons import BIN, OURS
 from tests.topology.lab import Lab, instance
 
 COMMANDS = {
-    "show": ("show", "`pyvrrp show`: processor time", None),
+    "show": ("show", "`pyvrrp show`: CPU time", None),
     "status": ("status", "`pyvrrp status`, `pyvrrp show` = 1", 1.5),
     "events": ("events", "`pyvrrp events`", 1.5),
     "reload": ("reload", "`pyvrrp reload`", 1.5),

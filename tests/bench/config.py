@@ -1,4 +1,4 @@
-"""Processor time of `-t` with large configurations, pyvrrpd beside keepalived. Not a test: no result makes it fail.
+"""CPU time of `-t` with large configurations, pyvrrpd beside keepalived. Not a test: no result makes it fail.
 
     sudo .venv/bin/python -m tests.bench.config [--runs 5] [NAME...]
 
@@ -29,7 +29,7 @@ RATIOS = {"config-10000": 4, "config-20000": 4}
 ROWS = tuple(
     Row(
         name=name,
-        what=f"`-t`, {virtual:,} virtual server{'s' * (virtual > 1)} × {real:,} real servers, processor time",
+        what=f"`-t`, {virtual:,} virtual server{'s' * (virtual > 1)} × {real:,} real servers, CPU time",
         unit="s",
         ratio=RATIOS.get(name),
     )
@@ -72,7 +72,7 @@ def command(program: str, file: Path) -> list[str]:
 
 
 def measure(program: str, names: Collection[str]) -> dict[str, float]:
-    """The processor time of `-t` for each size."""
+    """The CPU time of `-t` for each size."""
     values = {}
     with tempfile.TemporaryDirectory() as directory:
         file = Path(directory) / "keepalived.conf"

@@ -1,7 +1,7 @@
 """What copied connections cost: .venv/bin/python -m tests.bench.connections [NUMBER] [SECONDS]
 
 Two gateways in network namespaces. The firewall of the master gets NUMBER connections (10,000). It prints how long it
-takes until the backup has them all, and then the processor time and memory of the two processes that copy them.
+takes until the backup has them all, and then the CPU time and memory of the two processes that copy them.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from tests.waiting import until
 
 
 def ticks(pid: int) -> int:
-    """Processor time in hundredths of a second."""
+    """CPU time in hundredths of a second."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()
     return int(fields[11]) + int(fields[12])
 

@@ -4,7 +4,7 @@
 
 VRRP version 3 with an advertisement each 0.1 s (`password`: version 2, 1 s). The packets come from the bridge: 64
 different frames in turn. The output has the packets a second, the share of the master's advertisements that were sent,
-those of the backup (none is right), the longest time between two of the master's, processor time, and log lines.
+those of the backup (none is right), the longest time between two of the master's, CPU time, and log lines.
 """
 
 from __future__ import annotations

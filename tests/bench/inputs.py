@@ -1,4 +1,4 @@
-"""Processor time and memory for each input from outside, at the usual size and at ten times that size.
+"""CPU time and memory for each input from outside, at the usual size and at ten times that size.
 
     python -m tests.bench.inputs
 

@@ -1,6 +1,6 @@
-"""Many instances in one daemon: processor time at rest, and the delay when all become MASTER at the same time.
+"""Many instances in one daemon: CPU time at rest, and the delay when all become MASTER at the same time.
 
-Up to 250 virtual routers on each segment, an address each. Processor time is that of all processes of the
+Up to 250 virtual routers on each segment, an address each. CPU time is that of all processes of the
 daemon. Then the master is killed. A takeover is `late` by the time between the end of the master down interval of that
 instance and its first advertisement, by the kernel's time stamps of the packets. Addresses are seen by a netlink
 listener in the backup's namespace.
@@ -32,7 +32,7 @@ ETH_P_ARP = 0x0806
 RTMGRP_IPV4_IFADDR = 0x10
 RTM_NEWADDR = 20
 QUIET = 5.0
-"""Seconds over which processor time is counted."""
+"""Seconds over which CPU time is counted."""
 REPEATED = 6.0
 """Seconds after which a new master has repeated its gratuitous ARPs (garp_master_delay is 5)."""
 
@@ -130,13 +130,11 @@ CASES = {
 """By the beginning of the names of the rows."""
 
 ROWS = (
-    Row(name="many-1000-backup", what="1,000 instances, 10 adverts/s each: backup's processor time", unit="%", ratio=2),
-    Row(name="many-255-backup", what="255 instances, 10 adverts/s each: backup's processor time", unit="%", ratio=2),
-    Row(name="many-50-backup", what="50 instances, an advert/s each: backup's processor time", unit="%", limit=1),
-    Row(
-        name="many-1000-master", what="1,000 instances, 10 adverts/s each: master's processor time", unit="%", ratio=1.5
-    ),
-    Row(name="many-255-master", what="255 instances, 10 adverts/s each: master's processor time", unit="%", ratio=1.5),
+    Row(name="many-1000-backup", what="1,000 instances, 10 adverts/s each: backup's CPU time", unit="%", ratio=2),
+    Row(name="many-255-backup", what="255 instances, 10 adverts/s each: backup's CPU time", unit="%", ratio=2),
+    Row(name="many-50-backup", what="50 instances, an advert/s each: backup's CPU time", unit="%", limit=1),
+    Row(name="many-1000-master", what="1,000 instances, 10 adverts/s each: master's CPU time", unit="%", ratio=1.5),
+    Row(name="many-255-master", what="255 instances, 10 adverts/s each: master's CPU time", unit="%", ratio=1.5),
     Row(name="many-1000-last", what="1,000 instances, version 3 at 0.1 s: last takeover late by", unit="ms"),
     Row(name="moves-1000-last", what="1,000 instances, version 2 at 1 s: last takeover late by", unit="ms", ratio=1),
     Row(name="moves-1000-median", what="1,000 instances, version 2 at 1 s: median takeover late by", unit="ms"),

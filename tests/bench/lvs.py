@@ -1,10 +1,10 @@
-"""Large IPVS tables: load, reload, memory, and processor time at rest, pyvrrpd beside keepalived.
+"""Large IPVS tables: load, reload, memory, and CPU time at rest, pyvrrpd beside keepalived.
 
     sudo .venv/bin/python -m tests.bench.lvs [--runs 5] [NAME...]
 
 Not a test: no result makes it fail. It needs a kernel with IPVS. On another one it runs in user-mode-linux, where all
 times are those of a slow machine with one processor. All real servers are addresses of the director itself, where one
-socket answers. A load is the time from exec until the kernel has the last real server. Processor time is that of the
+socket answers. A load is the time from exec until the kernel has the last real server. CPU time is that of the
 whole process tree; that of a reload ends when the daemon is at rest again.
 """
 
@@ -43,7 +43,7 @@ FAILED = ("10.128.16.0/26", "10.128.16.64/27", "10.128.16.96/30")
 """The addresses of 100 real servers that fail at once."""
 SITE_ROWS = (
     Row(name="site-start", what=f"{SITE}: start until the IPVS table is complete", unit="s", ratio=1),
-    Row(name="site-idle", what=f"{SITE}: processor time", unit="%", ratio=1),
+    Row(name="site-idle", what=f"{SITE}: CPU time", unit="%", ratio=1),
     Row(name="site-memory", what=f"{SITE}: memory (PSS)", unit="MiB", limit=100),
     Row(name="show", what=f"{SITE}: `pyvrrp show`", unit="s", limit=2),
     Row(name="show-one", what=f"{SITE}: `pyvrrp show` of one virtual server", unit="s", limit=0.5),
@@ -57,9 +57,9 @@ ROWS = (
     Row(name="load", what=f"load {SIZE} into IPVS", unit="s", ratio=1.5),
     Row(name="load-checked", what=f"load {SIZE} with `TCP_CHECK` into IPVS", unit="s", ratio=1),
     Row(name="lvs-memory", what=f"{CHECKED}: memory (PSS)", unit="MiB", limit=60),
-    Row(name="lvs-idle", what=f"{CHECKED}: processor time at rest", unit="%", limit=1),
-    Row(name="reload", what=f"{CHECKED}: processor time of a reload without a change", unit="s"),
-    Row(name="reload-server", what=f"{CHECKED}: processor time of a reload with one real server more", unit="s"),
+    Row(name="lvs-idle", what=f"{CHECKED}: CPU time at rest", unit="%", limit=1),
+    Row(name="reload", what=f"{CHECKED}: CPU time of a reload without a change", unit="s"),
+    Row(name="reload-server", what=f"{CHECKED}: CPU time of a reload with one real server more", unit="s"),
     *SITE_ROWS,
 )
 """`load` has a daemon of its own. The other rows of 1,000 virtual servers share one, and so do those of 2,500."""
@@ -71,7 +71,7 @@ QUIET = 1.0
 IDLE = 0.06
 """After so many seconds with less than this share of the processor a reload is over."""
 REST = 10.0
-"""Seconds for which the processor time at rest is measured."""
+"""Seconds for which the CPU time at rest is measured."""
 PATIENCE = 300.0
 INTERVAL = 0.1
 """Seconds between two advertisements."""
@@ -159,11 +159,11 @@ class Running:
         self.loaded = time.monotonic() - began
 
     def processor(self) -> float:
-        """Processor time of all its processes in seconds."""
+        """CPU time of all its processes in seconds."""
         return processor_time(self.director.host)
 
     def quiet(self) -> float:
-        """Wait until it is at rest. Returns the processor time until then."""
+        """Wait until it is at rest. Returns the CPU time until then."""
         deadline = time.monotonic() + PATIENCE
         while True:
             before = self.processor()
@@ -174,13 +174,13 @@ class Running:
                 raise AssertionError("it does not come to rest")
 
     def idle(self) -> float:
-        """Processor time at rest, in percent."""
+        """CPU time at rest, in percent."""
         before = self.processor()
         time.sleep(REST)
         return 100 * (self.processor() - before) / REST
 
     def reload(self, more: int) -> float:
-        """Processor time of a reload that adds this number of real servers."""
+        """CPU time of a reload that adds this number of real servers."""
         before = self.quiet()
         began = time.monotonic()
         self.daemon.reload(self.size.text(more))

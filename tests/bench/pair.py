@@ -1,6 +1,6 @@
 """What it costs that directors know each other: .venv/bin/python -m tests.bench.pair [INSTANCES] [SERVERS] [SECONDS]
 
-Two directors with `keep_connections` have INSTANCES (1,000) and SERVERS (10,000). It prints how much processor time
+Two directors with `keep_connections` have INSTANCES (1,000) and SERVERS (10,000). It prints how much CPU time
 their supervisors and the processes with the connections need: while nothing changes, and while an instance of one
 director changes its state each second. An older release in the same place shows what is new.
 """

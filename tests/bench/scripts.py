@@ -19,7 +19,7 @@ ROWS = (
 )
 SCRIPTS = [f"S{number}" for number in range(50)]
 PERIOD = 10.0
-"""Seconds over which processor time is counted."""
+"""Seconds over which CPU time is counted."""
 
 
 def cpu_share(program: str) -> float:

@@ -1,8 +1,8 @@
-"""Duration and processor time of a start, processor time of `pyvrrp show`, and memory of a daemon at rest.
+"""Duration and CPU time of a start, CPU time of `pyvrrp show`, and memory of a daemon at rest.
 
     sudo .venv/bin/python -m tests.bench.start [--runs 5] [NAME...]
 
-Not a test: no result makes it fail. The processor time of a start is that of all processes of the daemon until a second
+Not a test: no result makes it fail. The CPU time of a start is that of all processes of the daemon until a second
 after the log says that the instance is BACKUP. So work that the daemon puts off counts too.
 """
 
@@ -25,18 +25,18 @@ from tests.topology.net import Host, inside
 
 ROWS = (
     Row(name="start", what="one instance: start until the VRRP socket is open", unit="ms", ratio=4),
-    Row(name="start-cpu", what="one instance: processor time of the start", unit="ms", ratio=8),
+    Row(name="start-cpu", what="one instance: CPU time of the start", unit="ms", ratio=8),
     Row(name="memory", what="one instance: memory (PSS)", unit="MiB", limit=20),
-    Row(name="show-cpu", what="`pyvrrp show`: processor time, empty Python program = 1", unit="×", limit=8),
+    Row(name="show-cpu", what="`pyvrrp show`: CPU time, empty Python program = 1", unit="×", limit=8),
 )
 AFTER = 1.0
-"""Seconds until the processor time is read."""
+"""Seconds until the CPU time is read."""
 REST = 5.0
 """Seconds until the memory is read: parts of the daemon are loaded after the start."""
 
 
 def spent(*argv: str) -> float:
-    """Processor time of a command, in seconds."""
+    """CPU time of a command, in seconds."""
     before = resource.getrusage(resource.RUSAGE_CHILDREN)
     subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, check=True)
     after = resource.getrusage(resource.RUSAGE_CHILDREN)

@@ -1,7 +1,7 @@
 """How fast a backup takes over after the master was killed, and what a master still sends under forged packets.
 
 Several pairs of directors are on one segment, each with a virtual router of its own, and their masters are killed one
-after another. The master is always keepalived: the end of a larger process would take processor time from the backup.
+after another. The master is always keepalived: the end of a larger process would take CPU time from the backup.
 
 Times are the kernel's (packets on the bridge) and, for the address, those at which a netlink listener in the backup's
 namespace is woken. They count from the end of the master down interval.

@@ -1,4 +1,4 @@
-"""Processor time and memory of all processes on a host."""
+"""CPU time and memory of all processes on a host."""
 
 from __future__ import annotations
 
