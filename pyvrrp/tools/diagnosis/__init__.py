@@ -1,4 +1,4 @@
-"""``pyvrrp doctor`` and ``pyvrrp check``: find what keeps clients from being served, or nobody from taking over.
+"""``pyvrrp doctor`` and ``pyvrrp check``: find what keeps clients from being served, or prevents a failover.
 
 All findings are a `ConfigProblem`, and all examinations are functions from a `Case`, which has the facts.
 
@@ -6,6 +6,6 @@ All findings are a `ConfigProblem`, and all examinations are functions from a `C
 - `examinations` lists what both commands find, in the modules that it imports. `check` prints it.
 - `director`, `running` and `network` examine more for `doctor`: the machine, its daemon, and other directors.
 - `local_services` examines a service on the director, such as HAProxy; `tracked_programs` finds it.
-- `load_balancing` also judges a real server.
+- `load_balancing` also checks a real server.
 - `doctor` prints the findings. `severity` says which of `check` are only notices there.
 """

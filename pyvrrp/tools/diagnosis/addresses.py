@@ -31,9 +31,9 @@ _HOSTS: Final = ("unicast_peer", "virtual_ipaddress", "virtual_ipaddress_exclude
 
 def static_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Virtual addresses that the daemon also adds at its start."""
-    static = {_on_link(one) for one in case.config.static_ipaddress}
+    static = {_on_link(entry) for entry in case.config.static_ipaddress}
     for instance in case.instances if static else ():
-        if both := [one.address for one in instance.addresses if _on_link(one) in static]:
+        if both := [vip.address for vip in instance.addresses if _on_link(vip) in static]:
             message = f"static_ipaddress has {_names(both)}, too"
             effect = "both directors have the address at the same time"
             line = case.line(instance, "virtual_ipaddress", "virtual_ipaddress_excluded")
@@ -41,7 +41,7 @@ def static_addresses(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _on_link(address: VirtualAddress) -> tuple[Address, str]:
-    """What must be unique. Each link can have the same link-local address."""
+    """The key that must be unique. Each link can have the same link-local address."""
     return address.address, address.dev if address.address.is_link_local else ""
 
 
@@ -60,16 +60,16 @@ def missing_lengths(case: Case) -> Iterator[ConfigProblem]:
             for child in block.children:
                 address = parse_address(child.word)
                 device = child.words[child.words.index("dev") + 1] if "dev" in child.words[:-1] else instance.interface
-                found = (one for one in near.get(device, ()) if one.num_addresses > 1)
+                found = (subnet for subnet in near.get(device, ()) if subnet.num_addresses > 1)
                 if address is not None and not any(address in network for network in found):
                     alone.append((address, child.line))
             if alone:
                 address, line = alone[0]
                 host, has = f"/{address.max_prefixlen}", "has" if len(alone) == 1 else "have"
-                message = f"{_names(one for one, _ in alone)} {has} no prefix length"
+                message = f"{_names(vip for vip, _ in alone)} {has} no prefix length"
                 effect = f"{host} is used, so there is no route to its subnet through this address"
-                cure = f"write the prefix length of the subnet, or {host} if it is correct"
-                yield case.problem(line, message, effect, cure, Severity.NOTICE, word=0)
+                fix = f"write the prefix length of the subnet, or {host} if it is correct"
+                yield case.problem(line, message, effect, fix, Severity.NOTICE, word=0)
 
 
 def _names(addresses: Iterable[Address]) -> str:
@@ -82,28 +82,28 @@ def foreign_owners(case: Case) -> Iterator[ConfigProblem]:
     """Priority 255 on a host that is not the address owner."""
     held = case.host.own_addresses
     for instance in case.instances if held else ():
-        foreign = [one.address for one in instance.virtual_ipaddress if one.address not in held]
+        foreign = [vip.address for vip in instance.virtual_ipaddress if vip.address not in held]
         if instance.is_owner and foreign:
             written = any(child.word == "priority" for child in case.block(instance).children)
             name = "priority 255" if written else "state MASTER without `priority` means priority 255, which"
             are = "is not an address" if len(foreign) == 1 else "are not addresses"
             message = f"{name} is only for the address owner, but {listing(foreign)} {are} of this machine"
             effect = "the instance becomes MASTER at once, even if there is another master"
-            cure = f"{'use' if written else 'write'} a priority of at most {PRIORITY_MAX}"
+            fix = f"{'use' if written else 'write'} a priority of at most {PRIORITY_MAX}"
             line = case.line(instance, "priority" if written else "state")
-            yield case.problem(line, message, effect, cure, word=1)
+            yield case.problem(line, message, effect, fix, word=1)
 
 
 def own_as_virtual(case: Case) -> Iterator[ConfigProblem]:
     """The machine's own address among the virtual ones."""
-    for instance in (one for one in case.instances if one.own_addresses):
-        for one in instance.virtual_ipaddress + instance.virtual_ipaddress_excluded:
-            if one.address in instance.own_addresses:
-                message = f"{one.address} is this machine's own address on {one.dev}"
+    for instance in (instance for instance in case.instances if instance.own_addresses):
+        for vip in instance.virtual_ipaddress + instance.virtual_ipaddress_excluded:
+            if vip.address in instance.own_addresses:
+                message = f"{vip.address} is this machine's own address on {vip.dev}"
                 effect = "if the other director becomes master, this machine loses the address, or both have it"
-                cure = "delete it here and on the other director"
-                line = case.line_of_address(instance, one.address)
-                yield case.problem(line, message, effect, cure, word=0, check="own-address")
+                fix = "delete it here and on the other director"
+                line = case.line_of_address(instance, vip.address)
+                yield case.problem(line, message, effect, fix, word=0, check="own-address")
 
 
 def misplaced_addresses(
@@ -136,13 +136,13 @@ def wrong_interfaces(case: Case) -> Iterator[ConfigProblem]:
             if device == instance.interface and {vip.address for vip in instance.virtual_ipaddress} <= set(vips):
                 effect += f", and a director that advertises on {right} becomes master, too"
                 line = case.line(instance, "interface")
-                cure = f"write `interface {right}`. If {device} is meant for the advertisements, add `dev {right}`"
-                cure += " to the address"
+                fix = f"write `interface {right}`. If {device} is meant for the advertisements, add `dev {right}`"
+                fix += " to the address"
                 problem = case.problem(line, message, effect, word=1, check="interface-subnet")
             else:
-                line, cure = case.line_of_address(instance, vips[0]), f"write `dev {right}` after the address"
+                line, fix = case.line_of_address(instance, vips[0]), f"write `dev {right}` after the address"
                 problem = case.problem(line, message, effect, word=0, check="interface-subnet")
-            yield replace(problem, suggestion=cure)  # only this director needs it
+            yield replace(problem, suggestion=fix)  # only this director needs it
 
 
 def other_subnets(case: Case) -> Iterator[ConfigProblem]:
@@ -152,26 +152,26 @@ def other_subnets(case: Case) -> Iterator[ConfigProblem]:
         parents = {vmac.name: instance.interface for vmac in instance.vmacs}
         outside: dict[str, list[Address]] = {}
         misplaced = misplaced_addresses(case, instance, subnets)
-        for one in instance.addresses:
-            device, network = parents.get(one.dev, one.dev), one.interface.network
+        for vip in instance.addresses:
+            device, network = parents.get(vip.dev, vip.dev), vip.interface.network
             same = [net for net in subnets.get(device, ()) if net.version == network.version and net.num_addresses > 1]
-            lengths = [net.prefixlen for net in same if one.address in net]
+            lengths = [net.prefixlen for net in same if vip.address in net]
             if lengths and network.prefixlen < max(lengths):
-                message = f"the subnet of {one.address} has the prefix length {max(lengths)}, not {network.prefixlen}"
+                message = f"the subnet of {vip.address} has the prefix length {max(lengths)}, not {network.prefixlen}"
                 effect = f"a MASTER looks for all machines in {network} on {device}, and does not reach the others"
-                line = case.line_of_address(instance, one.address)
-                yield case.problem(line, message, effect, f"write {one.address}/{max(lengths)}", word=0)
-            elif one.address in misplaced:
+                line = case.line_of_address(instance, vip.address)
+                yield case.problem(line, message, effect, f"write {vip.address}/{max(lengths)}", word=0)
+            elif vip.address in misplaced:
                 continue
             elif not lengths and network.num_addresses > 1 and any(not net.is_link_local for net in same):
-                outside.setdefault(device, []).append(one.address)
+                outside.setdefault(device, []).append(vip.address)
         for device, found in outside.items():
             known = listing(dict.fromkeys(net for net in subnets[device] if net.version == found[0].version))
             are = "is" if len(found) == 1 else "are"
             message = f"{_names(found)} {are} in no subnet of {device}, which has {known}"
             effect = "other machines reach it only if a router on this network has an address in its subnet"
             line = case.line_of_address(instance, found[0])
-            yield case.problem(line, message, effect, "correct a typing error", Severity.NOTICE, word=0)
+            yield case.problem(line, message, effect, "correct a typo", Severity.NOTICE, word=0)
 
 
 def impossible_hosts(case: Case) -> Iterator[ConfigProblem]:

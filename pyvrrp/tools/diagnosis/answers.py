@@ -26,11 +26,11 @@ from pyvrrp.units import SECOND
 def judge_answers(
     case: Case, read: Callable[[], Mapping[tuple[Endpoint, Address], int]] = half_open_connections
 ) -> Iterator[ConfigProblem]:
-    """Only the real server itself can tell the cause."""
+    """The cause can only be found on the real server itself."""
     methods: dict[tuple[Endpoint | None, Address], Forwarding] = {}
     for service in case.loaded.config.virtual_servers:
-        for one in service.real_servers:
-            methods[service.key.endpoint, one.endpoint.address] = one.forwarding
+        for real_server in service.real_servers:
+            methods[service.key.endpoint, real_server.endpoint.address] = real_server.forwarding
     found: dict[tuple[Endpoint, Forwarding], dict[str, int]] = {}
     for (virtual, real), clients in read().items():
         method = methods.get((virtual, real), methods.get((None, real), Forwarding.NAT))  # None: a group or a mark
@@ -44,7 +44,7 @@ def judge_answers(
         hint = f"a real server with {method.name} needs {virtual.address} on its device lo"
         command = f"pyvrrp doctor --real-server {quote(str(virtual))} --lb-kind {method.name}"
         where = f"the {noun} {listed(servers)}"
-        yield finding("real-server-answers", message, "clients wait in vain", command, hint=hint, machine=where)
+        yield finding("real-server-answers", message, "their requests time out", command, hint=hint, machine=where)
 
 
 TRIES: Final = 2

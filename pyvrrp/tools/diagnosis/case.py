@@ -44,7 +44,7 @@ class Programs:
 
 @dataclass(slots=True)
 class Case:
-    """All facts that the examinations judge."""
+    """All facts that the examinations use."""
 
     file: str
     loaded: Loaded
@@ -55,11 +55,11 @@ class Case:
     """The configuration with the scripts that this machine cannot run."""
     programs: Programs = field(default_factory=Programs)
     status: Status | None = None
-    """What the running daemon says, if it uses this file."""
+    """The status of the running daemon, if it uses this file."""
     plan: Mapping[str, Any] | None = None
     """What a reload would change. None: no daemon runs, or this user may not ask."""
     service: Service | None = None
-    """What this machine answers for, if it is a real server."""
+    """The service that this machine provides, if it is a real server."""
     config: Config = field(init=False)
     """The configuration, with the virtual addresses that are this machine's own."""
     root: Statement = field(init=False)
@@ -70,7 +70,7 @@ class Case:
         config, host = self.loaded.config, self.host
         self.config = with_own_addresses(config, host.addresses_by_device, host.added_addresses)
         self.root = parse(self.source, Problems(self.source))
-        self._blocks = {(one.word, "".join(one.words[1:2])): one for one in reversed(self.root.children)}
+        self._blocks = {(child.word, "".join(child.words[1:2])): child for child in reversed(self.root.children)}
         servers = service_blocks(self.root, config.virtual_servers)
         self._blocks |= {("virtual_server", name): block for name, block in servers.items()}
 
@@ -85,7 +85,7 @@ class Case:
     @property
     def subnets(self) -> dict[str, list[Network]]:
         """The subnets of each device of the host, without those that only virtual addresses have."""
-        return self.host.subnets({one.address for instance in self.instances for one in instance.addresses})
+        return self.host.subnets({vip.address for instance in self.instances for vip in instance.addresses})
 
     def block(self, one: Defined, name: str = "") -> Statement:
         """The block that defines this; the root if there is none."""

@@ -16,14 +16,14 @@ from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern, split_director
 from pyvrrp.terminal import enable_colors
+from pyvrrp.tools.compare.compare import compare_all
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.compiler_format import render_problems
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose, far_servers, read_case
 from pyvrrp.tools.diagnosis.sarif import to_sarif
 
 ERROR_STATUS: Final = 1
-"""Exit status if there is an error that keepalived does not report, or a difference because of which two directors
-cannot work as a pair."""
+"""Exit status for an error that keepalived does not report, or a difference that breaks a pair of directors."""
 STRICT_STATUS: Final = 5
 """Exit status with --strict if there is a problem but the status would be 0."""
 
@@ -86,10 +86,8 @@ def against_other(path: str, others: Iterable[str], config_id: str | None = None
     """Find the differences that prevent directors from working together.
 
     The files can be written as NAME=FILE. The lines marked @NAME are then read, and not those of `config_id`.
-    If there are fatal errors, only these: what is left of a file after them has differences that are none.
+    If there are fatal errors, only they are returned: an incomplete configuration would show false differences.
     """
-    from pyvrrp.tools.compare.compare import compare_all  # needs a tenth of the time that the check takes
-
     directors = []
     fatal: list[ConfigProblem] = []
     for name, file in map(split_director, (path, *others)):

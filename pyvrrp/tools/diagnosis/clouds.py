@@ -41,9 +41,9 @@ async def _cloud(instance: VrrpInstance, case: Case) -> AsyncIterator[ConfigProb
     if not instance.unicast_peer:  # `pyvrrp check` says that this cannot work
         return
     try:
-        for one in await cloud.closed_to(instance.unicast_peer, instance.interface):
-            command, effect = one.cure or edit(case.file), "both directors become master"
-            yield finding("cloud-firewall", str(one), effect, command, hint=one.hint)
+        for refusal in await cloud.closed_to(instance.unicast_peer, instance.interface):
+            command, effect = refusal.cure or edit(case.file), "both directors become master (split brain)"
+            yield finding("cloud-firewall", str(refusal), effect, command, hint=refusal.hint)
     except CloudError as error:
         yield _problem(case, f"the firewall of the cloud is unknown: {error}", error, Severity.UNCHECKED)
 

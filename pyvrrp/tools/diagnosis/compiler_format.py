@@ -44,7 +44,7 @@ SHOWN: Final[Mapping[Severity, tuple[str, str, str]]] = {
     Severity.DEPRECATED: ("35", "deprecated spelling", "deprecated spellings"),
     Severity.NOTICE: ("34", "notice", "notices"),
 }
-"""For each severity: colour, name, and plural of the name."""
+"""For each severity: color, name, and plural of the name."""
 
 
 def render_problems(
@@ -97,7 +97,7 @@ def _headline(place: str, problem: ConfigProblem, color: bool, width: int) -> li
 def wrapped(start: str, text: str, width: int, *, indent: str | None = None) -> list[str]:
     """Break a text into lines of this width. The next lines begin below the text, or with `indent`.
 
-    What a terminal would obey is escaped: the text can have names from the configuration.
+    Control characters are escaped: the text can have names from the configuration.
     """
     return textwrap.wrap(
         printable(text),

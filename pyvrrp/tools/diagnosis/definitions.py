@@ -14,7 +14,7 @@ from pyvrrp.tools.diagnosis.case import Case
 _WORKING: Final = frozenset(
     {"vrrp_instance", "virtual_server", "bfd_instance", "static_ipaddress", "static_routes", "static_rules"}
 )
-"""Blocks with which the daemon has something to do."""
+"""Blocks that give the daemon work."""
 _TRACKS: Final = {
     **{found.defined_by: kind.value for kind, found in TRACKER_KINDS.items() if kind is not Tracker.BFD},
     "vrrp_track_file": "track_file",
@@ -33,26 +33,29 @@ def idle_files(case: Case) -> Iterator[ConfigProblem]:
         return
     if not case.loaded.statements:
         yield case.problem(case.root.line, "the file contains no configuration", effect)
-    elif case.root.children and _WORKING.isdisjoint(one.word for one in case.root.children):
+    elif case.root.children and _WORKING.isdisjoint(child.word for child in case.root.children):
         message = "the file has no vrrp_instance and no virtual_server"
         yield case.problem(case.root.children[0].line, message, effect, severity=Severity.NOTICE)
 
 
 def unused_trackers(case: Case) -> Iterator[ConfigProblem]:
-    """Also those with the name of an earlier one."""
-    defined = [one for one in case.root.children if one.word in _TRACKS and one.words[1:]]
-    inner = (one for block in case.root.children for one in _contents(block)) if defined else ()
-    tracked = {(one.word, name) for one in inner for name in (*one.words[1:2], *(line.word for line in one.children))}
+    """Unused trackers, and those with the name of an earlier one."""
+    defined = [child for child in case.root.children if child.word in _TRACKS and child.words[1:]]
+    inner = (child for block in case.root.children for child in _contents(block)) if defined else ()
+    tracked = {
+        (child.word, name) for child in inner for name in (*child.words[1:2], *(line.word for line in child.children))
+    }
     first: dict[tuple[str, str], int] = {}
-    for one in defined:
-        where, name, number = _TRACKS[one.word], one.words[1], one.line.number
+    for tracker in defined:
+        where, name, number = _TRACKS[tracker.word], tracker.words[1], tracker.line.number
         earlier = first.setdefault((where, name), number)
         if earlier != number:
-            message, effect = f"{one.word} {name} is already defined in line {earlier}", "only the first one is used"
-            yield case.problem(one.line, message, effect, "give it another name", word=1)
+            message = f"{tracker.word} {name} is already defined in line {earlier}"
+            effect = "only the first one is used"
+            yield case.problem(tracker.line, message, effect, "give it another name", word=1)
         elif (where, name) not in tracked:
-            message, cure = f"{one.word} {name} is not used", f"add it to a {where} block, or delete it"
-            yield case.problem(one.line, message, "it has no effect", cure, Severity.NOTICE, word=1)
+            message, fix = f"{tracker.word} {name} is not used", f"add it to a {where} block, or delete it"
+            yield case.problem(tracker.line, message, "it has no effect", fix, Severity.NOTICE, word=1)
 
 
 def unused_fifo_scripts(case: Case) -> Iterator[ConfigProblem]:
@@ -62,10 +65,10 @@ def unused_fifo_scripts(case: Case) -> Iterator[ConfigProblem]:
         needed = (line.word.removesuffix("_script"), users.get(line.word))
         missing = next((word for word in needed if word and not any(case.find({word}))), None)
         if missing is not None:
-            message, cure = f"{line.word} needs a {missing}", None
+            message, fix = f"{line.word} needs a {missing}", None
             if len(line.words) > 2:
-                cure = f"`{line.words[2]}` is read as a user. If it is an argument, put the whole command in quotes"
-            yield case.problem(line.line, message, "the script is not started", cure, Severity.NOTICE, word=0)
+                fix = f"`{line.words[2]}` is read as a user. If it is an argument, put the whole command in quotes"
+            yield case.problem(line.line, message, "the script is not started", fix, Severity.NOTICE, word=0)
 
 
 def _contents(block: Statement) -> Iterator[Statement]:
@@ -82,8 +85,8 @@ def joined_lines(case: Case) -> Iterator[ConfigProblem]:
             starts = [at for at, word in enumerate(line.words) if re.fullmatch(pattern, word)]
             if len(starts) > 1 and "nexthop" not in line.words:
                 message, effect = f"two {kind}s are on one line", f"the daemon adds one {kind} at most"
-                cure = f"write each {kind} on its own line"
-                yield case.problem(line.line, message, effect, cure, Severity.ERROR, word=starts[1])
+                fix = f"write each {kind} on its own line"
+                yield case.problem(line.line, message, effect, fix, Severity.ERROR, word=starts[1])
 
 
 def mail_addresses(case: Case) -> Iterator[ConfigProblem]:
@@ -91,5 +94,5 @@ def mail_addresses(case: Case) -> Iterator[ConfigProblem]:
     for line in (line for block in case.find({"notification_email"}) for line in block.children):
         at = next((at for at, word in enumerate(line.words) if word.endswith((",", ";"))), None)
         if at is not None:
-            message, cure = f"`{line.words[at]}` is not a mail address", f"delete the `{line.words[at][-1]}`"
-            yield case.problem(line.line, message, "the mail server refuses it", cure, word=at, minor=True)
+            message, fix = f"`{line.words[at]}` is not a mail address", f"delete the `{line.words[at][-1]}`"
+            yield case.problem(line.line, message, "the mail server refuses it", fix, word=at, minor=True)

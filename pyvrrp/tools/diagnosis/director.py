@@ -24,7 +24,7 @@ STRICT: Final = 1
 
 
 def interfaces(case: Case) -> Iterator[ConfigProblem]:
-    """Interfaces that VRRP needs, and that are down. The daemon sets that of `dhcp_address` up."""
+    """Interfaces that VRRP needs, and that are down. The daemon itself brings up that of `dhcp_address`."""
     uplink = find(case.loaded.config)
     uses = {use.name: use for use in reversed(case.loaded.interfaces) if use.needed}
     for name, use in uses.items():
@@ -34,24 +34,27 @@ def interfaces(case: Case) -> Iterator[ConfigProblem]:
         if not device.up:
             yield finding("interface-down", f"{name} is down", effect, f"ip link set dev {quote(name)} up")
         elif not device.carrier:
-            command, hint = f"ip -d link show dev {quote(name)}", "switch on the device at its other end or below it"
+            command, hint = f"ip -d link show dev {quote(name)}", "bring up the device at its other end or below it"
             if not device.kind:
                 command = f"ethtool --identify {quote(name)} 10"
-                hint = "check the cable and the switch port; this makes the light of the network port blink"
+                hint = "check the cable and the switch port; this blinks the LED of the network port"
             yield finding("interface-link", f"{name} has no link", effect, command, hint=hint)
 
 
 def missing_interfaces(case: Case) -> Iterator[ConfigProblem]:
-    """Each one once, with the command that writes another one instead, if only one can be meant."""
+    """Each missing interface once, with a command that replaces it if only one other interface can be meant."""
     host, named = case.host, {use.name for use in case.loaded.interfaces}
     near = {name for instance in case.instances for name in _near(instance, host)}
-    # In another network, this machine would become master beside the present one.
+    # In another network, this machine would become master beside the current one.
     free = [
-        one.name
-        for one in host.devices.values()
-        if one.up and not one.loopback and one.name not in named and (one.name in near or not case.instances)
+        device.name
+        for device in host.devices.values()
+        if device.up
+        and not device.loopback
+        and device.name not in named
+        and (device.name in near or not case.instances)
     ]
-    for problem in {one.device: one for one in reversed(case.loaded.problems) if one.device}.values():
+    for problem in {problem.device: problem for problem in reversed(case.loaded.problems) if problem.device}.values():
         use = next(use for use in case.loaded.interfaces if use.name == problem.device)
         if len(free) == 1:
             problem = replace(problem, command=machine.rename(use, free[0]), suggestion=None)
@@ -60,13 +63,13 @@ def missing_interfaces(case: Case) -> Iterator[ConfigProblem]:
 
 def _near(instance: VrrpInstance, host: Host) -> list[str]:
     """The devices in the network of the virtual addresses."""
-    virtual = [one.address for one in instance.virtual_ipaddress]
+    virtual = [vip.address for vip in instance.virtual_ipaddress]
     return [
         device.name
         for device in host.devices.values()
         if not device.loopback
         and host.find_bridge(device.name) is None
-        and any(one != held.ip and one in held.network for held in device.addresses for one in virtual)
+        and any(vip != held.ip and vip in held.network for held in device.addresses for vip in virtual)
     ]
 
 
@@ -88,7 +91,7 @@ def addresses(case: Case) -> Iterator[ConfigProblem]:
             message = f"{name} has no IPv4 address of its own"
             command = f"ip addr add ADDRESS/LENGTH dev {quote(name)}"
             hint: str | None = "write a free address of your network for ADDRESS/LENGTH"
-            use = next((one for one in case.loaded.interfaces if one.user == instance.name), None)
+            use = next((use for use in case.loaded.interfaces if use.user == instance.name), None)
             if use is not None and len(others := _near(instance, case.host)) == 1:  # such as a VLAN of this device
                 message += f", but {others[0]} has one: write `interface {others[0]}`"
                 command, hint = machine.rename(use, others[0]), None
@@ -100,23 +103,23 @@ def left_behind(case: Case) -> Iterator[ConfigProblem]:
     host = case.host
     if host.daemons or rivals(host) or any(fact.what == DAEMONS for fact in host.unread):
         return
-    for instance, one in left_addresses(case.instances, host.addresses_by_device):
-        if not _is_left(case, one):
-            message = f"{one.dev} has the VIP {one.address} already, although no pyvrrpd runs"
+    for instance, vip in left_addresses(case.instances, host.addresses_by_device):
+        if not _is_leftover(case, vip):
+            message = f"{vip.dev} has the VIP {vip.address} already, although no pyvrrpd runs"
             effect = "if it is this machine's own address, the machine loses it when pyvrrpd starts"
             hint = "if it is, choose a free address as the VIP. If another program has left it, start pyvrrpd"
-            place = case.span(case.line_of_address(instance, one.address))
+            place = case.span(case.line_of_address(instance, vip.address))
             yield finding("own-address", message, effect, edit(place.file or case.file, place.line), hint=hint)
             continue
-        message = f"{one.address} is still on {one.dev}, but no pyvrrpd runs"
+        message = f"{vip.address} is still on {vip.dev}, but no pyvrrpd runs"
         effect = "another director may have it too, and clients reach one or the other"
         hint = "or start pyvrrpd: it keeps the address only if it becomes master"
-        command = removal(one, promote=host.loses_others(one.interface, one.dev))
+        command = removal(vip, promote=host.loses_others(vip.interface, vip.dev))
         yield finding("left-address", message, effect, command, hint=hint)
 
 
-def _is_left(case: Case, vip: VirtualAddress) -> bool:
-    """Whether it is certain that a daemon has added this address, so that removing it locks nobody out."""
+def _is_leftover(case: Case, vip: VirtualAddress) -> bool:
+    """Whether a daemon has certainly added this address, so that removing it locks nobody out."""
     host = case.host
     if host.is_root and (vip.dev, vip.address) in host.added_addresses():
         return True
@@ -128,7 +131,9 @@ def _is_left(case: Case, vip: VirtualAddress) -> bool:
 def own_devices(case: Case) -> Iterator[ConfigProblem]:
     """use_vmac and use_ipvlan need a kernel module."""
     for name in sorted({vmac.kind.value for instance in case.instances for vmac in instance.vmacs}):
-        users = [one.name for one in case.instances if any(vmac.kind.value == name for vmac in one.vmacs)]
+        users = [
+            instance.name for instance in case.instances if any(vmac.kind.value == name for vmac in instance.vmacs)
+        ]
         yield from missing_module("module", name, case.host, f"{', '.join(users)} stays in FAULT")
 
 
@@ -144,7 +149,7 @@ def return_paths(case: Case) -> Iterator[ConfigProblem]:
             if route is not None and route.device not in (name, "lo"):
                 message = f"rp_filter drops advertisements on {name}, because the route to {source} uses {route.device}"
                 command = set_sysctls((f"net/ipv4/conf/{name}/rp_filter", 2))
-                yield finding("rp-filter", message, "both directors become master", command)
+                yield finding("rp-filter", message, "both directors become master (split brain)", command)
                 break
 
 

@@ -53,7 +53,7 @@ from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, w
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
 from pyvrrp.tools.diagnosis.local_services import CLIENT_ROUTE, local_services
-from pyvrrp.tools.diagnosis.network import LONGEST, NETWORK, ask, hear
+from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hear
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.programs import clock, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
@@ -62,7 +62,7 @@ from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
 from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.units import SECOND
 
-_SHORTEST: Final = 0.2
+_LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""
 _MARGIN: Final = 4
 """Lines of the screen for the command itself, the prompt after it, and the number of other findings."""
@@ -91,12 +91,14 @@ def check_director(
     source = expand_pattern(path, config_id)
     loaded = load(source)
     if start_status(loaded) is not ExitStatus.OK or not loaded.statements:
-        mistakes = [one for one in summarize(loaded.problems) if one.severity in (Severity.FATAL, Severity.ERROR)]
+        mistakes = [
+            problem for problem in summarize(loaded.problems) if problem.severity in (Severity.FATAL, Severity.ERROR)
+        ]
         if not (loaded.statements or loaded.fatal):
             mistakes = [finding("configuration", f"{path} is empty, or it is not a configuration")]
         # An error is often the cause of a fatal one, which may name no line.
-        mistakes.sort(key=lambda one: one.severity is Severity.FATAL)
-        texts = [with_command(one) if one.span.line else one for one in mistakes]
+        mistakes.sort(key=lambda problem: problem.severity is Severity.FATAL)
+        texts = [with_command(mistake) if mistake.span.line else mistake for mistake in mistakes]
         sys.stderr.write(render(texts, width=_width(sys.stderr)))
         return UNUSABLE
     place = netns if netns is not None else loaded.config.global_defs.net_namespace
@@ -112,14 +114,15 @@ def check_director(
             unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
         found = [*diagnose(case, (*DAEMON, *MACHINE)), *_of_file(case)]  # meanwhile, the network answers
         if neighborhood is not None:
-            wanted = min(LONGEST, 2.5 * max(SECOND, *(one.advert_int for one in case.instances)) / SECOND)
+            interval = max(SECOND, *(instance.advert_int for instance in case.instances))
+            wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
             seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
             with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
-                heard = hear(case, neighborhood, max(_SHORTEST, seconds))
+                heard = hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
             case.host = replace(case.host, heard=heard)
         found = [*diagnose(case, NETWORK), *found, *unchecked(unread, f"pyvrrp doctor {quote(path)}")]
         yield from found
-        if status is not None and all(_LABELS[one.severity] != PROBLEM for one in found):
+        if status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
             yield from unexplained(status)
 
     return _report(examine(), place, goal=_served(loaded.config), successor=successor(status), json_output=json_output)
@@ -141,11 +144,11 @@ def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, 
 
 
 def _of_file(case: Case) -> Iterator[ConfigProblem]:
-    """What `pyvrrp check` says. `missing_interfaces` adds commands to what it says of these."""
-    found = [replace(one, minor=is_minor(one)) for one in case.loaded.problems]
-    found = [one for one in (*found, *diagnose(case, EXAMINATIONS)) if not (one.harmless or one.device)]
-    for one in map(with_command, summarize(found)):
-        yield replace(one, severity=Severity.NOTICE) if one.minor else one
+    """The findings of `pyvrrp check`, except missing interfaces: `missing_interfaces` reports them with commands."""
+    found = [replace(problem, minor=is_minor(problem)) for problem in case.loaded.problems]
+    found = [problem for problem in (*found, *diagnose(case, EXAMINATIONS)) if not (problem.harmless or problem.device)]
+    for problem in map(with_command, summarize(found)):
+        yield replace(problem, severity=Severity.NOTICE) if problem.minor else problem
 
 
 def running_config(netns: str | None) -> str | None:
@@ -189,7 +192,7 @@ def parse_service(text: str, lb_kind: str | None) -> Service:
 
 def _served(config: Config) -> str:
     """The virtual addresses of a director, or else its virtual servers."""
-    addresses = [str(one.address) for instance in config.vrrp_instances for one in instance.addresses]
+    addresses = [str(vip.address) for instance in config.vrrp_instances for vip in instance.addresses]
     return listed(addresses or [service_name(server) for server in config.virtual_servers])
 
 
@@ -209,7 +212,8 @@ def _report(
     except KernelError as error:
         print(f"pyvrrp doctor: {error}", file=sys.stderr)  # noqa: T201
         return UNUSABLE
-    return _print(found if first else [inside(one, netns) for one in found], goal, successor, json_output=json_output)
+    adapted = found if first else [inside(problem, netns) for problem in found]
+    return _print(adapted, goal, successor, json_output=json_output)
 
 
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
@@ -238,8 +242,8 @@ def _progress(text: str) -> Iterator[None]:
 
 def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, *, json_output: bool) -> int:
     order = list(_LABELS.values())
-    findings = sorted(findings, key=lambda one: order.index(_LABELS[one.severity]))
-    status = WRONG if any(_LABELS[one.severity] != NOTICE for one in findings) else 0
+    findings = sorted(findings, key=lambda problem: order.index(_LABELS[problem.severity]))
+    status = WRONG if any(_LABELS[problem.severity] != NOTICE for problem in findings) else 0
     if json_output:
         sys.stdout.write(to_json(findings, status))
         return status
@@ -250,22 +254,22 @@ def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | 
 
 
 def _width(file: TextIO) -> int | None:
-    """The columns of a terminal; None if it is none."""
+    """The width of the terminal; None if the stream is not a terminal."""
     return shutil.get_terminal_size().columns if file.isatty() else None
 
 
 def to_json(findings: Iterable[ConfigProblem], status: int) -> str:
     rows = [
         {
-            "check": one.check,
-            "severity": _LABELS[one.severity],
-            "message": one.message,
-            "effect": one.effect or None,
-            "hint": one.suggestion,
-            "command": one.command,
-            "machine": one.machine or None,
+            "check": problem.check,
+            "severity": _LABELS[problem.severity],
+            "message": problem.message,
+            "effect": problem.effect or None,
+            "hint": problem.suggestion,
+            "command": problem.command,
+            "machine": problem.machine or None,
         }
-        for one in findings
+        for problem in findings
     ]
     return json.dumps({"findings": rows, "status": status}) + "\n"
 
@@ -283,30 +287,31 @@ def render(
     who would take them over.
 
     Without `width` no line is wrapped; commands never are, so that they can be copied. `height`: lines of the screen.
-    What has no room there is counted, because it would push the worst out of sight.
+    Findings that do not fit are only counted, so that the worst stay visible.
     """
     room = UNLIMITED if width is None else width
-    lines, labels = wrapped("", _answer(findings, goal, successor), room), [_LABELS[one.severity] for one in findings]
-    for number, (label, one) in enumerate(zip(labels, findings, strict=True)):
+    lines = wrapped("", _answer(findings, goal, successor), room)
+    labels = [_LABELS[problem.severity] for problem in findings]
+    for number, (label, problem) in enumerate(zip(labels, findings, strict=True)):
         start = f"{label}: "
-        text = f"{one.message}: {one.effect}" if one.effect else one.message
+        text = f"{problem.message}: {problem.effect}" if problem.effect else problem.message
         first, *rest = wrapped(start, text, room, indent="    ")
         block = ["", "Advice, which can wait:"] if label == NOTICE and NOTICE not in labels[:number] else []
-        block += ["", paint(start, _COLORS[label], color) + first.removeprefix(start), *rest, *_cure(one, room)]
+        block += ["", paint(start, _COLORS[label], color) + first.removeprefix(start), *rest]
+        block += _fix_lines(problem, room)
         if height is not None and number and len(lines) + len(block) > height - _MARGIN:
             return "\n".join([*lines, "", f"# {len(findings) - number} more: add `| less` to the command", ""])
         lines += block
     return "\n".join([*lines, ""])
 
 
-def _cure(one: ConfigProblem, room: int) -> Iterator[str]:
-    """The hint and the command. All that is printed can be copied to this machine: what is for another one is a
-    comment."""
-    command = printable(one.command)
-    if one.suggestion:
-        yield from wrapped("# ", one.suggestion, room, indent="# ")
-    if command and one.machine:
-        yield from wrapped("# ", f"run this on {one.machine}:", room, indent="# ")
+def _fix_lines(problem: ConfigProblem, room: int) -> Iterator[str]:
+    """The hint and the command. All output is safe to paste here: a command for another machine is a comment."""
+    command = printable(problem.command)
+    if problem.suggestion:
+        yield from wrapped("# ", problem.suggestion, room, indent="# ")
+    if command and problem.machine:
+        yield from wrapped("# ", f"run this on {problem.machine}:", room, indent="# ")
         yield f"#   {command}"
     elif command:
         yield command
@@ -324,7 +329,7 @@ def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor |
 
 
 def _readiness(findings: Sequence[ConfigProblem], goal: str) -> str:
-    counts = Counter(_LABELS[one.severity] for one in findings)
+    counts = Counter(_LABELS[problem.severity] for problem in findings)
     number = counts[PROBLEM]
     if number:
         return f"{number} problems must be corrected." if number > 1 else "One problem must be corrected."

@@ -21,8 +21,8 @@ def config(path: str, *, show_secrets: bool = False, origins: bool = False, conf
     loaded = load(source)
     if not source.places:  # no file was read
         for problem in loaded.fatal:
-            cure = f"; {problem.suggestion}" if problem.suggestion else ""
-            sys.stderr.write(f"pyvrrp config: {problem.message}{cure}\n")
+            fix = f"; {problem.suggestion}" if problem.suggestion else ""
+            sys.stderr.write(f"pyvrrp config: {problem.message}{fix}\n")
         return check_status(loaded.problems)  # the file cannot be read
     text = render(source, show_secrets=show_secrets, origins=origins)
     if not show_secrets:

@@ -1,4 +1,4 @@
-"""What a configuration file and this machine tell at once, for `pyvrrp check` and `pyvrrp doctor`.
+"""The quick examinations of a configuration file and this machine, for `pyvrrp check` and `pyvrrp doctor`.
 
 An examination gets all facts, a `Case`, and yields what is wrong. To add one, write a function, and name it in
 EXAMINATIONS here, or in those of `tools.diagnosis.doctor` if it needs more time or facts than `pyvrrp check` has.
@@ -73,7 +73,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
 
 
 def read_case(path: str, source: Source, loaded: Loaded, *, entered: bool = False) -> Case:
-    """Add what this machine says about a configuration: about its interfaces, scripts, key files and hosts.
+    """Add the problems of a configuration on this machine: its interfaces, scripts, key files and hosts.
 
     `entered`: this process is in the network namespace that the configuration is for.
     """
@@ -93,8 +93,8 @@ def diagnose(case: Case, examinations: Iterable[Examination]) -> Iterator[Config
 
 
 def far_servers(case: Case) -> Iterator[ConfigProblem]:
-    """`pyvrrp check` may run on another machine than the director, which may have another way to the real servers."""
-    return (replace(one, severity=Severity.NOTICE) for one in routes(case))
+    """`pyvrrp check` may run on another machine than the director, which may have other routes to the real servers."""
+    return (replace(problem, severity=Severity.NOTICE) for problem in routes(case))
 
 
 _TEXT_MAX: Final = 256 * 1024
@@ -102,7 +102,7 @@ _TEXT_MAX: Final = 256 * 1024
 
 
 def _programs() -> Programs:
-    """Those of this machine."""
+    """The programs and scripts of this machine."""
     places = {"process": which("keepalived") or "", "unit": KEEPALIVED_UNIT, "init": KEEPALIVED_INIT}
     other = tuple(kind for kind, path in places.items() if not leads_to_pyvrrp(path))
     return Programs(find=which, read=cache(_script_text), unlike_keepalived=other)  # many checks can use one script

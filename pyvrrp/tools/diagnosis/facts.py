@@ -1,4 +1,4 @@
-"""The facts about a host and its configuration that `pyvrrp doctor` judges, and what it finds."""
+"""The facts about a host and its configuration that `pyvrrp doctor` examines, and what it finds."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ _WITH_PORTS: Final = frozenset({"bridge", "bond", "team", _OPEN_VSWITCH})
 class Device:
     name: str
     up: bool = True
-    """Switched on (`ip link set … up`)."""
+    """Administratively up (`ip link set … up`)."""
     carrier: bool = True
     """False: no cable, or the switch port is off."""
     loopback: bool = False
@@ -46,13 +46,13 @@ class Device:
 
     @property
     def is_asked(self) -> bool:
-        """Whether neighbors can ask for the addresses of the device."""
+        """Whether the device answers ARP and neighbor solicitations."""
         return self.arp and not self.loopback
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Route:
-    """The way to one address."""
+    """The route to one address."""
 
     device: str
     gateway: Address | None = None
@@ -107,7 +107,7 @@ class Listener:
     device: str = ""
     """The only device on which it receives; empty: all."""
     is_stuck: bool = False
-    """Its queue of new connections is full, or a signal has stopped all its programs."""
+    """Its accept queue is full, or a signal has stopped all its processes."""
     owners: tuple[Process, ...] = ()
 
     def accepts(self, address: Address) -> bool:
@@ -162,7 +162,7 @@ class Unread:
     what: str
     reason: str
     command: str
-    """Shows the cause or removes it."""
+    """A command that shows the cause or fixes it."""
 
 
 class Module(Enum):
@@ -184,9 +184,9 @@ class Host:
 
     devices: Mapping[str, Device] = field(default_factory=dict)
     sysctls: Mapping[str, int] = field(default_factory=dict)
-    """Kernel settings by their path below /proc/sys."""
+    """Sysctls by their path below /proc/sys."""
     routes: Mapping[Address, Route | None] = field(default_factory=dict)
-    """The way to each address that the configuration names; None if there is none."""
+    """The route to each address that the configuration names; None if there is none."""
     default_routes: frozenset[int] = frozenset({4, 6})
     """IP versions that have a default route."""
     gateways: frozenset[int] = frozenset()
@@ -203,7 +203,7 @@ class Host:
     routing_daemon: bool = True
     """BIRD or FRR runs."""
     synchronised: bool | None = None
-    """Whether the clock follows a time server."""
+    """Whether the clock is synchronized with a time server."""
     processes: tuple[Process, ...] = ()
     """Other VRRP programs, and conntrackd."""
     programs: tuple[Process, ...] = ()
@@ -251,7 +251,7 @@ class Host:
     @property
     def has_routes(self) -> bool:
         """False: this machine is not connected, such as a container in which files are only checked."""
-        return not self.devices or any(one.addresses and not one.loopback for one in self.devices.values())
+        return not self.devices or any(device.addresses and not device.loopback for device in self.devices.values())
 
     @property
     def addresses_by_device(self) -> dict[str, list[Address]]:
@@ -279,10 +279,12 @@ class Host:
         if top.kind != _OPEN_VSWITCH:
             return top.name
         # All its ports belong to one device without addresses. Those of its bridges have the same kind.
-        return next((one.name for one in self.devices.values() if one.kind == top.kind and one.addresses), top.name)
+        return next(
+            (other.name for other in self.devices.values() if other.kind == top.kind and other.addresses), top.name
+        )
 
     def effective(self, name: str, device: str) -> int:
-        """The value of an IPv4 setting that counts for a device: the higher one of `all` and its own."""
+        """The effective value of an IPv4 sysctl for a device: the higher one of `all` and its own."""
         return max(self.sysctls.get(f"net/ipv4/conf/{scope}/{name}", 0) for scope in ("all", device))
 
 
@@ -302,7 +304,7 @@ NOWHERE: Final = Span("", 0)
 
 @dataclass(frozen=True, slots=True)
 class Service:
-    """What a real server has to answer for."""
+    """The service that a real server must provide."""
 
     address: Address
     port: int | None = None

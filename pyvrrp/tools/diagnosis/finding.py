@@ -1,4 +1,4 @@
-"""Make a finding, with the command that corrects it."""
+"""Create a finding, with the command that fixes it."""
 
 from __future__ import annotations
 
@@ -13,26 +13,26 @@ from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, NOWHERE, Host, Module, Unre
 
 SYSCTL_FILE: Final = "/etc/sysctl.d/60-pyvrrp.conf"
 _KEEP: Final = f" | tee -a {SYSCTL_FILE}"
-"""Keeps settings for the next boot."""
+"""Makes settings persistent."""
 _OF_NAMESPACES: Final = frozenset({"ethtool", "ip", "ip6tables", "iptables", "nft", "ping", "pyvrrp", "ss", "sysctl"})
 """Programs that read or change one network namespace."""
 MODULE_HINT: Final = "if it fails, install the distribution's full kernel package and reboot"
 _EDITOR: Final = "${EDITOR:-vi} "
 _INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ")
-"""How commands begin that correct nothing."""
+"""Prefixes of commands that only inspect."""
 _COMMANDS: Final = ("chgrp ", "chmod ", "chown ", "modprobe ", "pyvrrp install ", "sed ", "sysctl ", "useradd ")
-"""How suggestions begin that are commands."""
+"""Prefixes of suggestions that are commands."""
 _LOST: Final = {
     r"ip (-\S+ )*(addr(ess)?|link|route) (add|change|del|flush|replace|set) ": "change the settings of the network too",
     r"(ip6?tables(-\w+)?|nft '?(add|insert)) ": "add the rule to the files of your firewall too",
 }
-"""Commands whose effect ends at the next boot, and what makes it last."""
+"""Commands whose effect does not survive a reboot, and how to make it persistent."""
 
 
 def lasting(command: str) -> str | None:
-    """How the effect of a command survives a reboot. None if it does so without help."""
+    """How to make the effect of a command persistent. None if it already is."""
     parts = command.split(" && ")
-    found = next((cure for pattern, cure in _LOST.items() if any(re.match(pattern, part) for part in parts)), None)
+    found = next((fix for pattern, fix in _LOST.items() if any(re.match(pattern, part) for part in parts)), None)
     return None if found is None else f"this lasts until the next boot: {found}"
 
 
@@ -63,7 +63,7 @@ def with_command(problem: ConfigProblem) -> ConfigProblem:
 
 
 def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
-    """The same for a network namespace other than the host's first: its settings cannot be kept for the next boot.
+    """The same for a network namespace other than the host's first: its settings cannot be made persistent.
 
     `namespace`: its name, if the shell of the user is not in it.
     """
@@ -84,7 +84,7 @@ def missing_module(check: str, name: str, host: Host, effect: str) -> Iterator[C
 
 
 def set_sysctls(*settings: tuple[str, int | str]) -> str:
-    """The command that changes kernel settings now and for the next boot. A setting is its path below /proc/sys."""
+    """The command that sets sysctls now and persistently. A setting is its path below /proc/sys."""
     words = join(f"{_dotted(path)}={value}" for path, value in settings)
     return f"sysctl -w {words}{_KEEP}"
 
@@ -118,11 +118,11 @@ def unchecked(facts: Iterable[Unread], again: str) -> Iterator[ConfigProblem]:
 
 
 def merged(findings: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
-    """Yield each finding once: two with the same cure and check are one."""
+    """Yield each finding once: two with the same fix and check are one."""
     seen = set()
-    for one in findings:
-        is_same = one.command and not one.command.startswith((_EDITOR, *_INSPECTING))
-        key = (one.check, one.command if is_same else one.message)
+    for problem in findings:
+        is_same = problem.command and not problem.command.startswith((_EDITOR, *_INSPECTING))
+        key = (problem.check, problem.command if is_same else problem.message)
         if key not in seen:
             seen.add(key)
-            yield one
+            yield problem

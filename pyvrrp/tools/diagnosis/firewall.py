@@ -26,11 +26,11 @@ HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
     "forward": ("ingress", "prerouting", "forward", "postrouting"),
     "output": ("output", "postrouting"),
 }
-"""The places where the kernel calls chains, by the direction of a packet."""
+"""The netfilter hooks, by the direction of a packet."""
 TCP_FLAGS: Final = {"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128}
 _CLIENT_PORT: Final = 54321
 _DEPTH: Final = 16
-"""Jumps that are followed, as in the kernel."""
+"""Maximum depth of jumps, as in the kernel."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,13 +55,17 @@ class Rule:
     @property
     def names_service(self) -> bool:
         """Whether it is only for a protocol or port."""
-        return any(one.key in ("protocol", "dport") for one in self.conditions)
+        return any(condition.key in ("protocol", "dport") for condition in self.conditions)
 
     @property
     def is_for_one_sender(self) -> bool:
         """Whether it accepts all packets of single addresses, such as an administrator's."""
-        senders = (one for one in self.conditions if one.key == _SENDER or (one.key == "saddr" and not one.negated))
-        one_each = any(all(map(_is_single, one.wanted)) for one in senders)
+        senders = (
+            condition
+            for condition in self.conditions
+            if condition.key == _SENDER or (condition.key == "saddr" and not condition.negated)
+        )
+        one_each = any(all(map(_is_single, sender.wanted)) for sender in senders)
         return self.verdict == "accept" and one_each and not self.names_service
 
     @property
@@ -79,7 +83,7 @@ class Chain:
     tool: str
     """The program that manages it: `nft`, `iptables`, `iptables-legacy` or `iptables-nft`."""
     hook: str = ""
-    """Where the kernel calls it, `nat postrouting` for one that translates; empty for chains that others jump to."""
+    """Its hook, `nat postrouting` for a NAT chain; empty for chains that others jump to."""
     priority: int = 0
     policy: str = "accept"
     rules: tuple[Rule, ...] = ()
@@ -89,11 +93,13 @@ class Chain:
 class Firewall:
     chains: tuple[Chain, ...] = ()
     sets_marks: bool = False
-    """Rules give marks to packets. Otherwise a packet has none."""
+    """Rules set packet marks. Otherwise a packet has none."""
 
     def translates(self, packet: Mapping[str, Value], ways: Collection[str] = ("masquerade", "snat")) -> bool:
         """Whether the packet may get another source address, as all do that go to the Internet."""
-        called = (one for one in self.chains if one.hook == "nat postrouting" and one.family in _families(packet))
+        called = (
+            chain for chain in self.chains if chain.hook == "nat postrouting" and chain.family in _families(packet)
+        )
         return any(set(ways) & self._outcomes(chain, packet, 0, everybody=False) for chain in called)
 
     def redirects(self, packet: Mapping[str, Value]) -> bool:
@@ -176,7 +182,7 @@ def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:
 
 
 def _families(packet: Mapping[str, Value]) -> tuple[str, ...]:
-    """Those of the chains that see the packet."""
+    """The families of the chains that see the packet."""
     return "inet", "netdev", "ip" if packet["family"] == "ipv4" else "ip6"
 
 

@@ -55,7 +55,7 @@ OTHERS: Final = ("keepalived", "ucarp", "heartbeat", "vrrpd", CONNTRACKD)
 UNITS: Final = (*OTHERS, "pyvrrp")
 """The names of their services, and of ours."""
 _TIME_ERROR: Final = 5
-"""adjtimex(2) returns it while the clock is not synchronised with a time server."""
+"""adjtimex(2) returns it while the clock is not synchronized with a time server."""
 _BY_ROUTER: Final = 9
 """The kernel has the route from a router advertisement (RTPROT_RA)."""
 _PATH: Final = "/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin"
@@ -66,16 +66,16 @@ _PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
 _SETTINGS_FOLDERS: Final = {"postgres": "postgresql", "mysqld": "mysql", "mariadbd": "mysql", "redis-server": "redis"}
 _UNUSED_FILES: Final = r"-available/|~$|\.(bak|old|orig|dpkg-\w+|rpm\w+|disabled|pem|key)$"
 _SETTINGS_MAX: Final = 500
-_SETTINGS_SIZE: Final = 1 << 20
+_SETTINGS_MAX_CHARACTERS: Final = 1 << 20
 """Limits for the configuration of a service: number of files, and characters of each."""
 _SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
 """In the rules of iptables and nftables."""
-_SECONDS: Final = 20
-"""Time limit for programs that list rules."""
+_TIMEOUT_SECONDS: Final = 20
+"""Timeout for programs that list rules."""
 
 
 class UnreadableError(Exception):
-    """A fact cannot be read. `command` shows the cause or removes it."""
+    """A fact cannot be read. `command` shows the cause or fixes it."""
 
     def __init__(self, reason: str, command: str) -> None:
         super().__init__(reason)
@@ -83,7 +83,7 @@ class UnreadableError(Exception):
 
 
 def gather() -> Host:
-    """Collect the facts about the present network namespace. KernelError."""
+    """Collect the facts about the current network namespace. KernelError."""
     unread: list[Unread] = []
 
     def ask(what: str, question: Callable[[], T]) -> T | None:
@@ -114,7 +114,7 @@ def gather() -> Host:
         modules=Asked(_module),
         firewall=ask(FIREWALL, _firewall),
         routing_daemon=find_routing_daemon(own_namespace()) is not None,
-        synchronised=ask("the clock", _synchronised),
+        synchronised=ask("the clock", _is_clock_synchronized),
         processes=tuple(_processes()),
         dhcp_clients=tuple(_dhcp_clients(network.devices)),
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
@@ -160,9 +160,9 @@ def _run(program: str, *arguments: str) -> str | None:
         return None
     command = " ".join([program, *arguments])
     try:
-        done = subprocess.run([path, *arguments], capture_output=True, text=True, timeout=_SECONDS, check=False)
+        done = subprocess.run([path, *arguments], capture_output=True, text=True, timeout=_TIMEOUT_SECONDS, check=False)
     except subprocess.TimeoutExpired:
-        raise UnreadableError(f"{program} does not end", command) from None
+        raise UnreadableError(f"{program} timed out", command) from None
     if done.returncode:
         if os.geteuid():
             raise PermissionError(errno.EPERM, "not permitted")
@@ -210,7 +210,7 @@ def _has_legacy_tables(program: str) -> bool:
         return False
 
 
-def _synchronised() -> bool:
+def _is_clock_synchronized() -> bool:
     state = ctypes.CDLL(None, use_errno=True).adjtimex(ctypes.create_string_buffer(1024))
     if state < 0:
         raise UnreadableError(os.strerror(ctypes.get_errno()), "timedatectl")
@@ -218,7 +218,7 @@ def _synchronised() -> bool:
 
 
 def in_first_namespace() -> bool:
-    """Whether this is the network namespace of the host. Without root it is taken to be."""
+    """Whether this is the network namespace of the host. Without root, this is assumed."""
     try:
         return os.stat("/proc/1/ns/net").st_ino == own_namespace()
     except OSError:
@@ -228,7 +228,7 @@ def in_first_namespace() -> bool:
 def has_director() -> bool:
     """Whether a program runs here that adds virtual addresses."""
     try:
-        return bool(_daemons()) or any(one.name not in (CONNTRACKD, KUBE_PROXY) for one in _processes())
+        return bool(_daemons()) or any(process.name not in (CONNTRACKD, KUBE_PROXY) for process in _processes())
     except (PermissionError, UnreadableError):  # a pyvrrpd that does not answer this user
         return True
 
@@ -245,7 +245,7 @@ def _daemons() -> list[Daemon]:
                 continue
             if status.daemon.net_namespace_id != here:
                 continue
-            routers = frozenset((one.interface, one.virtual_router_id) for one in status.instances)
+            routers = frozenset((instance.interface, instance.virtual_router_id) for instance in status.instances)
             found.append(
                 Daemon(
                     pid=status.daemon.pid,
@@ -281,10 +281,10 @@ def _processes() -> Iterator[Process]:
 
 def _programs() -> Iterator[Process]:
     for pid in process_ids():
-        with suppress(OSError):  # it has ended
+        with suppress(OSError):  # it has exited
             name, (state, *_) = _stat(Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape"))
             command = os.fsdecode(process_command(pid) or b"")
-            if command and pid != os.getpid():  # zombies and threads of the kernel have none
+            if command and pid != os.getpid():  # zombies and kernel threads have none
                 yield Process(name=name, pid=pid, unit=_service_of(pid), command=command, is_stopped=state == "T")
 
 
@@ -299,7 +299,7 @@ def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
     """The programs with these names in this network namespace: process id, that of the parent, and name."""
     here = own_namespace()
     for entry in filter(str.isdecimal, os.listdir("/proc")):
-        with suppress(OSError):  # it has ended
+        with suppress(OSError):  # it has exited
             name, (state, parent, *_) = _stat(Path("/proc", entry, "stat").read_text(errors="surrogateescape"))
             if name not in names or state == "Z":
                 continue
@@ -309,7 +309,7 @@ def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
 
 def _dhcp_clients(devices: Collection[str]) -> Iterator[DhcpClient]:
     for pid, _, name in _running(DHCP_CLIENTS):
-        with suppress(OSError):  # it has ended
+        with suppress(OSError):  # it has exited
             words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").replace("\0", " ").split()
             # A client for IPv6 alone may run beside `dhcp_address`. dhcpcd shows its IP versions in its title.
             if "[ip4]" in words or {"-6", "--ipv6only", "[ip6]"}.isdisjoint(words):
@@ -360,7 +360,7 @@ def _systemctl(*arguments: str) -> str:
     if systemctl is not None:
         with suppress(subprocess.TimeoutExpired):
             command = [systemctl, *arguments]
-            return subprocess.run(command, capture_output=True, text=True, timeout=_SECONDS, check=False).stdout
+            return subprocess.run(command, capture_output=True, text=True, timeout=_TIMEOUT_SECONDS, check=False).stdout
     return ""
 
 
@@ -392,7 +392,7 @@ def _settings(program: str) -> dict[str, str]:
     texts = {}
     for path in islice(used, _SETTINGS_MAX):
         with suppress(OSError), path.open(errors="replace") as file:
-            texts[str(path)] = file.read(_SETTINGS_SIZE)
+            texts[str(path)] = file.read(_SETTINGS_MAX_CHARACTERS)
     return texts
 
 

@@ -1,4 +1,4 @@
-"""Judges what `dhcp_address` needs on a director, and what disturbs it."""
+"""Checks what `dhcp_address` needs on a director, and what interferes with it."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ _HYPERVISOR: Final = (
 
 def find(config: Config) -> DhcpAddress | None:
     """The first one counts."""
-    found = (one.options.dhcp_address for one in config.vrrp_instances if one.options is not None)
-    return next((one for one in found if one is not None), None)
+    found = (instance.options.dhcp_address for instance in config.vrrp_instances if instance.options is not None)
+    return next((dhcp for dhcp in found if dhcp is not None), None)
 
 
 def internet(case: Case) -> Iterator[ConfigProblem]:
@@ -37,7 +37,7 @@ def internet(case: Case) -> Iterator[ConfigProblem]:
     host, name = case.host, wanted.interface
     device = host.devices.get(name)
     if device is None:
-        present = listed(sorted(one.name for one in host.devices.values() if not one.loopback))
+        present = listed(sorted(device.name for device in host.devices.values() if not device.loopback))
         hint = f"this machine has {present}"
         yield finding("dhcp-address", f"there is no interface {name}", _NO_INTERNET, edit(case.file), hint=hint)
     else:
@@ -46,7 +46,7 @@ def internet(case: Case) -> Iterator[ConfigProblem]:
     yield from _firewall(wanted, case)
     found = None if case.status is None else case.status.internet
     if found is not None and found.is_here and found.problem and found.router is not None:
-        command, hint = f"ping -c 3 -I {quote(found.device)} {found.router}", "look at the modem and its line"
+        command, hint = f"ping -c 3 -I {quote(found.device)} {found.router}", "check the modem and its line"
         yield finding("dhcp-address", found.problem, _NO_INTERNET, command, hint=hint)
 
 
@@ -77,7 +77,7 @@ def _clients(device: Device, host: Host) -> Iterator[ConfigProblem]:
             hint = f"remove {name} from its settings, such as /etc/network/interfaces{f'; {end}' if end else ''}"
             severity = Severity.WARNING if client.devices else Severity.NOTICE
             yield finding("dhcp-address", message, effect, f"kill {client.pid}", severity, hint)
-    if any(one.device == name for one in host.networkd):
+    if any(managed.device == name for managed in host.networkd):
         drop_in = write_file(
             "/etc/systemd/network/00-pyvrrp.network", "[Match]", f"Name={name}", "[Link]", "Unmanaged=yes"
         )
@@ -99,8 +99,12 @@ def _firewall(wanted: DhcpAddress, case: Case) -> Iterator[ConfigProblem]:
     if host.firewall is None:
         return
     device = _device(wanted, host.firewall)
-    instance = next(one for one in case.instances if one.options is not None and one.options.dhcp_address == wanted)
-    inside = tuple(dict.fromkeys(one.interface.network for one in instance.addresses if one.interface.version == 4))
+    instance = next(
+        instance
+        for instance in case.instances
+        if instance.options is not None and instance.options.dhcp_address == wanted
+    )
+    inside = tuple(dict.fromkeys(vip.interface.network for vip in instance.addresses if vip.interface.version == 4))
     packet: dict[str, Value] = {"family": "ipv4", "state": "new", "iifname": instance.interface, "oifname": device}
     if inside:
         packet["saddr"] = inside
@@ -118,8 +122,8 @@ def _firewall(wanted: DhcpAddress, case: Case) -> Iterator[ConfigProblem]:
 
 def _device(wanted: DhcpAddress, firewall: Firewall) -> str:
     """The device that will have the address: that of earlier releases, if rules name it."""
-    conditions = (one for chain in firewall.chains for rule in chain.rules for one in rule.conditions)
-    is_named = any(wanted.former_device in one.wanted for one in conditions)
+    conditions = (condition for chain in firewall.chains for rule in chain.rules for condition in rule.conditions)
+    is_named = any(wanted.former_device in condition.wanted for condition in conditions)
     return wanted.former_device if is_named else wanted.interface
 
 

@@ -1,4 +1,4 @@
-"""Judges what load balancing needs on a director."""
+"""Checks what load balancing needs on a director."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ def forwarding(case: Case) -> Iterator[ConfigProblem]:
     settings = case.host.sysctls
     for version in (4, 6):
         scopes = {
-            _scope(case, one.endpoint.address)
-            for one in case.real_servers
-            if one.forwarding is Forwarding.NAT and one.endpoint.address.version == version
+            _scope(case, real.endpoint.address)
+            for real in case.real_servers
+            if real.forwarding is Forwarding.NAT and real.endpoint.address.version == version
         }
         off = sorted(scope for scope in scopes if settings.get(f"net/ipv{version}/conf/{scope}/forwarding") == 0)
         if not off:
@@ -93,7 +93,7 @@ def ipvs(case: Case) -> Iterator[ConfigProblem]:
 
 def kube_proxy(case: Case) -> Iterator[ConfigProblem]:
     """It shares the table of IPVS with the daemon."""
-    if case.config.virtual_servers and any(one.name == KUBE_PROXY for one in case.host.processes):
+    if case.config.virtual_servers and any(process.name == KUBE_PROXY for process in case.host.processes):
         is_sure = KUBE_DEVICE in case.host.devices
         message = f"kube-proxy runs{'' if is_sure else ', perhaps in IPVS mode'}"
         effect = "it removes the virtual servers every few seconds"
@@ -119,24 +119,24 @@ def connection_sync(case: Case) -> Iterator[ConfigProblem]:
 
 
 def keeps_connections(config: Config) -> bool:
-    return any(one.options is not None and one.options.keep_connections for one in config.vrrp_instances)
+    return any(instance.options is not None and instance.options.keep_connections for instance in config.vrrp_instances)
 
 
 def _copies(case: Case) -> Iterator[ConfigProblem]:
-    """What keep_connections needs, and what disturbs it."""
+    """What keep_connections needs, and what interferes with it."""
     host, effect = case.host, "connections break at a failover"
     yield from missing_module("keep-connections", CONNTRACK, host, effect)
-    if any(one.name == CONNTRACKD for one in host.processes) or f"{CONNTRACKD}.service" in host.enabled_units:
+    if any(process.name == CONNTRACKD for process in host.processes) or f"{CONNTRACKD}.service" in host.enabled_units:
         message = "conntrackd copies the same connections as keep_connections"
         command = f"systemctl disable --now {CONNTRACKD}"
         yield finding("keep-connections", message, "one overwrites what the other has copied", command)
-    devices = {one.interface for one in case.instances}
-    inside = tuple(one for name in devices for one in case.subnets.get(name, ()) if one.version == 4)
+    devices = {instance.interface for instance in case.instances}
+    inside = tuple(subnet for name in devices for subnet in case.subnets.get(name, ()) if subnet.version == 4)
     if host.firewall is None or not inside or find(case.config) is not None:  # the provider's address moves, too
         return
     packet: dict[str, Value] = {"family": "ipv4", "saddr": inside}
     if any(host.firewall.translates({**packet, "oifname": name}, ("masquerade",)) for name in devices):
-        message = "the firewall masquerades connections: they have the own address of this machine"
+        message = "the firewall masquerades connections: they use this machine's own address"
         hint = "write `snat to` and a virtual address instead of `masquerade`"
         command = "nft -a list ruleset | grep -i masquerade"
         yield finding("keep-connections", message, "they break at a failover", command, Severity.NOTICE, hint)

@@ -45,48 +45,52 @@ def foreign_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Addresses of another machine, from which the file was copied."""
     bare = {device.name for device in case.host.devices.values() if not device.addresses}
     held, named = case.host.own_addresses, set()
-    for one in own_addresses(case.loaded.config) if held else ():
-        peers = () if one.sender is None else one.sender.unicast_peer
-        may_be_invented = one.sender is not None and not peers and one.sender.interface in bare
-        if one.address in held or may_be_invented:
+    for required in own_addresses(case.loaded.config) if held else ():
+        peers = () if required.sender is None else required.sender.unicast_peer
+        may_be_invented = required.sender is not None and not peers and required.sender.interface in bare
+        if required.address in held or may_be_invented:
             continue
         usable = [
-            own for own in held if own.version == one.address.version and not (own.is_loopback or own.is_link_local)
+            own
+            for own in held
+            if own.version == required.address.version and not (own.is_loopback or own.is_link_local)
         ]
-        cure = f"write an address of this machine: {listing(sorted(usable))}" if 0 < len(usable) <= 4 else None
+        fix = f"write an address of this machine: {listing(sorted(usable))}" if 0 < len(usable) <= 4 else None
         if ours := [peer for peer in peers if peer in held]:
-            cure = f"this is written for the other director: write {ours[0]} here, and {one.address} in unicast_peer"
+            fix = (
+                f"this is written for the other director: write {ours[0]} here, and {required.address} in unicast_peer"
+            )
         message, place = (
-            f"no interface of this machine has {one.address} ({one.keyword} of {one.user})",
-            _place(case, one),
+            f"no interface of this machine has {required.address} ({required.keyword} of {required.user})",
+            _place(case, required),
         )
-        named.add(one.user)
-        yield finding("foreign-address", message, one.effect, edit(case.file, place.line), hint=cure, place=place)
+        named.add(required.user)
+        yield finding("foreign-address", message, required.effect, edit(case.file, place.line), hint=fix, place=place)
     for instance in case.instances:
         if instance.unicast_peer and held.issuperset(instance.unicast_peer) and instance.name not in named:
             message = f"{instance.name} has only this machine as unicast_peer: {listing(instance.unicast_peer)}"
-            effect = "the other director hears nothing, and both become master"
-            cure, place = "write the address of the other director", case.place(instance, "unicast_peer")
-            yield finding("foreign-address", message, effect, edit(case.file, place.line), hint=cure, place=place)
+            effect = "the other director receives no advertisements, and both become master (split brain)"
+            fix, place = "write the address of the other director", case.place(instance, "unicast_peer")
+            yield finding("foreign-address", message, effect, edit(case.file, place.line), hint=fix, place=place)
 
 
-def _place(case: Case, one: OwnAddress) -> Span:
+def _place(case: Case, own: OwnAddress) -> Span:
     """The word with the address."""
     blocks = case.root.children
-    named = [block for block in blocks if block.words[1:2] == [one.user.removeprefix("a route of ")]]
-    found = next((found for block in (*named, *blocks) for found in _places(block, one)), (case.root.line, None))
+    named = [block for block in blocks if block.words[1:2] == [own.user.removeprefix("a route of ")]]
+    found = next((found for block in (*named, *blocks) for found in _places(block, own)), (case.root.line, None))
     return case.span(*found)
 
 
-def _places(block: Statement, one: OwnAddress) -> Iterator[tuple[Line, int | None]]:
+def _places(block: Statement, own: OwnAddress) -> Iterator[tuple[Line, int | None]]:
     """The lines with the address in a block, and the number of its word."""
     for child in block.children:
-        if one.keyword in child.words or (one.keyword.endswith("_src_ip") and child.word.endswith("_src_ip")):
+        if own.keyword in child.words or (own.keyword.endswith("_src_ip") and child.word.endswith("_src_ip")):
             for at, word in enumerate(child.words):
                 endpoint = parse_endpoint(word)
-                if one.address in (read_host(word)[0], endpoint.address if isinstance(endpoint, Endpoint) else None):
+                if own.address in (read_host(word)[0], endpoint.address if isinstance(endpoint, Endpoint) else None):
                     yield child.line, at
-        yield from _places(child, one)
+        yield from _places(child, own)
 
 
 class OwnAddress(NamedTuple):
@@ -104,9 +108,9 @@ class OwnAddress(NamedTuple):
 
 def own_addresses(config: Config) -> Iterator[OwnAddress]:
     """All such addresses of a configuration, except those that the daemon itself adds."""
-    added = {one.address for instance in config.vrrp_instances for one in instance.addresses}
-    added |= {one.address for one in config.static_ipaddress}
-    added |= {one.interface.ip for server in config.virtual_servers for one in server.announce}
+    added = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+    added |= {static.address for static in config.static_ipaddress}
+    added |= {announced.interface.ip for server in config.virtual_servers for announced in server.announce}
     vmacs = (vmac for instance in config.vrrp_instances for vmac in instance.vmacs)
     added |= {vmac.address.ip for vmac in vmacs if vmac.address is not None}
     for address, *others in _named(config):
@@ -116,13 +120,18 @@ def own_addresses(config: Config) -> Iterator[OwnAddress]:
 
 def _named(config: Config) -> Iterator[tuple[Any, ...]]:
     """The fields of `OwnAddress`. The address is None if the keyword is missing."""
-    for one in config.vrrp_instances:
-        keyword, effect = "mcast_src_ip", f"{one.name} advertises from another address"
-        if one.unicast_peer:
-            keyword, effect = "unicast_src_ip", f"{one.name} stays in FAULT"
-        yield one.mcast_src_ip, keyword, one.name, effect, one
-        for route in one.virtual_routes:
-            yield route.src, "src", f"a route of {one.name}", f"{one.name} cannot add the route to {route.destination}"
+    for instance in config.vrrp_instances:
+        keyword, effect = "mcast_src_ip", f"{instance.name} advertises from another address"
+        if instance.unicast_peer:
+            keyword, effect = "unicast_src_ip", f"{instance.name} stays in FAULT"
+        yield instance.mcast_src_ip, keyword, instance.name, effect, instance
+        for route in instance.virtual_routes:
+            yield (
+                route.src,
+                "src",
+                f"a route of {instance.name}",
+                f"{instance.name} cannot add the route to {route.destination}",
+            )
     for route in config.static_routes:
         yield route.src, "src", "a static route", f"the daemon cannot add the route to {route.destination}"
     if config.global_defs.metrics_address is not None:

@@ -34,7 +34,7 @@ class Managers:
             if file is not None and link.get("ADMIN_STATE") in _CONFIGURED:
                 files = [file, *self._named(f"systemd/network/{Path(file).name}.d")]
                 keep = self._settings(files).get("Network", "KeepConfiguration", fallback="") or ""
-                ours = next((one for one in files if keep and one.endswith("/pyvrrp.conf")), "")
+                ours = next((path for path in files if keep and path.endswith("/pyvrrp.conf")), "")
                 found.append(ManagedDevice(device=name, network_file=file, keep_configuration=keep, former_advice=ours))
         return tuple(found)
 
@@ -70,11 +70,11 @@ class Managers:
         for path in (self._root / "sys/class/net").glob("*/ifindex"):
             try:
                 yield path.parent.name, path.read_text().strip()
-            except OSError:  # it has gone
+            except OSError:  # it was removed
                 continue
 
     def _named(self, directory: str) -> list[str]:
-        """The *.conf files of a directory that exists at several places, in the order in which they count."""
+        """The *.conf files of a directory that exists at several places, in the order of precedence, lowest first."""
         found: dict[str, str] = {}
         for place in reversed(_DIRECTORIES):
             for path in (self._root / place / directory).glob("*.conf"):
@@ -82,7 +82,7 @@ class Managers:
         return [found[key] for key in sorted(found)]
 
     def _settings(self, files: list[str]) -> ConfigParser:
-        """The settings of several files, of which later ones count."""
+        """The settings of several files, of which later ones take precedence."""
         settings = ConfigParser(interpolation=None, strict=False, allow_no_value=True, delimiters=("=",))
         for file in files:
             with suppress(ParsingError):

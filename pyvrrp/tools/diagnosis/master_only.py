@@ -30,16 +30,16 @@ _STOPS: Final = (
     r"\b(?:killall|pkill)\s+(?:-(?!0)\S+\s+)*([\w.-]+)",
 )
 """Commands that stop a service. The group is its name, or the name of the script."""
-_NEAR: Final = 1000
-"""So many characters after such a command can start the service again."""
+_RESTART_WINDOW: Final = 1000
+"""This many characters after such a command are searched for a command that starts the service again."""
 
 
 def master_only(case: Case) -> Iterator[ConfigProblem]:
     """Trackers that need a virtual address, a service that a backup stops, or another director."""
     config, read = case.written or case.config, case.programs.read
     scripts = {use.user.rpartition(" of ")[2]: use for use in case.loaded.scripts if use.kind is ScriptKind.TRACK}
-    names = {(Tracker.PROCESS, one.name): one.process[0] for one in config.track_processes}
-    names |= {(Tracker.UNIT, one.name): one.unit for one in config.track_units}
+    names = {(Tracker.PROCESS, process.name): process.process[0] for process in config.track_processes}
+    names |= {(Tracker.UNIT, unit.name): unit.unit for unit in config.track_units}
     for instance in config.vrrp_instances:
         stopped = _stopped(instance, read)
         for kind, tracked in instance.tracked:
@@ -52,25 +52,25 @@ def master_only(case: Case) -> Iterator[ConfigProblem]:
             effect = f"a director that is not MASTER is in FAULT, so nobody can become MASTER of {instance.name}"
             if tracked.weight:
                 effect = f"each backup has a priority that is lower by {abs(tracked.weight)}, and may not take over"
-            own = [one.address for one in instance.addresses]
+            own = [vip.address for vip in instance.addresses]
             if use is not None and (address := _needed_address(text, own)) is not None:
                 reason = f"looks for {address}, which only the MASTER of {instance.name} has"
-                cure = "check the service itself, not the address"
+                fix = "check the service itself, not the address"
             elif (name := _mentioned(stopped, text)) is not None:
                 reason = f"needs `{name}`, which {stopped[name]} of {instance.name} stops"
-                cure = f"let `{name}` run on all directors, or do not track it"
+                fix = f"let `{name}` run on all directors, or do not track it"
                 if stopped[name] == "notify_fault":
                     if tracked.weight:
                         continue  # notify_backup may start it again
                     effect = f"after a fault, this director stays in FAULT until somebody starts `{name}`"
             elif use and not tracked.weight and (address := _needed_address(text, instance.unicast_peer)) is not None:
                 reason, effect = f"needs {address}, another director", GIVES_UP
-                cure = "ask a router instead: a backup notices without it that the master fails"
+                fix = "ask a router instead: a backup notices without it that the master fails"
             else:
                 continue
             keyword = TRACKER_KINDS[kind].defined_by
             place = case.span(case.block(keyword, tracked.name).line, 1) if use is None else use.span
-            yield ConfigProblem(place, Severity.WARNING, f"{keyword} {tracked.name} {reason}", effect, cure)
+            yield ConfigProblem(place, Severity.WARNING, f"{keyword} {tracked.name} {reason}", effect, fix)
 
 
 def _everything(words: tuple[str, ...], read: ReadText) -> Iterator[str]:
@@ -85,10 +85,10 @@ def _needed_address(text: str, addresses: Iterable[Address]) -> Address | None:
         return None
     for name, value in re.findall(_VARIABLE, text):
         text = re.sub(rf"\${name}\b|\$\{{{name}\}}", value, text)
-    for one in addresses:
-        address, port = re.escape(str(one)), r"(?::\d+\b)?" if one.version == 4 else ""
+    for vip in addresses:
+        address, port = re.escape(str(vip)), r"(?::\d+\b)?" if vip.version == 4 else ""
         if re.search(rf"\b{_CLIENTS}\b[^\n;]*(?<![\w.:]){address}{port}(?![\w:]|\.\d)", text) is not None:
-            return one
+            return vip
     return None
 
 
@@ -101,7 +101,7 @@ def _stopped(instance: VrrpInstance, read: ReadText) -> Mapping[str, str]:
             commands = without_comments(text)
             for match in (match for pattern in _STOPS for match in re.finditer(pattern, commands)):
                 name = re.split(r"[.@]", match[1])[0]
-                after = re.split(r";;|\bel(?:se|if)\b", commands[match.end() : match.end() + _NEAR])[0]
+                after = re.split(r";;|\bel(?:se|if)\b", commands[match.end() : match.end() + _RESTART_WINDOW])[0]
                 again = re.escape(name)
                 if re.search(rf"{again}\S* +(?:re)?start\b|\b(?:re)?start +\S*{again}", after) is None:
                     found.setdefault(name, word)
@@ -109,4 +109,4 @@ def _stopped(instance: VrrpInstance, read: ReadText) -> Mapping[str, str]:
 
 
 def _mentioned(names: Iterable[str], text: str) -> str | None:
-    return next((one for one in names if re.search(rf"(?<![a-zA-Z0-9]){re.escape(one)}(?![a-zA-Z0-9])", text)), None)
+    return next((name for name in names if re.search(rf"(?<![a-zA-Z0-9]){re.escape(name)}(?![a-zA-Z0-9])", text)), None)

@@ -30,8 +30,8 @@ from pyvrrp.wire.frames import is_virtual_mac
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination
 
-LONGEST: Final = 10.0
-"""Seconds to listen, unless chosen by the user."""
+LISTEN_MAX_SECONDS: Final = 10.0
+"""Maximum time to listen, unless the user sets it."""
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
 """Words in the name or command of a script that asks for the role of a database."""
@@ -40,16 +40,20 @@ _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|c
 def ask(case: Case) -> Neighborhood:
     """Ask the network who has the virtual addresses. What arrives meanwhile is for `hear`. KernelError."""
     devices = {device.name for device in case.host.devices.values() if device.up and device.carrier}
-    own = (one for one in case.instances if one.cloud is None and one.interface in devices)  # others hear no master
-    return Neighborhood({place for one in own for place in _places(one) if place[0] in devices})
+    own = (
+        instance for instance in case.instances if instance.cloud is None and instance.interface in devices
+    )  # others hear no master
+    return Neighborhood({place for instance in own for place in _places(instance) if place[0] in devices})
 
 
 def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
-    """Collect what the network says in this time: longer if an address has an answer, but no master was heard."""
+    """Listen for this time, and longer if an address has an answer, but no master was heard."""
     heard, validator = Heard(has_listened=True, answers=neighborhood.answers), Validator(case.loaded.config)
-    interval = 1.5 * max(one.advert_int for one in case.instances) / SECOND  # in this time, each master advertises
+    interval = (
+        1.5 * max(instance.advert_int for instance in case.instances) / SECOND
+    )  # in this time, each master advertises
     with closing(neighborhood):
-        for time in (seconds, min(LONGEST, interval) - seconds):
+        for time in (seconds, min(LISTEN_MAX_SECONDS, interval) - seconds):
             for at, device, advert in neighborhood.adverts(max(0, time)):
                 heard.used.add(advert.virtual_router_id)
                 name, refusal = validator.check(at, device, advert)
@@ -57,7 +61,10 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                     sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
                     sender.adverts += 1
                     sender.refusal, sender.addresses = refusal, advert.addresses
-            if all(heard.senders.get(one.name) or not _taken(heard, one) for one in case.instances):
+            if all(
+                heard.senders.get(instance.name) or not _addresses_in_use(heard, instance)
+                for instance in case.instances
+            ):
                 break
     return heard
 
@@ -65,7 +72,7 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
 def _places(instance: VrrpInstance) -> list[Place]:
     """The addresses of an instance, each with the interface on which the network knows it."""
     parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
-    return [(parents.get(one.dev, one.dev), one.address) for one in instance.addresses]
+    return [(parents.get(vip.dev, vip.dev), vip.address) for vip in instance.addresses]
 
 
 def other_masters(case: Case) -> Iterator[ConfigProblem]:
@@ -73,7 +80,7 @@ def other_masters(case: Case) -> Iterator[ConfigProblem]:
     for instance in case.instances:
         masters = []
         for source, sender in case.host.heard.senders.get(instance.name, {}).items():
-            if sender.addresses and not {one.address for one in instance.virtual_ipaddress} & set(sender.addresses):
+            if sender.addresses and not {vip.address for vip in instance.virtual_ipaddress} & set(sender.addresses):
                 yield _no_common_address(case, instance, source, sender.addresses)
             elif sender.refusal is not None:
                 yield _refused(case, instance, source, sender.refusal)
@@ -93,7 +100,7 @@ def _refused(case: Case, instance: VrrpInstance, source: Address, refusal: str) 
     if refusal.startswith(Reason.HMAC_STALE):
         command, hint = "timedatectl set-ntp true", f"{refusal}. Run this on {source} too"
     message = f"the advertisements of {source} for {instance.name} are refused"
-    return finding("other-master", message, "both directors become master", command, hint=hint)
+    return finding("other-master", message, "both directors become master (split brain)", command, hint=hint)
 
 
 def _other_addresses(
@@ -103,7 +110,7 @@ def _other_addresses(
     device = case.host.devices.get(instance.interface)
     ours = () if device is None else addresses_that_fit(instance, device.mtu)
     others = () if case.status is None else case.status.other_directors or ()
-    is_compared = any(one.address == str(source) and one.differences for one in others)
+    is_compared = any(director.address == str(source) and director.differences for director in others)
     if not (ours and theirs) or set(ours) == set(theirs) or is_compared:
         return
     sides = {"here": set(ours).difference(theirs), "there": set(theirs).difference(ours)}
@@ -116,8 +123,8 @@ def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> I
     is_master = _is_master(case, instance)
     if not others or len(others) + is_master < 2:
         return
-    blocked = [found for one in others if (found := blocked_director(instance, one, case.host)) is not None]
-    unlisted = [one for one in others if instance.unicast_peer and one not in instance.unicast_peer]
+    blocked = [found for sender in others if (found := blocked_director(instance, sender, case.host)) is not None]
+    unlisted = [sender for sender in others if instance.unicast_peer and sender not in instance.unicast_peer]
     names = listed([*(["this machine"] if is_master else []), *map(str, sorted(others))])
     hint = "they do not receive each other's advertisements: run this on the other one too"
     command = f"pyvrrp doctor {quote(case.file)}"
@@ -125,18 +132,18 @@ def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> I
         hint = f"{unlisted[0]} is not in unicast_peer here, so it gets no advertisements: add it, and reload"
         command = edit(case.file)
     elif blocked:
-        known = " ".join(one.command for one in firewall(case))
-        yield from (one for one in blocked if one.command not in known)
+        known = " ".join(problem.command for problem in firewall(case))
+        yield from (problem for problem in blocked if problem.command not in known)
         return
     yield finding("two-masters", f"{instance.name} has several masters: {names}", _BOTH, command, hint=hint)
 
 
 def _is_master(case: Case, instance: VrrpInstance) -> bool:
-    """Whether this machine is. The address on another device, such as lo, does not make it one."""
-    states = {} if case.status is None else {one.name: one.state for one in case.status.instances}
+    """Whether this machine is master. The address on another device, such as lo, does not make it one."""
+    states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
     held = case.host.addresses_by_device
     return states.get(instance.name, "MASTER") == "MASTER" and any(
-        one.address in held.get(one.dev, ()) for one in instance.addresses
+        vip.address in held.get(vip.dev, ()) for vip in instance.addresses
     )
 
 
@@ -147,21 +154,21 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     for instance in case.instances:
         if instance.interface in dict(misplaced_addresses(case, instance, subnets).values()):
             continue  # `wrong_interfaces` names the cause
-        name, cure = instance.name, "allow IP protocol 112 (VRRP) in the switch, hypervisor or security group"
+        name, fix = instance.name, "allow IP protocol 112 (VRRP) in the switch, hypervisor or security group"
         command = f"pyvrrp sniff {quote(instance.interface)}"
         if not instance.unicast_peer:
-            cure, command = f"{cure}, or write unicast_peer on both directors", edit(case.file)
+            fix, command = f"{fix}, or write unicast_peer on both directors", edit(case.file)
         if name in unheard:
             message = f"{name} has several masters: this machine and {unheard[name]}"
-            hint = f"the network of {instance.interface} drops their advertisements: {cure}"
+            hint = f"the network of {instance.interface} drops their advertisements: {fix}"
             hint += ". Run pyvrrp doctor on the other director first: it may use the wrong interface"
             yield finding("two-masters", message, _BOTH, command, hint=hint)
             continue
-        for (device, address), mac in _taken(case.host.heard, instance).items():
+        for (device, address), mac in _addresses_in_use(case.host.heard, instance).items():
             message = f"another machine has {address}, an address of {name}: its MAC address is {mac_text(mac)}"
-            hint = f"it is a director, and the network drops its advertisements: {cure}"
+            hint = f"it is a director, and the network drops its advertisements: {fix}"
             if not is_virtual_mac(mac):
-                hint = f"if it is the other director, the network drops VRRP: {cure}"
+                hint = f"if it is the other director, the network drops VRRP: {fix}"
                 if _has_direct_servers(case, address):
                     hint += f". If it is a real server, run pyvrrp doctor --real-server {address} there"
                 hint += ". This shows its other addresses"
@@ -169,8 +176,8 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
             yield finding("address-in-use", message, _BOTH, command, hint=hint)
 
 
-def _taken(heard: Heard, instance: VrrpInstance) -> dict[Place, bytes]:
-    """The addresses of an instance that a machine has that is not its master, and the MAC address of this machine."""
+def _addresses_in_use(heard: Heard, instance: VrrpInstance) -> dict[Place, bytes]:
+    """The instance's addresses that a machine other than its master holds, with that machine's MAC address."""
     masters = {sender.mac for sender in heard.senders.get(instance.name, {}).values()}
     found = {place: heard.answers[place] for place in _places(instance) if place in heard.answers}
     return {
@@ -194,9 +201,9 @@ def _no_common_address(
     case: Case, instance: VrrpInstance, source: Address, theirs: Collection[Address]
 ) -> ConfigProblem:
     """The sender is the other director with a wrong address here or there, or it belongs to another cluster."""
-    own, number = [one.address for one in instance.virtual_ipaddress], instance.virtual_router_id
+    own, number = [vip.address for vip in instance.virtual_ipaddress], instance.virtual_router_id
     is_partner = _is_partner(case, source)
-    if not is_partner and not any(_is_typo(str(one), str(other)) for one in own for other in theirs):
+    if not is_partner and not any(_is_typo(str(vip), str(other)) for vip in own for other in theirs):
         return _other_cluster(case, instance, source)
     message = f"virtual_ipaddress of {instance.name} differs from that of {source}"
     message += f": {listed(map(str, own))} here, {listed(map(str, theirs))} there"
@@ -206,7 +213,7 @@ def _no_common_address(
             f". If {source} belongs to another cluster, replace virtual_router_id {number} on both directors instead"
         )
     command = edit(case.file, case.span(case.line(instance, "virtual_ipaddress")).line)
-    return finding("other-master", message, "both directors become master", command, hint=hint)
+    return finding("other-master", message, "both directors become master (split brain)", command, hint=hint)
 
 
 def _is_partner(case: Case, source: Address) -> bool:
@@ -214,29 +221,33 @@ def _is_partner(case: Case, source: Address) -> bool:
     connected = () if case.status is None else case.status.other_directors or ()
     senders = (found[source] for found in case.host.heard.senders.values() if source in found)
     return (
-        any(source in one.unicast_peer for one in case.instances)
-        or any(one.is_there and one.address == str(source) for one in connected)
-        or any(one.refusal is None for one in senders)
+        any(source in instance.unicast_peer for instance in case.instances)
+        or any(director.is_there and director.address == str(source) for director in connected)
+        or any(sender.refusal is None for sender in senders)
     )
 
 
-def _is_typo(one: str, other: str) -> bool:
+def _is_typo(first: str, other: str) -> bool:
     """Whether the texts differ in one character, or in the order of two adjacent ones."""
-    while one and one[:1] == other[:1]:
-        one, other = one[1:], other[1:]
-    return one[1:] in (other, other[1:]) or one == other[1:] or one == other[1::-1] + other[2:]
+    while first and first[:1] == other[:1]:
+        first, other = first[1:], other[1:]
+    return first[1:] in (other, other[1:]) or first == other[1:] or first == other[1::-1] + other[2:]
 
 
 def _other_cluster(case: Case, instance: VrrpInstance, source: Address) -> ConfigProblem:
     number = instance.virtual_router_id
     message = f"another cluster uses virtual router id {number} on {instance.interface}: {source}"
     effect = "one of the two stays without a master, or the directors refuse each other's advertisements"
-    taken = case.host.heard.used | {one.virtual_router_id for one in case.instances}
-    free = [one for one in range(1, 256) if one not in taken]
+    taken = case.host.heard.used | {candidate.virtual_router_id for candidate in case.instances}
+    free = [vrid for vrid in range(1, 256) if vrid not in taken]
     # The other clusters get the same advice. So that all choose different ids, their addresses decide.
-    ours = _first({one.address for one in instance.virtual_ipaddress})
-    others = {_first(one.addresses) for one in case.host.heard.senders[instance.name].values() if one.addresses}
-    rank = sum(one < ours for one in others)
+    ours = _first({vip.address for vip in instance.virtual_ipaddress})
+    others = {
+        _first(advertiser.addresses)
+        for advertiser in case.host.heard.senders[instance.name].values()
+        if advertiser.addresses
+    }
+    rank = sum(address < ours for address in others)
     if rank >= len(free):
         return finding("other-master", message, effect, edit(case.file), hint="all ids are in use: use another network")
     script = rf"s/^\(\s*virtual_router_id\s\+\){number}\b/\1{free[rank]}/"
@@ -247,16 +258,16 @@ def _other_cluster(case: Case, instance: VrrpInstance, source: Address) -> Confi
 
 def role_checks(case: Case) -> set[str]:
     """The scripts that seem to ask a database whether it is the primary, so that they fail on each replica."""
-    return {one.name for one in case.config.vrrp_scripts if re.search(_ROLE, f"{one.name} {one.script}")}
+    return {script.name for script in case.config.vrrp_scripts if re.search(_ROLE, f"{script.name} {script.script}")}
 
 
 def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
     """A replica in FAULT is healthy only if another director is master."""
     roles, heard = role_checks(case), case.host.heard
-    for one in case.status.instances if case.status is not None and heard.has_listened else ():
-        failed = [tracker.name for tracker in one.failed_trackers if tracker.name in roles]
-        if one.state == "FAULT" and failed and not heard.senders.get(one.name):
-            message = f"no director is master of {one.name}: {failed[0]} fails here, and no other one advertises"
+    for instance in case.status.instances if case.status is not None and heard.has_listened else ():
+        failed = [tracker.name for tracker in instance.failed_trackers if tracker.name in roles]
+        if instance.state == "FAULT" and failed and not heard.senders.get(instance.name):
+            message = f"no director is master of {instance.name}: {failed[0]} fails here, and no other one advertises"
             command, hint = f"pyvrrp show {quote(failed[0])}", "run this on the other director too"
             yield finding("no-master", message, "clients are not served", command, hint=hint)
 
@@ -276,4 +287,4 @@ def differing_settings(message: str, file: str) -> ConfigProblem:
 
 def _first(addresses: Iterable[Address]) -> tuple[int, int]:
     """The lowest address, in a form that can be compared with those of the other IP version."""
-    return min((one.version, int(one)) for one in addresses)
+    return min((address.version, int(address)) for address in addresses)

@@ -20,7 +20,7 @@ from pyvrrp.tools.diagnosis.firewall import (
 )
 
 ICMPV6_TYPES: Final = {"mld-listener-query": 130, "nd-neighbor-solicit": 135}
-"""Those of the packets that `openings` names. Others keep their names, which equal no number."""
+"""The protocols of the packets that `openings` names. Others keep their names, which equal no number."""
 _FAMILY4: Final = Condition("family", ("ipv4",))
 _FAMILY6: Final = Condition("family", ("ipv6",))
 _FIELDS: Final[dict[tuple[str, str], tuple[str, tuple[Condition, ...]]]] = {
@@ -84,41 +84,42 @@ def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> li
     """The chains that filter packets. `without`: family, table and name of base chains that iptables has listed."""
     objects = json.loads(text)["nftables"]
     sets = {
-        (one["family"], one["table"], one["name"]): _elements(one.get("elem", []))
+        (table_set["family"], table_set["table"], table_set["name"]): _elements(table_set.get("elem", []))
         for entry in objects
         for kind in ("set", "map")
-        if (one := entry.get(kind))
+        if (table_set := entry.get(kind))
     }
     chains = Chains()
     tables = (entry["table"] for entry in objects if "table" in entry)
     dormant = {(table["family"], table["name"]) for table in tables if "dormant" in table.get("flags", ())}
     for entry in objects:
-        if one := entry.get("chain"):
-            key = (*_place(one), one["name"])
-            if one.get("hook") == "ingress":  # it sees the packets of its own devices only
-                devices = _values("iifname", one.get("dev"), {})
+        if chain := entry.get("chain"):
+            key = (*_place(chain), chain["name"])
+            if chain.get("hook") == "ingress":  # it sees the packets of its own devices only
+                devices = _values("iifname", chain.get("dev"), {})
                 others = Condition("iifname", devices, negated=True) if devices else Condition(_SENDER)
                 chains.add_rule(*key, Rule((others,), "accept" if devices else "unknown"))
-            if not ("hook" in one and key in without) and _place(one) not in dormant:
+            if not ("hook" in chain and key in without) and _place(chain) not in dormant:
                 chains.add(
                     Chain(
-                        family=one["family"],
-                        table=one["table"],
-                        name=one["name"],
+                        family=chain["family"],
+                        table=chain["table"],
+                        name=chain["name"],
                         tool="nft",
-                        hook="nat " * (one.get("type") == "nat") + one.get("hook", ""),
-                        priority=one.get("prio", 0),
-                        policy=one.get("policy", "accept"),
+                        hook="nat " * (chain.get("type") == "nat") + chain.get("hook", ""),
+                        priority=chain.get("prio", 0),
+                        policy=chain.get("policy", "accept"),
                     )
                 )
-        elif one := entry.get("rule"):
-            for rule in _rules(one["expr"], {key[2]: value for key, value in sets.items() if key[:2] == _place(one)}):
-                chains.add_rule(one["family"], one["table"], one["chain"], rule)
+        elif listed := entry.get("rule"):
+            own_sets = {key[2]: value for key, value in sets.items() if key[:2] == _place(listed)}
+            for rule in _rules(listed["expr"], own_sets):
+                chains.add_rule(listed["family"], listed["table"], listed["chain"], rule)
     return list(chains.all())
 
 
-def _place(one: dict[str, Any]) -> tuple[str, str]:
-    return one["family"], one["table"]
+def _place(item: dict[str, Any]) -> tuple[str, str]:
+    return item["family"], item["table"]
 
 
 def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Iterator[Rule]:
@@ -264,11 +265,11 @@ def _values(key: str | None, right: Any, sets: dict[str, list[Any]]) -> tuple[Wa
         right = [right]
     items = right if isinstance(right, list) else [right]
     found = [_value(key, item) for item in items]
-    return None if None in found else tuple(one for one in found if one is not None)
+    return None if None in found else tuple(value for value in found if value is not None)
 
 
 def _bits(item: Any) -> int | None:
-    """The number that flags of TCP, or numbers, make together."""
+    """The bitwise OR of TCP flags or numbers."""
     if isinstance(item, dict):
         item = item.get("|")
     if not isinstance(item, list):

@@ -1,4 +1,4 @@
-"""Judges whether the firewall of a director drops packets that its configuration needs."""
+"""Checks whether the firewall of a director drops packets that its configuration needs."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
     host, found = case.host, dict[tuple[str, Severity], dict[str, tuple[str, str]]]()
     if host.firewall is None:
         return
-    virtual = [one.interface for instance in case.instances for one in instance.addresses]
+    virtual = [vip.interface for instance in case.instances for vip in instance.addresses]
     unreadable: set[str] = set()
     for opening in openings(case.config):
         packet = opening.packet
@@ -107,7 +107,11 @@ def blocked_director(instance: VrrpInstance, source: Address, host: Host) -> Con
 
 def _networks(addresses: Iterable[Interface], family: str) -> tuple[Network, ...]:
     """The networks in which neighbors can be."""
-    found = (one.network for one in addresses if f"ipv{one.version}" == family and one.network.num_addresses > 2)
+    found = (
+        address.network
+        for address in addresses
+        if f"ipv{address.version}" == family and address.network.num_addresses > 2
+    )
     return tuple(dict.fromkeys(found))
 
 
@@ -148,7 +152,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     there = {"oifname": instance.advert_dev} if instance.advert_dev else {}
     name = "VRRP advertisements with AH" if signed else "VRRP advertisements"
     packet = _packet(version, protocol, state="new", **here)
-    received = Opening(name, "both directors become master", "input", packet, instance.interface)
+    received = Opening(name, "both directors become master (split brain)", "input", packet, instance.interface)
     sent = replace(received, direction="output", what=f"{name} of this machine")
     if instance.unicast_peer:
         for peer in instance.unicast_peer:
@@ -190,7 +194,7 @@ def _copies(instance: VrrpInstance) -> Iterator[Opening]:
 
 def _clients(virtual: VirtualServer) -> Iterator[Opening]:
     protocol = virtual.key.protocol
-    is_direct = any(one.forwarding is not Forwarding.NAT for one in virtual.real_servers)
+    is_direct = any(real.forwarding is not Forwarding.NAT for real in virtual.real_servers)
     for endpoint in (key.endpoint for key in virtual.services()):
         if protocol is not None and endpoint is not None and endpoint.port:
             address, port = endpoint.address, endpoint.port
@@ -209,11 +213,11 @@ def _clients(virtual: VirtualServer) -> Iterator[Opening]:
             yield Opening("answers to health checks", effect, "input", answer)
             if real.forwarding is Forwarding.NAT:
                 what, effect = f"answers from {real.endpoint} to clients", "clients get no answers from the real server"
-                yield Opening(what, effect, "forward", {key: one for key, one in answer.items() if key != "state"})
+                yield Opening(what, effect, "forward", {key: value for key, value in answer.items() if key != "state"})
 
 
 def zone(command: str) -> str | None:
-    """What to know about a command of firewalld."""
+    """The hint for a firewalld command."""
     is_for_default = command.startswith("firewall-cmd")
     return "if the interface is not in the default zone, add --zone=ZONE after --permanent" if is_for_default else None
 

@@ -21,13 +21,13 @@ from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
 _SINGLE_LOOKUPS: Final = 200
-"""Each lookup takes a millisecond, but listing the routes of a BGP router takes far longer than so many."""
+"""Each lookup takes a millisecond, but listing the routes of a BGP router takes far longer than this many lookups."""
 K = TypeVar("K")
 V = TypeVar("V")
 
 
 class Asked(dict[K, V]):
-    """Values that are read when an examination asks for them, because nobody knows before which ones it needs."""
+    """Values that are read on demand, because the examinations do not declare which ones they need."""
 
     def __init__(self, ask: Callable[[K], V | None]) -> None:
         super().__init__()
@@ -47,7 +47,7 @@ class Asked(dict[K, V]):
 
 
 class _Routes(Asked[Address, Route]):
-    """The way to each address. Of thousands, only one is looked up for each set of routes and rules that match."""
+    """The route to each address. Of thousands, only one is looked up for each set of routes and rules that match."""
 
     def __init__(self) -> None:
         super().__init__(self._find)
@@ -88,7 +88,7 @@ def _netlink() -> Iterator[IPRoute]:
 
 
 def read_network() -> Host:
-    """What the kernel tells everybody about the present network namespace. KernelError if it refuses."""
+    """The facts about the current network namespace that need no privileges. KernelError if it refuses."""
     held: dict[int, list[Interface]] = {}
     with _netlink() as netlink:
         links = list(netlink.get_links())
@@ -123,7 +123,7 @@ def read_network() -> Host:
 
 
 def find_route(address: Address) -> Route | None:
-    """The way from this machine to an address; None if there is none."""
+    """The route from this machine to an address; None if there is none."""
     try:
         with _netlink() as netlink:
             route, *_ = netlink.route("get", dst=str(address))
@@ -140,7 +140,7 @@ def find_mac(device: str) -> str | None:
 
 
 def _sysctl(path: str) -> int | None:
-    """A setting of the kernel by its path below /proc/sys; of several numbers, the last one. None if it has none."""
+    """A sysctl by its path below /proc/sys; of several numbers, the last one. None if it has none."""
     try:
         with open(f"/proc/sys/{path}", encoding="ascii") as file:
             return int(file.read().split()[-1])

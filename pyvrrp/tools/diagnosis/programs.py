@@ -1,4 +1,4 @@
-"""Examine the clock, and programs that disturb pyvrrpd."""
+"""Examine the clock, and programs that interfere with pyvrrpd."""
 
 from __future__ import annotations
 
@@ -50,14 +50,15 @@ def service(case: Case) -> Iterator[ConfigProblem]:
             command = "systemctl enable --now pyvrrp"
         elif not host.starts_at_boot:
             command, log = f"pyvrrpd -f {quote(case.file)}", "the system log"
-        hint = f"if it ends again, {log} has the reason"
+        hint = f"if it exits again, {log} has the reason"
         yield finding("service", "pyvrrpd does not run", "this machine never takes over", command, hint=hint)
 
 
 def network_services(case: Case) -> Iterator[ConfigProblem]:
     """systemd-networkd and NetworkManager remove addresses that they did not add."""
     used = {address.dev for instance in case.instances for address in instance.addresses}
-    for file in (one.former_advice for one in case.host.networkd if one.device in used and one.former_advice):
+    advised = (managed.former_advice for managed in case.host.networkd if managed.device in used)
+    for file in filter(None, advised):
         message = f"{file} sets KeepConfiguration, as pyvrrp doctor once advised"
         effect = "this keeps no virtual address, but a former address of this machine beside the new one"
         yield finding("networkd", message, effect, f"rm {quote(file)}", Severity.NOTICE)
@@ -82,13 +83,15 @@ def network_services(case: Case) -> Iterator[ConfigProblem]:
 def clock(case: Case) -> Iterator[ConfigProblem]:
     if case.host.synchronised is not False:
         return
-    signed = [one for one in case.instances if one.auth_hmac is not None and not one.auth_hmac.monotonic]
+    signed = [
+        instance for instance in case.instances if instance.auth_hmac is not None and not instance.auth_hmac.monotonic
+    ]
     effect = "the logs of two directors cannot be compared"
     if signed:
         effect = f"{signed[0].name} refuses advertisements (auth_hmac) when the clocks of the directors differ"
     hint = "if there is no NTP support, install chrony; in a container, run this on its host"
     message, severity = (
-        "the clock is not synchronised with a time server",
+        "the clock is not synchronized with a time server",
         Severity.WARNING if signed else Severity.NOTICE,
     )
     yield finding("clock", message, effect, "timedatectl set-ntp true", severity, hint)
@@ -97,8 +100,13 @@ def clock(case: Case) -> Iterator[ConfigProblem]:
 def units(case: Case) -> Iterator[ConfigProblem]:
     """The units of run_unit, which only pyvrrpd may start."""
     config, host = case.loaded.config, case.host
-    options = [*(one.options for one in config.vrrp_instances), *(one.options for one in config.vrrp_sync_groups)]
-    found = list(dict.fromkeys(unit for one in options if one is not None for unit in one.run_unit))
+    options = [
+        *(instance.options for instance in config.vrrp_instances),
+        *(group.options for group in config.vrrp_sync_groups),
+    ]
+    found = list(
+        dict.fromkeys(unit for block_options in options if block_options is not None for unit in block_options.run_unit)
+    )
     if found and not host.has_dbus:
         message, effect = "the Python package dbus-fast is missing", "run_unit does nothing"
         yield finding("run-unit", message, effect, "pip install dbus-fast")

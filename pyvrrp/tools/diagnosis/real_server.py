@@ -45,7 +45,7 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         yield from arp_settings(host, service.address)
     yield from _holds(service, host)
     tunnels = [device for device in host.devices.values() if device.kind in TUNNEL_KINDS]
-    if service.forwarding is Forwarding.TUN or (service.forwarding is None and any(one.up for one in tunnels)):
+    if service.forwarding is Forwarding.TUN or (service.forwarding is None and any(tunnel.up for tunnel in tunnels)):
         yield from _tunnel(service, host, tunnels)
     if service.address.version not in host.default_routes:
         family = "-6 " if service.address.version == 6 else ""
@@ -76,7 +76,7 @@ def _is_own(address: Address, device: Device) -> bool:
 
 
 def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
-    """The address must be on a device where nobody asks for it, and alone in its prefix."""
+    """The address must be on a device that does not answer ARP for it, and have a host prefix."""
     address, length = service.address, service.address.max_prefixlen
     holders = _holders(host, address)
     add = f"ip addr add {address}/{length} dev lo"
@@ -113,7 +113,7 @@ def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
 
 def arp_settings(host: Host, address: IPv4Address) -> Iterator[ConfigProblem]:
     """Findings if devices answer ARP requests for an address of the loopback device, or reveal it."""
-    asked = [one.name for one in host.devices.values() if one.up and one.is_asked]
+    asked = [device.name for device in host.devices.values() if device.up and device.is_asked]
     talking = [name for name in asked if host.effective("arp_ignore", name) not in SILENT]
     revealing = [name for name in asked if host.effective("arp_announce", name) < BEST_SOURCE]
     if talking:
@@ -143,7 +143,7 @@ def _tunnel(service: Service, host: Host, tunnels: list[Device]) -> Iterator[Con
         load = "" if tunnels else f"modprobe {module} && "
         message = f"{name} is down" if tunnels else "there is no tunnel device"
         command = f"{load}ip link set dev {quote(name)} up"
-        yield finding("tunnel", message, "packets from the director are not unpacked", command)
+        yield finding("tunnel", message, "packets from the director are not decapsulated", command)
     for device in working if service.address.version == 4 else ():
         if host.effective("rp_filter", device.name) == STRICT:
             command = set_sysctls((f"net/ipv4/conf/{device.name}/rp_filter", 2))
@@ -161,7 +161,7 @@ def _listeners(service: Service, host: Host) -> list[Listener]:
 def _listens(service: Service, host: Host) -> Iterator[ConfigProblem]:
     fitting, effect = _listeners(service, host), "clients are refused"
     if service.port is None:
-        if not any(one.protocol == "tcp" for one in fitting):
+        if not any(listener.protocol == "tcp" for listener in fitting):
             yield finding("service", f"no service listens on {service.address}", effect, "ss -lntup")
     elif any(socket.port == service.port for socket in fitting):
         return
@@ -169,7 +169,7 @@ def _listens(service: Service, host: Host) -> Iterator[ConfigProblem]:
         message, hint = f"the service on port {service.port} accepts only IPv6", "let it listen on 0.0.0.0 too"
         yield finding("service-address", message, effect, f"ss -lntup 'sport = :{service.port}'", hint=hint)
     else:
-        others = sorted({str(one.address) for one in host.listeners if one.port == service.port})
+        others = sorted({str(listener.address) for listener in host.listeners if listener.port == service.port})
         where = f", only on {', '.join(others)}" if others else ""
         message = f"no service listens on port {service.port} of {service.address}{where}"
         yield finding("service", message, effect, f"ss -lntup 'sport = :{service.port}'")
@@ -179,7 +179,8 @@ def _firewall(service: Service, host: Host) -> Iterator[ConfigProblem]:
     """It must accept the protocols of the service; TCP if nothing listens yet."""
     if host.firewall is None or service.port is None:
         return
-    for protocol in sorted({one.protocol for one in _listeners(service, host) if one.port == service.port} or {"tcp"}):
+    protocols = {listener.protocol for listener in _listeners(service, host) if listener.port == service.port}
+    for protocol in sorted(protocols or {"tcp"}):
         packet: dict[str, Value] = {
             "family": f"ipv{service.address.version}",
             "protocol": PROTOCOLS[protocol],
@@ -198,12 +199,14 @@ def arp(case: Case) -> Iterator[ConfigProblem]:
     """Directors that are also real servers, and nodes of Kubernetes, have virtual addresses on a device such as lo."""
     devices = case.host.devices
     config = case.loaded.config
-    servers = (one for one in config.virtual_servers if not one.announce)  # routers do not ask for those by ARP
-    virtual = [one.key.endpoint.address for one in servers if one.key.endpoint is not None]
-    asked = (one for instance in case.instances for one in instance.addresses if one.dev in devices)
-    virtual += [one.address for one in asked if devices[one.dev].is_asked]
+    servers = (
+        server for server in config.virtual_servers if not server.announce
+    )  # routers do not ask for those by ARP
+    virtual = [server.key.endpoint.address for server in servers if server.key.endpoint is not None]
+    asked = (vip for instance in case.instances for vip in instance.addresses if vip.dev in devices)
+    virtual += [vip.address for vip in asked if devices[vip.dev].is_asked]
     for address in dict.fromkeys(virtual):
         hidden = [device.name for device, _ in _holders(case.host, address) if not device.is_asked]
         for found in arp_settings(case.host, address) if isinstance(address, IPv4Address) and hidden else ():
-            cure = "strictARP: true in the configuration of kube-proxy does the same" if KUBE_DEVICE in hidden else None
-            yield replace(found, suggestion=cure)
+            fix = "strictARP: true in the configuration of kube-proxy does the same" if KUBE_DEVICE in hidden else None
+            yield replace(found, suggestion=fix)

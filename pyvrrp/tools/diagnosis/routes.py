@@ -11,6 +11,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address, Network
+from pyvrrp.observe.summary import listed
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Route
 from pyvrrp.tools.diagnosis.finding import edit, finding
@@ -29,19 +30,19 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
     for server in case.config.virtual_servers if networks else ():
         virtual = [key.endpoint for key in server.services() if key.endpoint is not None]
         for network in networks:
-            port = next((one.port for one in virtual if one.address in network), None)
-            near = () if port is None else (one for one in server.real_servers if _is_near(case, one, network))
+            port = next((endpoint.port for endpoint in virtual if endpoint.address in network), None)
+            near = () if port is None else (real for real in server.real_servers if _is_near(case, real, network))
             first = next(iter(near), None)
             if first is not None:
                 address = first.endpoint.address
                 message = f"with NAT, {address} answers clients in {network} directly, from its own address"
-                cure = "use DR" + f", and port {port} on the real servers" * (port not in (0, first.endpoint.port))
+                fix = "use DR" + f", and port {port} on the real servers" * (port not in (0, first.endpoint.port))
                 block = real_server(case, server, address)
                 line = last_line(block, *_METHOD)
                 line = case.line(server, *_METHOD) if line is block.line else line
                 effect = "the connections of these clients fail; other clients need the VIP as the server's gateway"
                 has_router = address.version in case.host.default_routes
-                yield case.problem(line, message, effect, cure, minor=has_router)
+                yield case.problem(line, message, effect, fix, minor=has_router)
                 break
 
 
@@ -62,17 +63,15 @@ def routes(case: Case) -> Iterator[ConfigProblem]:
     for address, (_, real) in places.items() if case.host.has_routes else ():
         route = case.host.routes.get(address)
         if route is not None or address in case.host.routes:
-            for problem in _way(case, real, route):
+            for problem in _route_problems(case, real, route):
                 found.setdefault(problem, []).append(address)
     for problem, some in found.items():
-        from pyvrrp.observe.summary import listed  # most files need none of it
-
         noun = "the real server" if len(some) == 1 else "the real servers"
         line = real_server(case, places[some[0]][0], some[0]).line
         yield replace(problem, message=f"{problem.message} {noun} {listed(map(str, some))}", span=case.span(line, 1))
 
 
-def _way(case: Case, real: RealServer, route: Route | None) -> Iterator[ConfigProblem]:
+def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterator[ConfigProblem]:
     """What is wrong with the route to a real server. The name of the server follows the message."""
     if route is None:
         command = "ip route add NETWORK via GATEWAY"
@@ -89,9 +88,9 @@ def _way(case: Case, real: RealServer, route: Route | None) -> Iterator[ConfigPr
     elif real.forwarding is Forwarding.TUN and device.mtu < _CLIENT_MTU + _TUNNEL_HEADERS[address.version]:
         yield _small_packets(device, address.version)
     elif real.forwarding is Forwarding.NAT and route.gateway is None:
-        virtual = [one.address for instance in case.instances for one in instance.addresses]
+        virtual = [vip.address for instance in case.instances for vip in instance.addresses]
         networks = [held.network for held in device.addresses if address in held.network]
-        if virtual and networks and not any(one in network for one in virtual for network in networks):
+        if virtual and networks and not any(vip in network for vip in virtual for network in networks):
             message = f"there is no virtual address in {networks[0]}, the network of"
             effect = "after a failover, answers go to the wrong director"
             hint = "add one to virtual_ipaddress_excluded on both directors: the default gateway of the real servers"
@@ -103,6 +102,6 @@ def _small_packets(device: Device, version: int) -> ConfigProblem:
     segment = device.mtu - 2 * _TUNNEL_HEADERS[version] - _TCP_HEADER
     family = "" if version == 4 else "-6 "
     command = f"ip {family}route change $(ip {family}route show default | head -n 1) advmss {segment}"
-    message = f"{device.name} has an MTU of {device.mtu}, too little for a full packet in the tunnel to"
+    message = f"{device.name} has an MTU of {device.mtu}, too small for a full packet in the tunnel to"
     hint = "clients then send smaller packets"
     return finding("mtu", message, "uploads can hang", command, Severity.NOTICE, hint, machine="each real server")

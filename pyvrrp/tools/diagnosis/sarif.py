@@ -48,7 +48,7 @@ def to_sarif(problems: Iterable[ConfigProblem]) -> str:
             "message": {"text": text},
             "locations": [{"physicalLocation": location(problem.span)}],
         }
-        related = [one for one in map(_related, problem.span.origin) if one is not None]
+        related = [location for location in map(_related, problem.span.origin) if location is not None]
         if related:
             result["relatedLocations"] = related
         results.append(result)

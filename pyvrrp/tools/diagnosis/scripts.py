@@ -20,13 +20,13 @@ _BY_NAME: Final = {
     "unit": rf"\b(?:systemctl|service|invoke-rc\.d|rc-service|rc\.d)\b[^;&|#]*{_NAME}",
     "init": r"/etc/(?:rc\.d/)?init\.d/keepalived\b",
 }
-"""Commands that look for, stop or restart what has the name keepalived."""
+"""Commands that look for, stop or restart a process or unit named keepalived."""
 _IPVSADM: Final = (
     r"\bipvsadm\s(?:[^;&|#\n]*\s)??"
     r"(?:-(?P<letter>[aedADECR])\w*|--(?P<word>(?:add|edit|delete)-(?:server|service)|clear|restore))(?![\w-])"
 )
 """A command that changes the IPVS table."""
-_LASTING: Final = {
+_PERSISTENT_COMMANDS: Final = {
     **dict.fromkeys(("a", "add-server"), "pyvrrp server add"),
     **dict.fromkeys(("e", "edit-server"), "pyvrrp server weight` or `pyvrrp drain"),
     **dict.fromkeys(("d", "delete-server"), "pyvrrp server remove"),
@@ -46,16 +46,16 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
     patterns = [_BY_NAME[kind] for kind in case.programs.unlike_keepalived]
     for use, command, _ in _commands(case, "|".join(patterns)) if patterns else ():
         message = f"{command} does not find pyvrrp, which runs under another name"
-        effect, cure = "the script cannot look for, stop or restart the daemon", "pyvrrp install --as-keepalived --yes"
-        yield ConfigProblem(use.span, Severity.WARNING, message, effect, cure)
+        effect, fix = "the script cannot look for, stop or restart the daemon", "pyvrrp install --as-keepalived --yes"
+        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 
 def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
-    """Scripts that change the IPVS table behind the back of the daemon."""
+    """Scripts that change the IPVS table behind the daemon's back."""
     for use, command, match in _commands(case, _IPVSADM) if case.config.virtual_servers else ():
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"
-        cure = f"use `{_LASTING.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
-        yield ConfigProblem(use.span, Severity.WARNING, message, effect, cure)
+        fix = f"use `{_PERSISTENT_COMMANDS.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
+        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 
 def private_interpreters(case: Case) -> Iterator[ConfigProblem]:
@@ -82,7 +82,7 @@ def _commands(case: Case, pattern: str) -> Iterator[tuple[ScriptUse, str, re.Mat
 
 
 def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
-    """Checks by commands that succeed or fail in any case, or that keepalived does not run."""
+    """Checks by commands that always succeed or always fail, or that keepalived does not run."""
     for use in case.loaded.scripts:
         if use.kind not in (ScriptKind.TRACK, ScriptKind.CHECK):
             continue
@@ -95,15 +95,15 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
         text, content = words[2] if in_shell else use.written, _shell_script(case.programs.read(words[0]) or "")
         if never_ends(text) or never_ends(content):
             message = f"{use.user}: `ping` without `-c` never ends"
-            effect = "it is stopped when its time is over, and counts as failed"
+            effect = "it is killed at its timeout, and counts as failed"
             yield ConfigProblem(use.span, Severity.WARNING, message, effect, "write `ping -c 1 -W 1 ADDRESS`")
         always = why_it_succeeds(text, in_shell=in_shell) or why_it_ends_well(content)
         found = always or why_it_says_nothing(text) or why_it_says_nothing(content)
         if found is not None:
-            reason, cure = found
+            reason, fix = found
             message = f"{use.user}: {'this command cannot fail: ' if always else ''}{reason}"
             effect = "the check succeeds even if the service is down"
-            yield ConfigProblem(use.span, Severity.WARNING, message, effect, cure)
+            yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
         elif (problem := _finds_own_file(use, case.programs.read)) is not None:
             yield problem
 
@@ -126,10 +126,10 @@ def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> Config
     message = f"{use.user}: {'' if has_more else 'this check cannot fail: '}`{search.command}` finds {found}"
     effect = f"{'this search' if has_more else 'the check'} succeeds even if the service is down"
     program = re.sub(r"[][^$]", "", search.pattern)
-    cure = f"write `pgrep -x {program}`" if re.fullmatch(r"[\w.-]{1,15}", program) else "search with `pgrep -x NAME`"
+    fix = f"write `pgrep -x {program}`" if re.fullmatch(r"[\w.-]{1,15}", program) else "search with `pgrep -x NAME`"
     if name == program:
-        cure = "rename the script"
-    return ConfigProblem(use.span, Severity.WARNING, message, effect, cure, minor=has_more)
+        fix = "rename the script"
+    return ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=has_more)
 
 
 @cache

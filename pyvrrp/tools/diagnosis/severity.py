@@ -28,7 +28,7 @@ _MINOR_KEYWORDS: Final = (
 
 
 def is_minor(problem: ConfigProblem) -> bool:
-    """Whether clients are served and failover works despite this problem that loading a configuration has found."""
+    """Whether clients are served and failover works despite this problem of the configuration."""
     if problem.severity is Severity.FATAL:
         return False
     if problem.minor or problem.kind is ProblemClass.MULTIPLE_FILES:

@@ -1,4 +1,4 @@
-"""Reads the sockets that wait for clients, with their programs."""
+"""Reads the listening sockets, with their programs."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class _Message(inet_diag_msg):  # type: ignore[misc]
 
 
 def read_listeners(programs: Iterable[Process]) -> Iterator[Listener]:
-    """The sockets of the present network namespace. Only root sees the owners of all of them. OSError."""
+    """The sockets of the current network namespace. Only root sees the owners of all of them. OSError."""
     with DiagSocket() as netlink:
         netlink.marshal.msg_map = dict.fromkeys((AF_INET, AF_INET6), _Message)
         netlink.bind()
@@ -59,7 +59,7 @@ def read_listeners(programs: Iterable[Process]) -> Iterator[Listener]:
 
 
 def _open_files(pid: int) -> Iterator[str]:
-    with suppress(OSError):  # it has ended, or belongs to another user
+    with suppress(OSError):  # it has exited, or belongs to another user
         for number in os.listdir(f"/proc/{pid}/fd"):
             with suppress(OSError):  # it was closed
                 yield os.readlink(f"/proc/{pid}/fd/{number}")

@@ -43,7 +43,7 @@ _SILENT: Final = (
         "add `-f`, if the page needs no login",
     ),
 )
-"""Commands that print what they find: how they begin, why their status says nothing, and the cure."""
+"""Commands that print what they find: how they begin, why their status says nothing, and the fix."""
 _OPPOSITES: Final = {
     "healthy": "unhealthy",
     "active": "inactive",
@@ -69,35 +69,35 @@ class _Command(NamedTuple):
 
 @cache
 def why_it_says_nothing(script: str) -> tuple[str, str] | None:
-    """Why the status of a command or a shell script says nothing about a service, and the cure.
+    """Why the status of a command or a shell script says nothing about a service, and the fix.
 
     None if another command decides, or if the script is not understood.
     """
     try:
         commands = list(_commands(script))
-    except ValueError:  # a quotation over several lines
+    except ValueError:  # a quoted string over several lines
         return None
     for command in commands:
         if (opposite := _finds_the_opposite(command.text)) is not None:
             return opposite
-    deciding = [one for one in commands if not one.is_read and re.fullmatch(_NEUTRAL, one.text) is None]
-    reasons = [_reason(one.text) for one in deciding]
+    deciding = [command for command in commands if not command.is_read and re.fullmatch(_NEUTRAL, command.text) is None]
+    reasons = [_reason(command.text) for command in deciding]
     return reasons[0] if reasons and None not in reasons else None
 
 
 @cache
 def never_ends(script: str) -> bool:
-    """Whether a command or a shell script waits for a `ping` that has no end."""
+    """Whether a command or a shell script waits for a `ping` that never exits."""
     try:
-        return any(re.match(r"ping6? (?!.*-[a-zA-Z]*[cw])", one.text) for one in _commands(script))
+        return any(re.match(r"ping6? (?!.*-[a-zA-Z]*[cw])", command.text) for command in _commands(script))
     except ValueError:
         return False
 
 
 def _reason(command: str) -> tuple[str, str] | None:
-    for pattern, reason, cure in _SILENT:
+    for pattern, reason, fix in _SILENT:
         if (found := re.match(rf"(?:{pattern})(?= |$)", command)) is not None:
-            return reason.replace("{}", found[0]), cure
+            return reason.replace("{}", found[0]), fix
     return None
 
 

@@ -19,7 +19,7 @@ _PROBES: Final = (
     r"killall|pidof|pgrep|pkill|ps|systemctl|service|rc-service|supervisorctl|docker|podman|ss|netstat|lsof"
 )
 _QUERIES: Final = frozenset({"is-active", "is-failed", "status", "show", "inspect"})
-"""What the managers of services are asked. A script that starts or stops a unit need not track it."""
+"""Status queries to service managers. A script that starts or stops a unit need not track it."""
 _BY_FILE: Final = r"/([\w.-]+)\.pid\b|/init\.d/([\w.-]+) +status\b"
 _NOT_SERVICES: Final = frozenset({"keepalived", "pyvrrp", "pyvrrpd", "grep", "true", "running", "active", "listen"})
 _CLIENT_PORTS: Final = {
@@ -30,7 +30,7 @@ _CLIENT_PORTS: Final = {
     "redis-cli": 6379,
     "dig": 53,
 }
-"""Clients that ask a server on this machine by default, and its port."""
+"""Clients that query a server on this machine by default, and its port."""
 
 
 class Target(NamedTuple):

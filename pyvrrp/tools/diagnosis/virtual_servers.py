@@ -55,41 +55,44 @@ def obstacles(server: VirtualServer) -> Iterator[Obstacle]:
     inhibited = any(real.inhibit_on_failure for real in server.real_servers)
     if inhibited and server.scheduler in ("mh", "sh") and not server.flags & ServiceFlag.SCHED_1:
         message = f"with inhibit_on_failure, {server.scheduler} still chooses a failed server"
-        cure = f"add `{server.scheduler}-fallback`"
-        yield Obstacle(("inhibit_on_failure",), message, "its clients are refused", cure)
+        fix = f"add `{server.scheduler}-fallback`"
+        yield Obstacle(("inhibit_on_failure",), message, "its clients are refused", fix)
 
 
 def cut_connections(case: Case) -> Iterator[ConfigProblem]:
     """What breaks connections if all directors announce the address."""
-    for server in (one for one in case.config.virtual_servers if one.announce):
-        for keywords, message, effect, cure in obstacles(server):
-            yield case.problem(case.line(server, *keywords), f"with `announce`: {message}", effect, cure)
+    for server in (server for server in case.config.virtual_servers if server.announce):
+        for keywords, message, effect, fix in obstacles(server):
+            yield case.problem(case.line(server, *keywords), f"with `announce`: {message}", effect, fix)
 
 
 def announced_to_neighbors(case: Case) -> Iterator[ConfigProblem]:
     asked = {name for name, device in case.host.devices.items() if device.is_asked}
     for server in case.config.virtual_servers:
         for dev in dict.fromkeys(address.dev for address in server.announce if address.dev in asked):
-            message, cure = f"`announce` on {dev}, which is connected to a network", "use `dev lo` or a dummy device"
-            effect = "several directors answer when a neighbour asks for the address"
-            yield case.problem(case.line(server, "announce"), message, effect, cure)
+            message, fix = f"`announce` on {dev}, which is connected to a network", "use `dev lo` or a dummy device"
+            effect = "several directors answer when a neighbor asks for the address"
+            yield case.problem(case.line(server, "announce"), message, effect, fix)
 
 
 def missing_addresses(case: Case) -> Iterator[ConfigProblem]:
-    """Virtual servers whose address no director has, as far as no script adds it."""
+    """Virtual servers whose address no director has, unless a script adds it."""
     config, held = case.config, case.host.own_addresses
-    notifies = [*(one.notify for one in config.vrrp_instances), *(one.notify for one in config.vrrp_sync_groups)]
-    if not held or not case.instances or any(one and (one.notify_master or one.notify) for one in notifies):
+    notifies = [
+        *(instance.notify for instance in config.vrrp_instances),
+        *(group.notify for group in config.vrrp_sync_groups),
+    ]
+    if not held or not case.instances or any(notify and (notify.notify_master or notify.notify) for notify in notifies):
         return
-    lists = [one.virtual_ipaddress + one.virtual_ipaddress_excluded for one in case.instances]
-    reachable = {*held, *(one.address for found in (*lists, config.static_ipaddress) for one in found)}
+    lists = [instance.virtual_ipaddress + instance.virtual_ipaddress_excluded for instance in case.instances]
+    reachable = {*held, *(vip.address for found in (*lists, config.static_ipaddress) for vip in found)}
     for server in config.virtual_servers:
         has_address = server.key.endpoint is not None or (server.group is not None and server.group.ranges)
         if has_address and not server.announce and not server.serves(reachable):
             name = " ".join(case.block(server).words[1:])
             message = f"no vrrp_instance has the address of virtual_server {name}"
-            cure = "correct the address, or write it into virtual_ipaddress"
-            yield case.problem(case.line(server), message, "clients do not reach it", cure, word=1)
+            fix = "correct the address, or write it into virtual_ipaddress"
+            yield case.problem(case.line(server), message, "clients do not reach it", fix, word=1)
 
 
 def lost_quorums(case: Case) -> Iterator[ConfigProblem]:
@@ -120,32 +123,33 @@ def dead_servers(case: Case) -> Iterator[ConfigProblem]:
 def real_server(case: Case, server: VirtualServer, address: Address) -> Statement:
     """The block of a real server, or else that of its virtual server."""
     block = case.block(server)
-    own = (one for one in block.children if one.word == "real_server" and read_host(one.words[1])[0] == address)
+    own = (child for child in block.children if child.word == "real_server" and read_host(child.words[1])[0] == address)
     return next(own, block)
 
 
 def useless_checks(case: Case) -> Iterator[ConfigProblem]:
     """Checks that cannot succeed, because there is no port, and those that cannot fail."""
     for server in case.config.virtual_servers:
-        for real, check in [(one, check) for one in server.real_servers for check in one.checkers]:
+        checks = [(real, check) for real in server.real_servers for check in real.checkers]
+        for real, check in checks:
             keyword, severity = BY_CLASS[type(check)].keyword, Severity.WARNING
             if isinstance(check, NetworkCheck) and not (check.connect.target.port or isinstance(check, PingCheck)):
                 message = f"{keyword} has no port to connect to"
-                cure = "write `connect_port` with the port of the service"
+                fix = "write `connect_port` with the port of the service"
                 effect = "it always fails, so the real server gets no clients"
             elif isinstance(check, UdpCheck) and check.require_reply is None:
                 message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
-                cure = "write a `payload` that the service answers, and `require_reply`"
+                fix = "write a `payload` that the service answers, and `require_reply`"
                 effect, severity = "a server that is switched off counts as up", Severity.NOTICE
             else:
                 continue
             line = last_line(real_server(case, server, real.endpoint.address), keyword)
-            yield case.problem(line, message, effect, cure, severity)
+            yield case.problem(line, message, effect, fix, severity)
 
 
 def calls_of_one_proxy(case: Case) -> Iterator[ConfigProblem]:
     """IPVS looks at the SIP call only if it knows no connection, and for UDP, address and port are a connection."""
-    for server in (one for one in case.config.virtual_servers if one.key.protocol is not Protocol.TCP):
+    for server in (server for server in case.config.virtual_servers if server.key.protocol is not Protocol.TCP):
         if server.persistence_engine == "sip" and not server.flags & ServiceFlag.ONE_PACKET:
             message = "persistence_engine sip without `ops`"
             effect = "all calls that come from one address and port, such as those of a provider, go to one real server"
@@ -155,8 +159,6 @@ def calls_of_one_proxy(case: Case) -> Iterator[ConfigProblem]:
     for server in case.config.virtual_servers:
         if server.persistence_engine is not None and not server.persistence_timeout:
             message = f"persistence_engine {server.persistence_engine} without persistence_timeout"
-            effect, cure = (
-                "the messages of one call can go to different real servers",
-                "write `persistence_timeout 120`",
-            )
-            yield case.problem(case.line(server, "persistence_engine"), message, effect, cure)
+            effect = "the messages of one call can go to different real servers"
+            fix = "write `persistence_timeout 120`"
+            yield case.problem(case.line(server, "persistence_engine"), message, effect, fix)
