@@ -7,8 +7,10 @@ routes have unique names, and changes are operations that take a while.
 
 from __future__ import annotations
 
+import itertools
 import json
 import re
+import threading
 import time
 from collections.abc import Callable, Iterable
 from functools import cache
@@ -99,6 +101,7 @@ class GoogleCloud(Cloud):
         self.routes: dict[str, dict[str, Any]] = {}
         self.firewalls: list[dict[str, Any]] = []
         self._operations: dict[str, tuple[float, dict[str, Any], Callable[[], None]]] = {}
+        self._numbers, self._settling = itertools.count(), threading.RLock()  # each request has a thread
         busy = _error(503, "The service is currently unavailable.")
         for name, host in lab.hosts.items():
             gate = self.gate(name, self.api, busy, lambda environ, _: environ["REQUEST_METHOD"])
@@ -134,16 +137,18 @@ class GoogleCloud(Cloud):
 
     def _settle(self) -> None:
         """Complete the operations whose time has come."""
-        for ends, operation, effect in list(self._operations.values()):
-            if operation["status"] != "DONE" and time.monotonic() >= ends:
-                operation["status"] = "DONE"
-                try:
-                    effect()
-                except ValueError as error:
-                    operation["error"] = {"errors": [{"code": "IP_IN_USE_BY_ANOTHER_RESOURCE", "message": str(error)}]}
+        with self._settling:
+            for ends, operation, effect in list(self._operations.values()):
+                if operation["status"] != "DONE" and time.monotonic() >= ends:
+                    try:
+                        effect()
+                    except ValueError as error:
+                        code = "IP_IN_USE_BY_ANOTHER_RESOURCE"
+                        operation["error"] = {"errors": [{"code": code, "message": str(error)}]}
+                    operation["status"] = "DONE"
 
     def _start(self, kind: str, place: str, effect: Callable[[], None]) -> dict[str, Any]:
-        name = f"operation-{len(self._operations)}"
+        name = f"operation-{next(self._numbers)}"
         link = f"{BASE}/{PROJECT}/{place}/operations/{name}"
         operation = {"name": name, "operationType": kind, "selfLink": link, "status": "RUNNING"}
         self._operations[name] = (time.monotonic() + self.duration, operation, effect)
