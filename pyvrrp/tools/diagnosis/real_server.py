@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from ipaddress import IPv4Address, ip_interface
 from shlex import quote
 from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import removal
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.lazy_dataclasses import replace
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
