@@ -235,7 +235,7 @@ class EcmpControl(LabControl):
     # ---- the state
 
     async def watch(self) -> None:
-        """Report the state and the daemons' logs until cancelled. The daemons are not asked, to save processor time."""
+        """Report the state and the daemons' logs until cancelled. The daemons are not asked, to save CPU time."""
         while True:
             for director in self.directors.values():
                 await director.refresh()

@@ -105,7 +105,8 @@ def _smtp(data: bytes) -> None:
         return stream.read(most)
 
     while True:
-        code = _event_loop().run_until_complete(smtp._reply(SimpleNamespace(receive=receive), "greeting"))
+        reply = smtp._reply(SimpleNamespace(receive=receive), "greeting", any_line=False)
+        code = _event_loop().run_until_complete(reply)
         assert 0 <= code <= 999
 
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from examples.lab.tracebacks import find_tracebacks
+from tests.releases import ROOT
 
 _ENTER = """
 set -e
@@ -24,6 +25,7 @@ mount --rbind /dev root/dev
 mount -t tmpfs run root/run
 mount -t tmpfs tmp root/tmp
 [ -z "$3" ] || { mkdir root/tmp/files; mount --bind "$3" root/tmp/files; }
+case $5 in /tmp/*) mkdir -p "root$5"; mount --bind -o ro "$5" "root$5" ;; esac  # the checkout
 ip link set lo up
 ip link add eth0 type veth peer name peer
 ip link set peer up
@@ -42,7 +44,7 @@ def run_in_copy(script: str, directory: Path, *, system: Path = Path("/"), files
     directory.mkdir(exist_ok=True)
     namespaces = ["unshare", "--mount", "--pid", "--fork", "--kill-child", "--net", "--ipc", "--uts"]
     done = subprocess.run(
-        [*namespaces, "bash", "-c", _ENTER, "enter", str(directory), str(system), str(files or ""), script],
+        [*namespaces, "bash", "-c", _ENTER, "enter", directory, system, files or "", script, ROOT],
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
