@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import os
-import signal
-
 import pytest
 
 from pyvrrp.kernel.nftables import LinuxFirewall
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.daemons import KEEPALIVED, OURS, crash
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host, inside
 
@@ -152,7 +149,7 @@ def test_keywords_of_iptables_are_mapped(lab: Lab) -> None:
 def test_rules_stay_after_a_worker_was_killed(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=100, more="no_accept"))
     lab.until(lambda: led(lab) == 1, what="d1 is MASTER and has said so")
-    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
     lab.until(lambda: led(lab) == 2, what="the new worker is master")
     assert VIP in tables(lab.hosts["d1"])
     assert not reaches(lab.hosts["d2"], VIP)

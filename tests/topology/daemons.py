@@ -5,6 +5,7 @@ keepalived is that of Debian. PYVRRP_KEEPALIVED selects another one; tests skip 
 
 from __future__ import annotations
 
+import contextlib
 import functools
 import json
 import os
@@ -177,3 +178,16 @@ class Daemon:
             said = show("--socket", f"/run/pyvrrp/{self.pid}.sock")
             text += f"--- {self.host.name}: pyvrrp show ---\n{said.stdout}{said.stderr}"
         return text
+
+
+def crash(worker: int) -> None:
+    """Kill a worker whose successor must start before another director takes over.
+
+    A start needs half a second of CPU time, so the daemon gets priority over those of other tests. The kernel divides
+    the CPU among sessions (autogroups) first, and then by the nice value, which the successor inherits.
+    """
+    supervisor = int(Path(f"/proc/{worker}/stat").read_text().rpartition(") ")[2].split()[1])
+    with contextlib.suppress(OSError):  # a kernel without autogroups, or a container without CAP_SYS_NICE
+        os.setpriority(os.PRIO_PROCESS, supervisor, -15)
+        Path(f"/proc/{supervisor}/autogroup").write_text("-15")
+    os.kill(worker, signal.SIGKILL)

@@ -214,3 +214,15 @@ class Net:
         with contextlib.ExitStack() as stack:  # all of them, also after an error
             for host in self.hosts:
                 stack.callback(host.close)
+
+
+@contextlib.contextmanager
+def monitored(host: Host, *objects: str) -> Iterator[list[str]]:
+    """Run `ip monitor`. After the context, the list has one line for each change."""
+    lines: list[str] = []
+    with subprocess.Popen(host.command("ip", "-o", "monitor", *objects), stdout=subprocess.PIPE, text=True) as monitor:
+        try:
+            yield lines
+        finally:
+            monitor.terminate()
+            lines += monitor.communicate()[0].splitlines()

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.daemon.connections import director_link
-from tests.topology.daemons import OURS, pyvrrp, show
+from tests.topology.daemons import OURS, crash, pyvrrp, show
 from tests.topology.gateways import CLIENT, GATEWAY, OUTSIDE, PORT, SERVER, Gateways, Talk, helper
 from tests.topology.lab import Lab, instance
 from tests.topology.net import inside
@@ -55,7 +55,7 @@ def test_connections_continue_after_each_takeover(lab: Lab, gateways: Gateways) 
     gateways.open()
     gateways.start("d2")  # long after the connections
     gateways.until_copied("d1", "d2")
-    os.kill(int((lab.directory / "d2.vrrp.pid").read_text()), signal.SIGKILL)
+    crash(int((lab.directory / "d2.vrrp.pid").read_text()))
     gateways.open()
     gateways.until_copied("d1", "d2")
     lose_power(lab, "d1")

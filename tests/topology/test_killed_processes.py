@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.daemon.exit_status import ExitStatus
-from tests.topology.daemons import OURS
+from tests.topology.daemons import OURS, crash
 from tests.topology.lab import VIP, Lab, instance, sync_group
 
 pytestmark = pytest.mark.root
@@ -73,7 +73,7 @@ def test_tracked_scripts_and_misc_checks_end_with_their_worker(
     lab.until(asking, what="the script runs")
     (first,) = asking()
     descriptor = os.pidfd_open(first)
-    os.kill(worker(lab, "d1", role), signal.SIGKILL)
+    crash(worker(lab, "d1", role))
     try:
         lab.until(lambda: select.select([descriptor], [], [], 0)[0], what="it has ended")
     finally:
@@ -85,7 +85,7 @@ def test_a_killed_worker_is_replaced_without_a_failover(lab: Lab) -> None:
     elect(lab, interval=2)  # a busy machine may need seconds to start the new worker
     dead = worker(lab, "d1", "vrrp")
     before = lab.daemons["d1"].instance("VI_1")
-    os.kill(dead, signal.SIGKILL)
+    crash(dead)
     lab.until(lambda: worker(lab, "d1", "vrrp") != dead, what="there is another worker")
     lab.until(
         lambda: lab.daemons["d1"].instance("VI_1")["stats"]["advert_sent"] > before["stats"]["advert_sent"] + 2,
@@ -113,7 +113,7 @@ def test_services_of_the_master_are_not_stopped_when_its_worker_is_killed(
     lab.until(lambda: noted.exists() and last in noted.read_text(), what="it is master")
     noted.write_text("")
     assert lab.daemons["d1"].instance("VI_1")["state"] == "MASTER"  # now the supervisor knows it, too
-    os.kill(worker(lab, "d1", "vrrp"), signal.SIGKILL)
+    crash(worker(lab, "d1", "vrrp"))
     lab.until(lambda: last in noted.read_text(), what="the new worker is master")
     assert "BACKUP" not in noted.read_text()
 
@@ -122,7 +122,7 @@ def test_services_of_the_master_are_not_stopped_when_its_worker_is_killed(
     lab.until(lambda: lab.holders() == ["d1", "d2"], what="there is another master, which d1 does not hear")
     noted.write_text("")
     assert lab.daemons["d1"].instance("VI_1")["state"] == "MASTER"  # now the supervisor knows it, too
-    os.kill(worker(lab, "d1", "vrrp"), signal.SIGKILL)
+    crash(worker(lab, "d1", "vrrp"))
     lab.set_isolated(False)
     lab.until(lambda: last.replace("MASTER", "BACKUP") in noted.read_text(), what="the other director has it")
     assert "MASTER" not in noted.read_text()

@@ -7,12 +7,12 @@ from __future__ import annotations
 
 import itertools
 import re
-import subprocess
 
 import pytest
 
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import URGENT, VIP, Lab, instance, sync_group
+from tests.topology.net import monitored
 from tests.topology.test_reload import until_reloaded
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
@@ -92,14 +92,11 @@ def test_addresses_and_routers_that_move_are_not_interrupted(lab: Lab) -> None:
     log, masters = lab.daemons["d1"].log, before.count("vrrp_instance")
     lab.until(lambda: log().count("Entering MASTER STATE") == masters, what="all transitions are logged")
     entered = log().count("Entering")
-    monitor = lab.hosts["d1"].command("ip", "-o", "monitor", "address", "route")
-    with subprocess.Popen(monitor, stdout=subprocess.PIPE, text=True) as watched:
+    with monitored(lab.hosts["d1"], "address", "route") as changes:
         reloaded = lab.reload("d1", after)
         until_reloaded(lab, "d1")
         lab.until(lambda: lab.hosts["d1"].holds("192.0.2.114"), what="the new one is master, too")
-        watched.terminate()
-        seen = watched.communicate()[0]
-    assert "Deleted" not in seen, seen
+    assert not [line for line in changes if "Deleted" in line]
     assert all(lab.hosts["d1"].holds(address) for address in held)
     new = re.findall(r"\((.*)\) Entering (\w+)", lab.daemons["d1"].log())[entered:]
     assert set(new) == {("D", "DELETED"), ("M", "BACKUP"), ("M", "MASTER")}

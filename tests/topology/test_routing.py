@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import os
-import signal
 import subprocess
 from pathlib import Path
 
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.daemons import KEEPALIVED, OURS, crash
 from tests.topology.lab import VIP, Lab, instance
+from tests.topology.net import monitored
 
 pytestmark = pytest.mark.root
 
@@ -145,18 +144,15 @@ def test_a_route_that_moves_to_another_instance_stays(lab: Lab) -> None:
     plain = ROUTES.replace(f" src {VIP}", "")
     lab.reload("d1", instance(priority=150, more=plain), second)
     lab.until(lambda: not any("src" in line for line in virtual(lab, "d1")), what="reloaded")
-    monitor = lab.hosts["d1"].command("ip", "monitor", "route", "rule")
     moved = instance("VI_2", priority=150, vrid=52, vips=("192.0.2.102/24",), more=plain)
-    with subprocess.Popen(monitor, stdout=subprocess.PIPE, text=True) as watched:
+    with monitored(lab.hosts["d1"], "route", "rule") as changes:
         lab.reload("d1", instance(priority=150), moved)
         lab.until(
             lambda: len(lab.daemons["d1"].instance("VI_2")["routing"]) == 5,
             what="the other instance has them",
         )
         assert len(virtual(lab, "d1")) == 5
-        watched.terminate()
-        seen = watched.communicate()[0]
-    assert "Deleted" not in seen
+    assert not [line for line in changes if "Deleted" in line]
 
 
 @pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)
@@ -189,12 +185,9 @@ def test_routes_stay_when_a_worker_is_killed(lab: Lab) -> None:
     lab.until(lambda: holds_all(lab, "d1") and static(lab, "d1"), what="d1 has all")
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="MASTER")
     before = routing(lab, "d1")
-    monitor = lab.hosts["d1"].command("ip", "monitor", "route", "rule")
-    with subprocess.Popen(monitor, stdout=subprocess.PIPE, text=True) as watched:
-        os.kill(int(Path(lab.directory, "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    with monitored(lab.hosts["d1"], "route", "rule") as changes:
+        crash(int(Path(lab.directory, "d1.vrrp.pid").read_text()))
         lab.until(lambda: "worker restarted" in lab.daemons["d1"].log(), what="a new worker")
         lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="MASTER again")
-        watched.terminate()
-        seen = watched.communicate()[0]
     assert routing(lab, "d1") == before
-    assert "Deleted" not in seen
+    assert not [line for line in changes if "Deleted" in line]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import OURS, Daemon, pyvrrp
+from tests.topology.daemons import OURS, Daemon, crash, pyvrrp
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.private_bus import Bus
 from tests.topology.test_track_unit import Systemd, bus
@@ -64,7 +64,7 @@ def units(lab: Lab, bus: Bus, tmp_path: Path) -> Iterator[Units]:
 
 def kill_worker(daemon: Daemon) -> None:
     (worker,) = (one["pid"] for one in daemon.show()["daemon"]["workers"] if one["role"] == "vrrp")
-    os.kill(worker, signal.SIGKILL)
+    crash(worker)
 
 
 def test_the_unit_runs_on_the_master_only(lab: Lab, units: Units) -> None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
-
 import pytest
 
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP_2, Lab, instance
+from tests.topology.net import monitored
 
 pytestmark = pytest.mark.root
 
@@ -42,13 +41,10 @@ def test_a_failed_instance_keeps_what_another_master_needs(lab: Lab) -> None:
     lab.start("d1", OURS, script, one, two)
     lab.until(lambda: lab.holders() == lab.holders(VIP_2) == ["d1"], what="both are MASTER")
     lab.until(lambda: all(present()), what="everything is there")
-    monitor = host.command("ip", "-o", "monitor", "address", "route", "rule")
-    with subprocess.Popen(monitor, stdout=subprocess.PIPE, text=True) as watched:
+    with monitored(host, "address", "route", "rule") as changes:
         flag.unlink()
         lab.until(lambda: not lab.holders(), what="A has failed")
         lab.holds_for(lambda: all(present()), seconds=0.5, what="B has everything")
-        watched.terminate()
-        changes = watched.communicate()[0].splitlines()
     assert not [line for line in changes if "10.9.9.9" in line or "203.0.113.0" in line or "4711" in line]
     assert "by another program" not in lab.daemons["d1"].log()
     lab.stop("d1")

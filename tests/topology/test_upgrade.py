@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import signal
 import subprocess
 import sys
 import zipfile
@@ -20,7 +19,7 @@ from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
 from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
-from tests.topology.daemons import BIN, OURS, pyvrrp
+from tests.topology.daemons import BIN, OURS, crash, pyvrrp
 from tests.topology.lab import VIP_2, Lab, instance
 from tests.topology.test_metrics import ADDRESS, serves
 from tests.topology.test_restart import install_program, restart, watched_address
@@ -60,7 +59,7 @@ def kill_worker(lab: Lab, role: str = "vrrp") -> None:
     """Kill a worker, and wait until the next one is master."""
     file = lab.directory / f"d1.{role}.pid"
     before = file.read_text()
-    os.kill(int(before), signal.SIGKILL)
+    crash(int(before))
     lab.until(lambda: file.read_text() not in ("", before), what=f"there is another {role} worker")
     sent = len(lab.adverts("d1"))
     lab.until(lambda: len(lab.adverts("d1")) > sent, what=f"the new {role} worker advertises")

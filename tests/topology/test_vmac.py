@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import os
-import signal
-
 import pytest
 
 from tests.interop.test_vmac import settings
-from tests.topology.daemons import OURS
+from tests.topology.daemons import OURS, crash
 from tests.topology.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
@@ -95,7 +92,7 @@ def test_a_new_worker_uses_the_vmac_of_a_killed_one(lab: Lab) -> None:
     lab.start("d1", OURS, conf())
     lab.until_master("d1")
     before = index(lab)
-    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
     lab.until(lambda: lab.daemons["d1"].log().count("Entering MASTER STATE") == 2, what="the new worker is master")
     assert index(lab) == before
     assert setting(lab, "net.ipv4.conf.eth0.arp_ignore") == "1"
