@@ -62,7 +62,9 @@ class Result:
     """All values of each program."""
 
     def cells(self) -> list[str]:
-        ratio = "" if self.ratio is None else f"{self.ratio:.2f}" if self.ratio < 10 else f"{self.ratio:.0f}"
+        ratio = ""
+        if self.ratio is not None and self.ratio >= 0:  # a difference of two times can be negative
+            ratio = f"{self.ratio:.2f}" if self.ratio < 10 else f"{self.ratio:.0f}"
         return [
             self.name,
             self.what,
