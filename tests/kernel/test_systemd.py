@@ -15,7 +15,7 @@ import pytest
 
 from tests.logs import log_file_option
 from tests.topology.daemons import BIN, OURS, Daemon
-from tests.topology.net import Host, Net
+from tests.topology.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
@@ -133,7 +133,7 @@ def test_a_restart_keeps_the_master(net: Net, systemd: Systemd, tmp_path: Path) 
         until(lambda: "1 MASTER" in systemd.show("StatusText"), "the status")
 
         first = systemd.show("MainPID")
-        with changes_of_addresses(director) as changes:
+        with monitored(director, "address") as changes:
             assert systemd.systemctl("restart", "pyvrrp").returncode == 0
             until(lambda: "1 MASTER" in systemd.show("StatusText"), "the status after the restart")
         assert systemd.show("MainPID") != first
@@ -418,16 +418,3 @@ def test_units_that_never_start(systemd: Systemd, device: str) -> None:
         systemd.systemctl("stop", "pyvrrp", "dbus", *units)
         for name in units:
             (UNITS / name).unlink()
-
-
-@contextlib.contextmanager
-def changes_of_addresses(host: Host) -> Iterator[list[str]]:
-    """The lines of ``ip monitor address``."""
-    lines: list[str] = []
-    with subprocess.Popen(host.command("ip", "monitor", "address"), stdout=subprocess.PIPE, text=True) as monitor:
-        try:
-            yield lines
-        finally:
-            monitor.terminate()
-            assert monitor.stdout is not None
-            lines += monitor.stdout

@@ -21,6 +21,7 @@ from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
 from tests.topology.daemons import BIN, OURS, crash, pyvrrp
 from tests.topology.lab import VIP_2, Lab, instance
+from tests.topology.net import monitored
 from tests.topology.test_metrics import ADDRESS, serves
 from tests.topology.test_restart import install_program, restart, watched_address
 
@@ -243,13 +244,10 @@ def test_an_upgrade_makes_the_addresses_permanent(lab: Lab, tmp_path: Path, site
     lab.until(lambda: host.run("ip", "addr").count("dynamic") == 6, what="all have a lifetime")
     lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
     replace_files(site, ROOT)
-    with subprocess.Popen(host.command("ip", "monitor", "address"), stdout=subprocess.PIPE, text=True) as monitor:
-        try:
-            restart(lab)
-            lab.until(lambda: "dynamic" not in host.run("ip", "addr"), what="all are permanent")
-        finally:
-            monitor.terminate()
-        assert "Deleted" not in monitor.communicate()[0]
+    with monitored(host, "address") as changes:
+        restart(lab)
+        lab.until(lambda: "dynamic" not in host.run("ip", "addr"), what="all are permanent")
+    assert not [line for line in changes if "Deleted" in line]
     (preferred,) = re.findall(r"preferred_lft (\d+)sec", host.run("ip", "addr", "show", "to", "2001:db8:2::1"))
     assert 600 < int(preferred) <= 900
     assert "expires" not in host.run("ip", "-6", "route")
