@@ -27,6 +27,8 @@ LABEL_MAX: Final = 63
 NAME_MAX: Final = 255
 """Maximum length in bytes, including the length fields and the root."""
 _IN: Final = 1
+CHAOS: Final = 3
+"""The class of queries about the server itself."""
 _RECURSION_DESIRED: Final = 0x0100
 
 
@@ -44,9 +46,9 @@ def encode_name(name: str) -> bytes:
     return encoded
 
 
-def query(identifier: int, name: str, type_: str) -> bytes:
+def query(identifier: int, name: str, type_: str, class_: int = _IN) -> bytes:
     head = [identifier, _RECURSION_DESIRED, 1, 0, 0, 0]
-    tail = [TYPES[type_], _IN]
+    tail = [TYPES[type_], class_]
     return _words(head) + encode_name(name) + _words(tail)
 
 

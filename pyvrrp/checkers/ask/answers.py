@@ -1,0 +1,101 @@
+"""What to ask, and the results."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from enum import StrEnum
+from typing import Final
+
+from pyvrrp.net import Address, Interface
+
+DNS_PORT: Final = 53
+
+
+@dataclass(frozen=True, slots=True, order=True)
+class Port:
+    number: int
+    protocol: str = "tcp"
+    """`tcp`, `udp` or `sctp`."""
+    is_virtual_server: bool = field(default=False, compare=False)
+    nat_servers: frozenset[Address] = field(default=frozenset(), compare=False)
+    """The real servers of a virtual server with NAT."""
+
+    @classmethod
+    def parse(cls, text: str) -> Port:
+        """Read ``80``, ``80/tcp`` or ``53/udp``. Raises ValueError, with a message for the operator."""
+        number, _, protocol = text.lower().partition("/")
+        is_number = number.isascii() and number.isdigit() and len(number) <= 5 and 0 < int(number) <= 65535
+        if not is_number or protocol not in ("", "tcp", "udp"):
+            raise ValueError(f"{text!r} is not a port, such as 443 or 53/udp")
+        return cls(int(number), protocol or "tcp")
+
+    @property
+    def is_dns(self) -> bool:
+        return self.protocol == "udp" and self.number == DNS_PORT
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.protocol}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Vip:
+    """A VIP, and the ports to ask."""
+
+    address: Interface
+    device: str
+    """The device that has the address on the master. It can be a VMAC device, or lo."""
+    interface: str
+    """The interface of its instance."""
+    is_here: bool
+    """Whether this director is the master. Otherwise the answer must come from another machine."""
+    ports: tuple[Port, ...] = ()
+
+
+class Result(StrEnum):
+    ANSWERED = "answers"
+    REFUSED = "refused"
+    """A TCP reset, or ICMP port unreachable: nothing listens, or a firewall rejects the packet in this way."""
+    OTHER_ADDRESS = "wrong address"
+    """The answer came from another address than the VIP, so clients drop it."""
+    SILENT = "no answer"
+    """Nothing came, or an ICMP error of a firewall or a router. Other clients may get an answer."""
+    NOT_ASKED = "cannot be asked"
+
+
+@dataclass(frozen=True, slots=True)
+class PortAnswer:
+    port: Port
+    result: Result
+    detail: str = ""
+    """Why it cannot be asked, or the error that came instead of an answer."""
+    sender: Address | None = None
+    """With OTHER_ADDRESS: where the answer came from."""
+    rcode: int | None = None
+    """The response code of a name server for the name localhost (`wire.dns.RCODES`)."""
+
+    @property
+    def text(self) -> str:
+        """``answers from 192.0.2.1``, ``no answer: no route to host``."""
+        if self.result is Result.OTHER_ADDRESS:
+            return f"answers from {self.sender}"
+        return f"{self.result}: {self.detail}" if self.detail else str(self.result)
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class VipAnswer:
+    vip: Vip
+    source: Address | None
+    """The address of this machine from which the ports were asked; None if it has none."""
+    device: str
+    """The device through which another machine was asked."""
+    macs: tuple[str, ...] | None
+    """Who answered ARP or neighbor discovery. None if that was not asked: on the master, without root, or on a device
+    without ARP."""
+    ports: tuple[PortAnswer, ...]
+    """In the order of `vip.ports`."""
+
+    @property
+    def is_unreachable(self) -> bool:
+        """Whether nobody answered ARP or neighbor discovery, and no route led to the address either."""
+        reached = (Result.ANSWERED, Result.REFUSED, Result.OTHER_ADDRESS)
+        return self.macs == () and not any(answer.result in reached for answer in self.ports)

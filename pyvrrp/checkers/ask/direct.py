@@ -1,0 +1,214 @@
+"""Asks a neighbor with frames, which do not pass the routes, the firewall or the IPVS table of this machine.
+
+A director is not always an ordinary client. Its IPVS table takes its own connections to a virtual server, a VIP on lo
+keeps them on this machine, and its neighbor cache can have the MAC address of the last master.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import os
+import socket
+from collections.abc import Callable
+from contextlib import suppress
+from typing import Final
+
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
+from pyvrrp.checkers.ask.sockets import Datagrams
+from pyvrrp.kernel import bpf
+from pyvrrp.kernel.raw_sockets import mac_address
+from pyvrrp.net import Address
+from pyvrrp.wire import neighbors, probes
+from pyvrrp.wire.probes import ACK, RST, SYN, Path, Segment, Unreachable
+
+_ETH_P_ALL: Final = 3
+_FIRST_PORT: Final = 0xF000
+"""Source ports are from here to 65535. Linux gives few of them to connections."""
+_ATTEMPTS: Final = 3
+_OTHERS_SECONDS: Final = 0.02
+"""How long to wait for more machines after the first has answered ARP."""
+_BUFFER_BYTES: Final = 1 << 20
+_FRAMES_AT_ONCE: Final = 1000
+_JUMP_AT_LEAST: Final = 0x35
+
+
+def _ports_filter(protocol_at: int, icmp: int, ports_at: int) -> list[bpf.Instruction]:
+    return [
+        (bpf.LOAD_BYTE, 0, 0, protocol_at),
+        (bpf.JUMP_EQUAL, 5, 0, icmp),
+        (bpf.LOAD_HALF, 0, 0, ports_at),
+        (_JUMP_AT_LEAST, 3, 0, _FIRST_PORT),
+        (bpf.LOAD_HALF, 0, 0, ports_at + 2),
+        (_JUMP_AT_LEAST, 1, 0, _FIRST_PORT),
+        bpf.DROP,
+        bpf.KEEP,
+    ]
+
+
+def _filter(sources: list[Address]) -> list[bpf.Instruction]:
+    """Keep ARP, and ICMP and our ports for these addresses or a multicast group. A director has much other traffic."""
+    program: list[bpf.Instruction] = [
+        (bpf.LOAD_HALF, 0, 0, 12),
+        (bpf.JUMP_EQUAL, 0, 1, neighbors.ETHERTYPE_ARP),
+        bpf.KEEP,
+    ]
+    ipv4, ipv6 = _ports_filter(23, probes.ICMP, 34), _ports_filter(20, neighbors.IPPROTO_ICMPV6, 54)
+    # The last four bytes of the destination (1: all nodes), or of the source, if a director sends our packet back.
+    ends = {(6, 50, 1)} | {
+        (source.version, offset, int(source) & 0xFFFFFFFF)
+        for source in sources
+        for offset in ((26, 30) if source.version == 4 else (34, 50))
+    }
+    for version, offset, end in ends:
+        kind, rest = (neighbors.ETHERTYPE_IPV4, ipv4) if version == 4 else (neighbors.ETHERTYPE_IPV6, ipv6)
+        program += [(bpf.LOAD_HALF, 0, 0, 12), (bpf.JUMP_EQUAL, 0, len(rest) + 2, kind)]
+        program += [(bpf.LOAD_WORD, 0, 0, offset), (bpf.JUMP_EQUAL, 0, len(rest), end), *rest]
+    return [*program, bpf.DROP]
+
+
+class Direct:
+    """A packet socket for all devices: an answer can come through another one than the question."""
+
+    def __init__(self, sources: list[Address]) -> None:
+        """`sources`: the addresses from which it will ask. OSError without the capability CAP_NET_RAW."""
+        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
+        self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
+        with suppress(OSError):  # too long for the kernel: `_read` ignores other frames too
+            bpf.attach(self._socket, _filter(sources))
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+        self._owners: dict[tuple[str, Address], list[Callable[[bytes], None]]] = {}
+        self._listeners: dict[int, Callable[[Segment | Unreachable], None]] = {}
+        """By our port."""
+        first = _random(2)
+        self._ports = (_FIRST_PORT | number & 0xFFF for number in itertools.count(first))
+        self._loop = asyncio.get_running_loop()
+        self._loop.add_reader(self._socket, self._read)
+
+    def close(self) -> None:
+        self._loop.remove_reader(self._socket)
+        self._socket.close()
+
+    def mac(self, device: str) -> bytes | None:
+        """None if it is no Ethernet device."""
+        try:
+            return mac_address(self._socket, device)
+        except OSError:
+            return None
+
+    def _send(self, device: str, frame: bytes) -> None:
+        with suppress(OSError):  # the device is down, or its queue is full: there is no answer then
+            self._socket.sendto(frame, (device, 0))
+
+    def _read(self) -> None:
+        for _ in range(_FRAMES_AT_ONCE):
+            try:
+                frame, (device, _, kind, *_) = self._socket.recvfrom(4096)
+            except OSError:
+                return
+            if kind == socket.PACKET_OUTGOING or device == "lo":
+                continue
+            if (found := probes.owner(frame)) is not None:
+                for note in self._owners.get((device, found[0]), ()):
+                    note(found[1])
+            elif (seen := probes.decode(frame)) is not None:
+                ports = (
+                    (seen.target_port, seen.source_port) if isinstance(seen, Segment) else (seen.original.source_port,)
+                )
+                for port in self._listeners.keys() & ports:
+                    self._listeners[port](seen)
+
+    async def _wait(self, event: asyncio.Event, seconds: float) -> bool:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await event.wait()
+        if not event.is_set():
+            self._read()  # this process may have been stalled
+        return event.is_set()
+
+    async def owners(
+        self, device: str, mac: bytes, source: Address | None, vip: Address, seconds: float
+    ) -> list[bytes]:
+        """The MAC addresses that answer ARP or neighbor discovery for the VIP."""
+        found: dict[bytes, None] = {}
+        answered = asyncio.Event()
+
+        def note(owner: bytes) -> None:
+            found[owner] = None
+            answered.set()
+
+        self._owners.setdefault((device, vip), []).append(note)
+        for _ in range(_ATTEMPTS):
+            self._send(device, probes.who_has(mac, source, vip))
+            if await self._wait(answered, seconds / _ATTEMPTS):
+                await asyncio.sleep(_OTHERS_SECONDS)
+                break
+        return list(found)
+
+    async def ask_port(self, device: str, path: Path, port: Port, seconds: float) -> PortAnswer:
+        """Each attempt has another source port, so that a virtual server can choose another real server."""
+        probe = _Probe(path, port)
+        payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
+        used = [next(self._ports) for _ in payloads]
+        try:
+            for ours, payload in zip(used, payloads, strict=True):
+                self._listeners[ours] = probe.received
+                if payload is None:
+                    self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
+                else:
+                    self._send(device, probes.udp_frame(path, ours, port.number, payload))
+                if await self._wait(probe.done, seconds / len(payloads)):
+                    break
+        finally:
+            for ours in used:
+                if self._listeners.pop(ours, None) is not None and port.protocol == "tcp":
+                    self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence + 1, RST))
+        return probe.answer
+
+
+class _Probe:
+    """Judges the packets that arrive for the question to one port."""
+
+    def __init__(self, path: Path, port: Port) -> None:
+        self._path, self._port = path, port
+        self.sequence = _random(3)
+        self.datagrams = Datagrams(port, path.target)
+        self.done = asyncio.Event()
+        self.answer = self.datagrams.silence if port.protocol == "udp" else PortAnswer(port, Result.SILENT)
+
+    def received(self, seen: Segment | Unreachable) -> None:
+        if not self.done.is_set() and (answer := self._judge(seen)) is not None:
+            self.answer = answer
+            self.done.set()
+
+    def _judge(self, seen: Segment | Unreachable) -> PortAnswer | None:
+        path, port = self._path, self._port
+        segment = seen if isinstance(seen, Segment) else seen.original
+        if segment.protocol != (probes.TCP if port.protocol == "tcp" else probes.UDP):
+            return None
+        if isinstance(seen, Unreachable):
+            if segment.source != path.source or segment.target not in (path.target, *port.nat_servers):
+                return None
+            if seen.is_port:
+                return PortAnswer(port, Result.REFUSED)
+            return PortAnswer(port, Result.SILENT, f"rejected by {seen.sender}")
+        if seen.source == path.source:
+            # The master has chosen this machine as real server, whose kernel drops packets from its own address.
+            if port.is_virtual_server and (port.protocol == "udp" or seen.sequence == self.sequence):
+                self.answer = PortAnswer(port, Result.ANSWERED, "forwarded to this machine")
+            return None
+        if seen.target != path.source:
+            return None
+        if port.protocol == "udp":
+            return self.datagrams.judge(seen.payload, seen.source)
+        if seen.acknowledged != self.sequence + 1 or not seen.flags & ACK:
+            return None
+        if seen.flags & RST:
+            return PortAnswer(port, Result.REFUSED)
+        if seen.source != path.target:
+            return PortAnswer(port, Result.OTHER_ADDRESS, sender=seen.source)
+        return PortAnswer(port, Result.ANSWERED)
+
+
+def _random(length: int) -> int:
+    return int.from_bytes(os.urandom(length), "big")

@@ -1,0 +1,98 @@
+"""Asks one port with the sockets of health checks."""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+from collections.abc import Iterator
+from ipaddress import ip_address
+from typing import Final
+
+from pyvrrp.checkers import tcp
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
+from pyvrrp.checkers.connection import connection_error, open_socket, target_address
+from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
+from pyvrrp.model.checkers import CheckTiming, ConnectOptions, TcpCheck
+from pyvrrp.net import Address
+from pyvrrp.units import seconds
+from pyvrrp.wire import dns
+
+NO_QUESTION: Final = "its protocol is unknown"
+"""Why a UDP port other than that of DNS cannot be asked."""
+
+
+async def ask_port(port: Port, options: ConnectOptions) -> PortAnswer:
+    try:
+        if port.protocol == "udp":
+            return await _ask_udp(port, options)
+        await tcp.check(TcpCheck(timing=CheckTiming(), connect=options))
+    except CannotCheck as error:
+        return PortAnswer(port, Result.NOT_ASKED, str(error))
+    except CheckFailed as error:
+        number = error.__cause__.errno if isinstance(error.__cause__, OSError) else None
+        if number == errno.ECONNREFUSED:
+            return PortAnswer(port, Result.REFUSED)
+        return PortAnswer(port, Result.SILENT, str(error) if number else "")
+    return PortAnswer(port, Result.ANSWERED)
+
+
+async def _ask_udp(port: Port, options: ConnectOptions) -> PortAnswer:
+    """Unlike DNS_CHECK, it does not connect the socket, so that it gets an answer from another address too."""
+    datagrams = Datagrams(port, options.target.address)
+    with open_socket(options, socket.SOCK_DGRAM) as opened:
+        try:
+            for datagram in datagrams:
+                opened.sendto(datagram, target_address(options))
+                opened.limit(seconds(options.connect_timeout) / Datagrams.COUNT)
+                while True:
+                    try:
+                        reply, (host, *_) = opened.recvfrom(4096)
+                    except BlockingIOError:
+                        try:
+                            await opened
+                        except TimeoutError:
+                            break
+                    else:
+                        if answer := datagrams.judge(reply, ip_address(host.partition("%")[0])):
+                            return answer
+                        break
+        except OSError as error:
+            raise connection_error(error, options) from error
+    return datagrams.silence
+
+
+class Datagrams:
+    """What is sent to a UDP port, and what the replies mean.
+
+    A name server gets a query for localhost, then one for its version. Nearly all answer one of them without their
+    upstream servers. Other ports get an empty datagram, which shows only whether the port is closed.
+    """
+
+    COUNT: Final = 2
+
+    def __init__(self, port: Port, vip: Address) -> None:
+        self._port, self._vip = port, vip
+        self._identifier = int.from_bytes(os.urandom(2), "big")
+
+    def __iter__(self) -> Iterator[bytes]:
+        if self._port.is_dns:
+            yield dns.query(self._identifier, "localhost", "A")
+            yield dns.query(self._identifier ^ 1, "version.bind", "TXT", dns.CHAOS)
+        else:
+            yield b""
+
+    def judge(self, reply: bytes, sender: Address) -> PortAnswer | None:
+        """None if the datagram is no reply."""
+        code = dns.rcode(reply, self._identifier) if self._port.is_dns else None
+        if self._port.is_dns and code is None and dns.rcode(reply, self._identifier ^ 1) is None:
+            return None
+        if sender != self._vip:
+            return PortAnswer(self._port, Result.OTHER_ADDRESS, sender=sender) if self._port.is_dns else None
+        return PortAnswer(self._port, Result.ANSWERED, rcode=code)
+
+    @property
+    def silence(self) -> PortAnswer:
+        if self._port.is_dns:
+            return PortAnswer(self._port, Result.SILENT)
+        return PortAnswer(self._port, Result.NOT_ASKED, NO_QUESTION)

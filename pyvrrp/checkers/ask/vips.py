@@ -1,0 +1,221 @@
+"""Asks all ports of VIPs at the same time, and chooses the way to each."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Collection, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from ipaddress import ip_interface
+from itertools import islice
+from typing import Final
+
+from pyvrrp.checkers.ask import sockets
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.direct import Direct
+from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
+from pyvrrp.kernel.vmacs import LinuxVmacs
+from pyvrrp.model.checkers import ConnectOptions
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.net import Address, Interface
+from pyvrrp.units import SECOND
+from pyvrrp.wire.probes import Path
+
+TIMEOUT_SECONDS: Final = 1.2
+"""For each step. The kernel repeats a SYN after one second."""
+MAX_PORTS: Final = 4096
+"""Of all VIPs together. More are not asked."""
+_AT_ONCE: Final = 256
+"""Maximum number of unanswered questions. Each has a socket."""
+_MAX_OWNERS: Final = 4
+"""Maximum number of machines that are asked if several answer ARP for a VIP."""
+_IPVS_HEADER_LINES: Final = 3
+_BEST_FIRST: Final = (Result.ANSWERED, Result.NOT_ASKED, Result.SILENT, Result.OTHER_ADDRESS, Result.REFUSED)
+
+
+def ask(
+    vips: Sequence[Vip], *, virtual: Collection[Address] = (), timeout: float = TIMEOUT_SECONDS, all_udp: bool = False
+) -> list[VipAnswer]:
+    """`ask_async` for a program without an event loop."""
+    return asyncio.run(ask_async(vips, virtual=virtual, timeout=timeout, all_udp=all_udp))
+
+
+async def ask_async(
+    vips: Sequence[Vip],
+    *,
+    virtual: Collection[Address] = (),
+    timeout: float = TIMEOUT_SECONDS,  # noqa: ASYNC109 - not for the whole call
+    all_udp: bool = False,
+) -> list[VipAnswer]:
+    """Ask in the network namespace of this thread. Returns one answer for each VIP, in order. KernelError.
+
+    `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
+    three steps (ARP, socket, frames). `all_udp`: send other UDP ports than 53 an empty datagram, to find closed ones.
+    """
+    machine = _Machine({*virtual, *(vip.address.ip for vip in vips)})
+    ways = [machine.way_to(vip) for vip in vips]
+    direct = None
+    if not all(vip.is_here for vip in vips):
+        with suppress(OSError):  # no root
+            direct = Direct(list({way.source.ip for way in ways if way.source is not None}))
+    try:
+        asker = _Asker(direct, timeout, all_udp)
+        return await asyncio.gather(*map(asker.ask_vip, vips, ways))
+    finally:
+        if direct is not None:
+            direct.close()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class _Way:
+    """How this machine reaches a VIP."""
+
+    device: str
+    """The device in the network of the VIP."""
+    has_arp: bool
+    """Whether the master must answer ARP there. It need not for a VIP on lo."""
+    source: Interface | None
+    source_device: str
+    """The instance's interface if `device` has no address."""
+    bind_if: str | None
+    obstacle: str
+    """Why the packets of a socket would not leave this machine; empty if they would."""
+    has_ipvs: bool
+
+
+class _Machine:
+    """The devices and addresses of this machine."""
+
+    def __init__(self, virtual: Collection[Address]) -> None:
+        with closing(Netlink(NETLINK_ROUTE)) as netlink, closing(LinuxVmacs()) as vmacs:
+            links, addresses, self._devices = rt.dump_links(netlink), rt.dump_addresses(netlink), vmacs.dump()
+        self._names = {link.index: link.name for link in links}
+        self._without_arp = {link.name for link in links if link.flags & (rt.IFF_LOOPBACK | rt.IFF_NOARP)}
+        self._local = {entry.address: self._names.get(entry.index, "") for entry in addresses}
+        self._own: dict[tuple[str, int], list[Interface]] = {}
+        for entry in sorted(addresses, key=lambda entry: bool(entry.flags & rt.IFA_F_TEMPORARY)):
+            if entry.usable and entry.address not in virtual:
+                own = self._own.setdefault((self._names.get(entry.index, ""), entry.address.version), [])
+                own.append(ip_interface((entry.address, entry.prefix_length)))
+        self._has_ipvs = _has_virtual_servers()
+
+    def way_to(self, vip: Vip) -> _Way:
+        address = vip.address.ip
+        holder, interface = (rt.main_name(name) or name for name in (vip.device, vip.interface))
+        device, found = holder, self._devices.get(holder)
+        if found is None or holder in self._without_arp:
+            device = interface
+        elif found.kind in ("macvlan", "ipvlan") and holder != interface:
+            own = self._own.get((holder, address.version), ())
+            device = holder if any(not source.is_link_local for source in own) else found.parent or interface
+        source_device = device if (device, address.version) in self._own else interface
+        sources = self._own.get((source_device, address.version), ())
+        source = max(
+            sources, key=lambda own: (address in own.network, own.is_link_local == address.is_link_local), default=None
+        )
+        bind_if: str | None = source_device
+        if vip.is_here and address.version == 6 and (address.is_link_local or (source and source.is_link_local)):
+            source, bind_if = None, holder  # the kernel chooses the VIP: a link-local source must be on its device
+        elif vip.is_here:
+            bind_if = self._vrf_of(holder)
+        is_kept = not vip.is_here and address in self._local
+        return _Way(
+            device=device,
+            has_arp=holder not in self._without_arp,
+            source=source,
+            source_device=source_device,
+            bind_if=bind_if,
+            obstacle=f"this machine has the address on {self._local[address]}" if is_kept else "",
+            has_ipvs=self._has_ipvs,
+        )
+
+    def _vrf_of(self, device: str) -> str | None:
+        found = self._devices.get(device)
+        if found is not None and found.kind == "vrf":
+            return device
+        master = None if found is None else self._names.get(found.master)
+        return master if master in self._devices and self._devices[master].kind == "vrf" else None
+
+
+def _has_virtual_servers() -> bool:
+    try:
+        with open("/proc/thread-self/net/ip_vs", "rb") as table:
+            return any(islice(table, _IPVS_HEADER_LINES, None))
+    except OSError:
+        return False
+
+
+class _Asker:
+    def __init__(self, direct: Direct | None, timeout: float, all_udp: bool) -> None:
+        self._direct, self._timeout, self._all_udp = direct, timeout, all_udp
+        self._slots = asyncio.Semaphore(_AT_ONCE)
+        self._left = MAX_PORTS
+
+    async def ask_vip(self, vip: Vip, way: _Way) -> VipAnswer:
+        allowed, self._left = self._left, max(0, self._left - len(vip.ports))
+        source = None if way.source is None else way.source.ip
+        mac = None if vip.is_here or self._direct is None else self._direct.mac(way.device)
+        owners, paths = None, []
+        if self._direct is not None and mac is not None:
+            sender = source if way.source_device == way.device else None
+            async with self._slots:
+                owners = await self._direct.owners(way.device, mac, sender, vip.address.ip, self._timeout)
+            paths = [Path(mac, owner, source, vip.address.ip) for owner in owners[:_MAX_OWNERS] if source is not None]
+        answers = await asyncio.gather(*(self._ask_port(vip, way, paths, port) for port in vip.ports[:allowed]))
+        answers += [PortAnswer(port, Result.NOT_ASKED, f"more than {MAX_PORTS} ports") for port in vip.ports[allowed:]]
+        macs = None if owners is None or not (owners or way.has_arp) else tuple(owner.hex(":") for owner in owners)
+        return VipAnswer(vip=vip, source=source, device=way.device, macs=macs, ports=tuple(answers))
+
+    async def _ask_port(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
+        if reason := self._why_not(vip, way, port):
+            return PortAnswer(port, Result.NOT_ASKED, reason)
+        obstacle = way.obstacle
+        if way.has_ipvs and (paths or port.is_virtual_server):  # with a firewall mark, any port can be a virtual server
+            obstacle = obstacle or "the IPVS table of this machine would take the connection"
+        answer = PortAnswer(port, Result.NOT_ASKED, obstacle)
+        async with self._slots:
+            if not obstacle and len(paths) < 2:
+                answer = await sockets.ask_port(port, self._options(vip, way, port))
+            if answer.result is not Result.ANSWERED and self._direct is not None and paths:
+                asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
+                # A client can get any of the MAC addresses.
+                seen = max(await asyncio.gather(*asked), key=lambda one: _BEST_FIRST.index(one.result))
+                if seen.result is not Result.SILENT or answer.result is Result.NOT_ASKED:
+                    answer = seen
+        reason = _why_no_proof(vip, way, answer)
+        return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
+
+    def _why_not(self, vip: Vip, way: _Way, port: Port) -> str:
+        if port.number == 0:
+            return "the virtual server is for all ports"
+        if port.protocol != "tcp" and not port.is_dns and not (self._all_udp and port.protocol == "udp"):
+            return sockets.NO_QUESTION
+        if vip.is_here and port.is_virtual_server:
+            return "a virtual server must be asked from another machine"
+        if way.source is None and not vip.is_here:
+            return f"this machine has no IPv{vip.address.version} address on {way.device}"
+        return ""
+
+    def _options(self, vip: Vip, way: _Way, port: Port) -> ConnectOptions:
+        return ConnectOptions(
+            target=Endpoint(vip.address.ip, port.number),
+            bindto=None if way.source is None else Endpoint(way.source.ip, 0),
+            bind_if=way.bind_if,
+            connect_timeout=int(self._timeout * SECOND),
+        )
+
+
+def _why_no_proof(vip: Vip, way: _Way, answer: PortAnswer) -> str:
+    """Why this failure is caused by the place of this machine in the network; empty if clients see it too."""
+    if answer.result is Result.SILENT and not vip.is_here and way.source_device != way.device:
+        return f"this machine has no IPv{vip.address.version} address on {way.device}"
+    if answer.sender is None or way.source is None:
+        return ""
+    if answer.sender in answer.port.nat_servers:
+        is_neighbor = answer.sender in way.source.network
+        return f"the real server {answer.sender} is in this network, and answers directly" if is_neighbor else ""
+    network = vip.address.network
+    if network.num_addresses > 1 and vip.address.ip not in way.source.network and answer.port.is_dns:
+        return f"this machine is not in {network}, and gets the answer from {answer.sender}"
+    return ""

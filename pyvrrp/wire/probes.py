@@ -1,0 +1,182 @@
+"""Frames that ask a neighbor for its MAC address or for a TCP or UDP port, and the replies to them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from ipaddress import IPv4Address, IPv6Address
+from struct import Struct
+from struct import error as struct_error
+from typing import Final
+
+from pyvrrp.errors import WireError
+from pyvrrp.net import Address
+from pyvrrp.wire import neighbors
+from pyvrrp.wire.checksum import checksum, pseudo_header4, pseudo_header6
+from pyvrrp.wire.ip import encode_ipv4_header
+
+ICMP: Final = 1
+TCP: Final = 6
+UDP: Final = 17
+SYN: Final = 0x02
+RST: Final = 0x04
+ACK: Final = 0x10
+
+_ETHERNET: Final = Struct("!6s6sH")
+_IPV6: Final = Struct("!IHBB16s16s")
+_TCP: Final = Struct("!HHIIBBHHH")
+_UDP: Final = Struct("!HHHH")
+_TTL: Final = 64
+_MSS_OPTION: Final = b"\x02\x04\x04\xc4"
+"""1220 bytes. Some firewalls drop a SYN without this option."""
+_UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 1}
+_PORT_UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 4}
+"""The type and the code of ICMP errors."""
+
+
+@dataclass(frozen=True, slots=True)
+class Path:
+    """The addresses of a frame."""
+
+    source_mac: bytes
+    target_mac: bytes
+    source: Address
+    target: Address
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Segment:
+    """A TCP segment or a UDP datagram."""
+
+    protocol: int
+    source: Address
+    target: Address
+    source_port: int
+    target_port: int
+    flags: int = 0
+    sequence: int = 0
+    acknowledged: int = 0
+    payload: bytes = b""
+
+
+@dataclass(frozen=True, slots=True)
+class Unreachable:
+    """An ICMP error."""
+
+    sender: Address
+    is_port: bool
+    """Whether it says that nothing listens on the port."""
+    original: Segment
+
+
+def who_has(mac: bytes, source: Address | None, target: Address) -> bytes:
+    """An ARP request or a neighbor solicitation, as a client sends it. Without `source`, a probe."""
+    if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
+        request = neighbors.ArpFrame(
+            destination=neighbors.BROADCAST,
+            source=mac,
+            operation=neighbors.REQUEST,
+            sender_mac=mac,
+            sender=source,
+            target_mac=bytes(6),
+            target=target,
+        )
+        return neighbors.encode_arp(request)
+    if source is None:
+        return neighbors.question(mac, target)
+    group = IPv6Address(int(IPv6Address("ff02::1:ff00:0")) | int(target) & 0xFFFFFF)
+    message = bytes((neighbors.NEIGHBOR_SOLICITATION,)) + bytes(7) + target.packed + b"\1\1" + mac
+    path = Path(mac, b"\x33\x33" + group.packed[-4:], source, group)
+    return _frame(path, neighbors.IPPROTO_ICMPV6, message, 2, neighbors.HOP_LIMIT)
+
+
+def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int) -> bytes:
+    options = _MSS_OPTION if flags & SYN else b""
+    length = (_TCP.size + len(options)) << 2
+    return _frame(path, TCP, _TCP.pack(source_port, port, sequence, 0, length, flags, 64240, 0, 0) + options, 16)
+
+
+def udp_frame(path: Path, source_port: int, port: int, payload: bytes) -> bytes:
+    return _frame(path, UDP, _UDP.pack(source_port, port, _UDP.size + len(payload), 0) + payload, 6)
+
+
+def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int = _TTL) -> bytes:
+    source, target, length = path.source, path.target, len(message)
+    if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
+        kind, pseudo = neighbors.ETHERTYPE_IPV4, pseudo_header4(source, target, protocol, length)
+        header = encode_ipv4_header(source, target, 0, length, ttl, 0, protocol)
+    else:
+        assert isinstance(source, IPv6Address)
+        assert isinstance(target, IPv6Address)
+        kind, pseudo = neighbors.ETHERTYPE_IPV6, pseudo_header6(source, target, protocol, length)
+        header = _IPV6.pack(6 << 28, length, protocol, ttl, source.packed, target.packed)
+    total = checksum(pseudo + message) or (0xFFFF if protocol == UDP else 0)
+    message = message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
+    return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message
+
+
+def owner(frame: bytes) -> tuple[Address, bytes] | None:
+    """The address and the MAC address in an ARP reply or a neighbor advertisement; None for other frames."""
+    try:
+        packet = neighbors.decode_arp(frame)
+    except WireError:
+        found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
+        if found is None or found[0] != neighbors.IPPROTO_ICMPV6:
+            return None
+        message = found[3]
+        if len(message) < 24 or message[0] != neighbors.NEIGHBOR_ADVERTISEMENT:
+            return None
+        has_option = len(message) >= 32 and message[24] == neighbors.TARGET_LINK_LAYER_ADDRESS
+        return IPv6Address(message[8:24]), message[26:32] if has_option else frame[6:12]
+    return (packet.sender, packet.sender_mac) if packet.operation == neighbors.REPLY else None
+
+
+def decode(frame: bytes) -> Segment | Unreachable | None:
+    """None for other frames, and for damaged ones."""
+    found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
+    if found is None:
+        return None
+    protocol, source, _, message = found
+    if protocol not in _UNREACHABLE:
+        return _segment(*found)
+    inner = _packet(message[8:])
+    original = None if inner is None else _segment(*inner)
+    if original is None or message[0] != _UNREACHABLE[protocol]:
+        return None
+    return Unreachable(source, message[1] == _PORT_UNREACHABLE[protocol], original)
+
+
+def _is_ip(frame: bytes) -> bool:
+    return int.from_bytes(frame[12:14], "big") in (neighbors.ETHERTYPE_IPV4, neighbors.ETHERTYPE_IPV6)
+
+
+def _packet(data: bytes) -> tuple[int, Address, Address, bytes] | None:
+    """The protocol, the source, the destination and the payload of an IP packet. An ICMP error has only its start."""
+    if len(data) >= 20 and data[0] >> 4 == 4 and not int.from_bytes(data[6:8], "big") & 0x1FFF:
+        payload = data[(data[0] & 15) * 4 : int.from_bytes(data[2:4], "big")]
+        return data[9], IPv4Address(data[12:16]), IPv4Address(data[16:20]), payload
+    if len(data) >= _IPV6.size and data[0] >> 4 == 6:
+        _, length, protocol, _, source, target = _IPV6.unpack_from(data)
+        return protocol, IPv6Address(source), IPv6Address(target), data[_IPV6.size : _IPV6.size + length]
+    return None
+
+
+def _segment(protocol: int, source: Address, target: Address, message: bytes) -> Segment | None:
+    if protocol not in (TCP, UDP):
+        return None
+    try:
+        source_port, target_port, *_ = _UDP.unpack_from(message)
+    except struct_error:
+        return None
+    _, _, sequence, acknowledged, _, flags, *_ = _TCP.unpack_from(message.ljust(_TCP.size, b"\0"))
+    is_tcp = protocol == TCP
+    return Segment(
+        protocol=protocol,
+        source=source,
+        target=target,
+        source_port=source_port,
+        target_port=target_port,
+        flags=flags if is_tcp else 0,
+        sequence=sequence if is_tcp else 0,
+        acknowledged=acknowledged if is_tcp else 0,
+        payload=b"" if is_tcp else message[_UDP.size :],
+    )

@@ -1,0 +1,43 @@
+"""The frames that ask a port, compared with those of scapy."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+
+import pytest
+from scapy.layers.inet import TCP, UDP
+from scapy.layers.l2 import Ether
+
+from pyvrrp.wire import probes
+
+PAIRS = [("192.0.2.1", "192.0.2.100"), ("2001:db8::1", "2001:db8::100")]
+
+
+def frames(source: str, target: str) -> list[bytes]:
+    path = probes.Path(b"\2" * 6, b"\4" * 6, ip_address(source), ip_address(target))
+    return [probes.tcp_frame(path, 61000, 80, 7, probes.SYN), probes.udp_frame(path, 61000, 9, b"odd")]
+
+
+@pytest.mark.parametrize(("source", "target"), PAIRS)
+def test_checksums_and_fields(source: str, target: str) -> None:
+    import scapy.layers.inet6  # noqa: F401
+
+    for frame, layer in zip(frames(source, target), (TCP, UDP), strict=True):
+        packet = Ether(frame)
+        del packet[layer].chksum
+        assert bytes(packet) == frame
+        seen = probes.decode(frame + bytes(9))
+        assert isinstance(seen, probes.Segment)
+        assert (str(seen.source), str(seen.target), seen.source_port) == (source, target, 61000)
+        assert (seen.sequence, seen.payload) == ((7, b"") if layer is TCP else (0, b"odd"))
+
+
+@pytest.mark.parametrize(("source", "target"), PAIRS)
+def test_damaged_frames_raise_nothing(source: str, target: str) -> None:
+    for frame in (*frames(source, target), probes.who_has(bytes(6), ip_address(source), ip_address(target))):
+        assert probes.owner(frame) is None
+        for place in range(len(frame)):
+            for byte in (b"", b"\0", b"\1", b"\x3a", b"\x88", b"\xff"):
+                damaged = frame[:place] + (byte and byte + frame[place + 1 :])
+                probes.decode(damaged)
+                probes.owner(damaged)
