@@ -60,7 +60,7 @@ def _let_run(path: str, status: os.stat_result, uid: int, gid: int) -> str:
     file = shlex.quote(path)
     if _has_permission(status, uid, gid, 4):
         return f"chmod a+x {file}"
-    return f"chgrp {_group(gid)} {file} && chmod g+rx {file}"
+    return f"chgrp {shlex.quote(_group(gid))} {file} && chmod g+rx {file}"
 
 
 def _is_bare_text(start: bytes | None) -> bool:

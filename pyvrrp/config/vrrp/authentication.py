@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, replace
+from shlex import quote
 from typing import Final, TypeAlias
 
 from pyvrrp.config.language.arguments import PUNCTUATION, parse_integer
@@ -204,7 +205,7 @@ def with_keys(config: Config, files: Iterable[KeyFile], read: ReadKey) -> tuple[
             if open_to_others:
                 message = f"other users than the owner can read {file.path}"
                 effect = "everybody who knows the key can send valid advertisements"
-                advice = f"chmod go-rwx {file.path}"
+                advice = f"chmod go-rwx {quote(file.path)}"
                 problems.append(
                     ConfigProblem(file.span, Severity.WARNING, message, effect, advice, ProblemClass.SECURITY)
                 )

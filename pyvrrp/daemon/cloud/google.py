@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shlex
 import time
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
@@ -341,14 +342,14 @@ class Google(Provider):
     async def _missing_permission(self, permission: str) -> CloudError:
         project = self._own.split("/")[2]
         account = await self._ask("instance/service-accounts/default/email")
-        create = f"gcloud iam roles create pyvrrp --project={project} --permissions={','.join(RIGHTS)}"
-        member = f"--member=serviceAccount:{account} --role=projects/{project}/roles/pyvrrp"
-        cure = f"{create} && gcloud projects add-iam-policy-binding {project} {member}"
+        create = f"gcloud iam roles create pyvrrp --project={shlex.quote(project)} --permissions={','.join(RIGHTS)}"
+        member = shlex.join((f"--member=serviceAccount:{account}", f"--role=projects/{project}/roles/pyvrrp"))
+        cure = f"{create} && gcloud projects add-iam-policy-binding {shlex.quote(project)} {member}"
         return CloudError(f"the service account of this machine lacks the permission {permission}", cure)
 
     def _place(self) -> str:
         _, _, project, _, zone, _, name = self._own.split("/")
-        return f"{name} --project={project} --zone={zone}"
+        return shlex.join((name, f"--project={project}", f"--zone={zone}"))
 
     async def _read_token(self) -> None:
         missing = CloudError("this machine has no service account: attach one")

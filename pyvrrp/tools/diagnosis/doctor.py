@@ -33,7 +33,7 @@ from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import listed
-from pyvrrp.terminal import enable_colors, printable, protect, unprotect
+from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.tools.diagnosis import load_balancing
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.case import Case
@@ -157,7 +157,7 @@ def running_config(netns: str | None) -> str | None:
         daemon = find_daemon(netns=netns, part=DAEMON_PART).status.daemon
     except NotAllowedError:
         if not os.path.exists(DEFAULT_CONFIG):
-            print("Only root can ask the running daemon for its file: sudo pyvrrp doctor", file=sys.stderr)  # noqa: T201
+            _complain("Only root can ask the running daemon for its file: sudo pyvrrp doctor")
             raise SystemExit(UNUSABLE) from None
         return None
     except ControlError:
@@ -210,7 +210,7 @@ def _report(
             found = list(merged(findings))
             first = in_first_namespace()
     except KernelError as error:
-        print(f"pyvrrp doctor: {error}", file=sys.stderr)  # noqa: T201
+        _complain(f"pyvrrp doctor: {error}")
         return UNUSABLE
     adapted = found if first else [inside(problem, netns) for problem in found]
     return _print(adapted, goal, successor, json_output=json_output)
@@ -253,6 +253,10 @@ def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | 
     return status
 
 
+def _complain(text: str) -> None:
+    sys.stderr.writelines(f"{line}\n" for line in _comment(text, _width(sys.stderr) or UNLIMITED))
+
+
 def _width(file: TextIO) -> int | None:
     """The width of the terminal; None if the stream is not a terminal."""
     return shutil.get_terminal_size().columns if file.isatty() else None
@@ -286,35 +290,46 @@ def render(
     """The findings as text, the answer first. `goal`: what this machine is for, such as virtual addresses. `successor`:
     who would take them over.
 
+    The text is a shell script, because people paste it: each line is a `_comment` or a command for this machine.
     Without `width` no line is wrapped; commands never are, so that they can be copied. `height`: lines of the screen.
     Findings that do not fit are only counted, so that the worst stay visible.
     """
     room = UNLIMITED if width is None else width
-    lines = wrapped("", _answer(findings, goal, successor), room)
+    lines = _comment(_answer(findings, goal, successor), room)
     labels = [_LABELS[problem.severity] for problem in findings]
     for number, (label, problem) in enumerate(zip(labels, findings, strict=True)):
-        start = f"{label}: "
         text = f"{problem.message}: {problem.effect}" if problem.effect else problem.message
-        first, *rest = wrapped(start, text, room, indent="    ")
-        block = ["", "Advice, which can wait:"] if label == NOTICE and NOTICE not in labels[:number] else []
-        block += ["", paint(start, _COLORS[label], color) + first.removeprefix(start), *rest]
+        first, *rest = _comment(f"{label}: {text}", room, indent=4)
+        is_first_notice = label == NOTICE and NOTICE not in labels[:number]
+        block = ["", *_comment("Advice, which can wait:", room)] if is_first_notice else []
+        block += ["", first.replace(f"{label}:", paint(f"{label}:", _COLORS[label], color), 1), *rest]
         block += _fix_lines(problem, room)
         if height is not None and number and len(lines) + len(block) > height - _MARGIN:
-            return "\n".join([*lines, "", f"# {len(findings) - number} more: add `| less` to the command", ""])
+            lines += ["", *_comment(f"{len(findings) - number} more: add `| less` to the command", room)]
+            break
         lines += block
     return "\n".join([*lines, ""])
 
 
+def _comment(text: str, room: int, *, indent: int = 0) -> list[str]:
+    """Lines that a shell ignores, whatever the text is. `indent`: of the second and later ones."""
+    return wrapped("# ", text, room, indent="# " + " " * indent)
+
+
 def _fix_lines(problem: ConfigProblem, room: int) -> Iterator[str]:
-    """The hint and the command. All output is safe to paste here: a command for another machine is a comment."""
-    command = printable(problem.command)
+    """The hint and the command."""
     if problem.suggestion:
-        yield from wrapped("# ", problem.suggestion, room, indent="# ")
-    if command and problem.machine:
-        yield from wrapped("# ", f"run this on {problem.machine}:", room, indent="# ")
-        yield f"#   {command}"
-    elif command:
-        yield command
+        yield from _comment(problem.suggestion, room)
+    if not problem.command:
+        return
+    if problem.machine:
+        yield from _comment(f"run this on {problem.machine}:", room)
+    elif not problem.command.isprintable():  # with escapes, it would name another file or device
+        yield from _comment("a name in this command has control characters, so correct it by hand:", room)
+    else:
+        yield problem.command
+        return
+    yield from _comment(f"  {problem.command}", UNLIMITED)
 
 
 def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from shlex import quote
 from typing import Final
 
 from pyvrrp.config.vrrp.authentication import UNSIGNED
@@ -242,4 +243,4 @@ def cloud_settings(case: Case) -> Iterator[ConfigProblem]:
         elif answer[1]:
             message = f"other users than the owner can read {file}"
             effect = "everybody who knows the token can change all that belongs to its project"
-            yield case.problem(line, message, effect, f"chmod go-rwx {file}", minor=True)
+            yield case.problem(line, message, effect, f"chmod go-rwx {quote(file)}", minor=True)

@@ -29,9 +29,14 @@ _LOST: Final = {
 """Commands whose effect does not survive a reboot, and how to make it persistent."""
 
 
+def _steps(command: str) -> list[str]:
+    """The parts of `FIRST && SECOND`. A quoted name can have ` && ` too."""
+    return re.findall(r"""((?:'[^']*'|"[^"]*"|(?! && ).)+)(?: && )?""", command, re.DOTALL)
+
+
 def lasting(command: str) -> str | None:
     """How to make the effect of a command persistent. None if it already is."""
-    parts = command.split(" && ")
+    parts = _steps(command)
     found = next((fix for pattern, fix in _LOST.items() if any(re.match(pattern, part) for part in parts)), None)
     return None if found is None else f"this lasts until the next boot: {found}"
 
@@ -70,7 +75,7 @@ def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
     if problem.machine or not problem.command:
         return problem
     enter = f"ip netns exec {quote(namespace)} " if namespace else ""
-    parts = (part.removesuffix(_KEEP) for part in problem.command.split(" && "))
+    parts = (part.removesuffix(_KEEP) for part in _steps(problem.command))
     command = " && ".join(
         f"{enter}{part}" if part.split()[0].partition("-")[0] in _OF_NAMESPACES else part for part in parts
     )

@@ -76,7 +76,7 @@ def test_each_view_knows_whether_somebody_would_take_over(
     metric = f'pyvrrp_vrrp_takeover_possible{{iname="web",intf="bond1",vrid="222"}} {int(not status)}\n'
     assert (metric.encode() in metrics_text(picture, openmetrics=False)) == (others is not None)
     said = render([], "192.0.2.10", picture.successors.get("web"))
-    assert said == text.replace(HAS, "This machine is ready for 192.0.2.10") + "\n"
+    assert said == "# " + text.replace(HAS, "This machine is ready for 192.0.2.10") + "\n"
 
 
 def test_a_master_that_is_connected_but_not_heard() -> None:
