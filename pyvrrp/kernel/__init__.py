@@ -30,6 +30,7 @@
 | running the user's scripts; the small process that spawns them | `processes`, `starter` |
 | running our own functions and programs in a child, with a timeout | `child` |
 | listing and watching all processes of the machine | `processlist` |
+| programs and their listening sockets | `listeners` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |

@@ -6,8 +6,6 @@ EXAMINATIONS here, or in those of `tools.diagnosis.doctor` if it needs more time
 
 from __future__ import annotations
 
-import os
-import stat
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -19,6 +17,7 @@ from pyvrrp.config.language.source import Source
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import check_machine, read_key_files
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover, scripts, virtual_servers
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.facts import Host
@@ -97,25 +96,8 @@ def far_servers(case: Case) -> Iterator[ConfigProblem]:
     return (replace(problem, severity=Severity.NOTICE) for problem in routes(case))
 
 
-_TEXT_MAX: Final = 256 * 1024
-"""Maximum number of bytes that are read of a script."""
-
-
 def _programs() -> Programs:
     """The programs and scripts of this machine."""
     places = {"process": which("keepalived") or "", "unit": KEEPALIVED_UNIT, "init": KEEPALIVED_INIT}
     other = tuple(kind for kind, path in places.items() if not leads_to_pyvrrp(path))
-    return Programs(find=which, read=cache(_script_text), unlike_keepalived=other)  # many checks can use one script
-
-
-def _script_text(program: str) -> str | None:
-    """The text of a script. None if the file is not text, or cannot be read."""
-    path = program if "/" in program else which(program)
-    try:
-        if path is None or not stat.S_ISREG(os.stat(path).st_mode):
-            return None
-        with open(path, "rb") as file:
-            content = file.read(_TEXT_MAX)
-    except (OSError, ValueError):
-        return None
-    return None if b"\0" in content else content.decode("utf-8", "surrogateescape")
+    return Programs(find=which, read=cache(read_script), unlike_keepalived=other)  # many checks can use one script

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
+from pyvrrp.kernel.listeners import Listener as Listener  # noqa: PLC0414
+from pyvrrp.kernel.listeners import Process as Process  # noqa: PLC0414
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address, Interface, Network
 from pyvrrp.tools.diagnosis.firewall import Firewall
@@ -60,19 +62,6 @@ class Route:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Process:
-    """A running program."""
-
-    name: str
-    pid: int
-    unit: str = ""
-    """Its systemd unit; empty if none."""
-    command: str = ""
-    """Its command line, with NUL after each word."""
-    is_stopped: bool = False
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
 class DhcpClient:
     name: str
     pid: int
@@ -90,34 +79,6 @@ class Daemon:
     """The systemd unit that has started it; empty if none."""
     starts_at_boot: bool | None = None
     """Of a unit with another name than the usual ones. None: see `Host.starts_at_boot`."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Listener:
-    """A socket that accepts connections, or UDP packets."""
-
-    protocol: str
-    """`tcp` or `udp`."""
-    address: Address
-    port: int
-    ipv6_only: bool = False
-    """Otherwise a socket for all IPv6 addresses accepts IPv4, too."""
-    free_bind: bool = False
-    """It can bind an address that the machine does not have."""
-    device: str = ""
-    """The only device on which it receives; empty: all."""
-    is_stuck: bool = False
-    """Its accept queue is full, or a signal has stopped all its processes."""
-    owners: tuple[Process, ...] = ()
-
-    def accepts(self, address: Address) -> bool:
-        """Whether it gets the packets to this address."""
-        if not self.address.is_unspecified:
-            return address == self.address
-        return address.version == self.address.version or (address.version == 4 and not self.ipv6_only)
-
-    def __str__(self) -> str:
-        return f"[{self.address}]:{self.port}" if self.address.version == 6 else f"{self.address}:{self.port}"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,7 +20,7 @@ from typing import Final, TypeVar
 from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.processlist import process_command, process_ids
+from pyvrrp.kernel.listeners import read_listeners, read_programs, read_stat, service_of
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import own_namespace
@@ -45,7 +45,6 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
-from pyvrrp.tools.diagnosis.sockets import read_listeners
 from pyvrrp.tools.install import leads_to_pyvrrp
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
@@ -100,7 +99,7 @@ def gather() -> Host:
         routes = [route for family in (AF_INET, AF_INET6) for route in netlink.get_routes(family, type=_UNICAST)]
     defaults = [route for route in routes if not route["dst_len"] and not route["flags"] & _LINK_DOWN]
     by_routers = {route.get("oif") for route in defaults if route["proto"] == _BY_ROUTER}
-    programs, daemons = tuple(_programs()), tuple(ask(DAEMONS, _daemons) or ())
+    programs, daemons = tuple(read_programs()), tuple(ask(DAEMONS, _daemons) or ())
     network = read_network()
     # The files of systemd-networkd and NetworkManager are about the host's own devices.
     managers = Managers() if (first := in_first_namespace()) else None
@@ -279,15 +278,6 @@ def _processes() -> Iterator[Process]:
             yield Process(name=name, pid=pid, unit=_unit(pid))
 
 
-def _programs() -> Iterator[Process]:
-    for pid in process_ids():
-        with suppress(OSError):  # it has exited
-            name, (state, *_) = _stat(Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape"))
-            command = os.fsdecode(process_command(pid) or b"")
-            if command and pid != os.getpid():  # zombies and kernel threads have none
-                yield Process(name=name, pid=pid, unit=_service_of(pid), command=command, is_stopped=state == "T")
-
-
 def _listeners(programs: Collection[Process]) -> tuple[Listener, ...]:
     try:
         return tuple(read_listeners(programs))
@@ -300,7 +290,7 @@ def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
     here = own_namespace()
     for entry in filter(str.isdecimal, os.listdir("/proc")):
         with suppress(OSError):  # it has exited
-            name, (state, parent, *_) = _stat(Path("/proc", entry, "stat").read_text(errors="surrogateescape"))
+            name, (state, parent, *_) = read_stat(int(entry))
             if name not in names or state == "Z":
                 continue
             if os.geteuid() != 0 or os.stat(f"/proc/{entry}/ns/net").st_ino == here:
@@ -316,28 +306,15 @@ def _dhcp_clients(devices: Collection[str]) -> Iterator[DhcpClient]:
                 yield DhcpClient(name=name, pid=pid, devices=tuple(word for word in words if word in devices))
 
 
-def _stat(text: str) -> tuple[str, list[str]]:
-    """The name in a /proc/PID/stat, and the fields after it: state, parent …"""
-    name, _, rest = text.partition("(")[2].rpartition(")")
-    return name, rest.split()
-
-
-def _service_of(pid: int) -> str:
-    """The service in whose control group a process runs; empty if there is none."""
-    groups = read_lines(Path(f"/proc/{pid}/cgroup"))
-    names = [part for group in groups for part in group.split("/") if part.endswith((".service", ".scope"))]
-    return names[-1] if names and names[-1].endswith(".service") else ""
-
-
 def _unit(pid: int) -> str:
     """The service of a VRRP program, if it has the usual name."""
-    unit = _service_of(pid)
+    unit = service_of(pid)
     return unit if unit.partition(".")[0] in UNITS else ""
 
 
 def _daemon_unit(pid: int) -> str:
     """The service that runs pyvrrpd, under any name. Not that of a shell in which somebody has started it."""
-    unit = _service_of(pid)
+    unit = service_of(pid)
     if not unit or _unit(pid):
         return unit
     shown = _systemctl("show", "--property=MainPID,ExecStart", "--", unit)

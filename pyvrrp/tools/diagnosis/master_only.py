@@ -11,9 +11,9 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.observe.script_texts import texts_of, without_comments
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.failover import GIVES_UP
-from pyvrrp.tools.diagnosis.scripts import texts_of, without_comments
 
 ReadText: TypeAlias = Callable[[str], str | None]
 _CLIENTS: Final = (

@@ -11,6 +11,7 @@ from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.observe.script_texts import SHELLS, texts_of, without_comments
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.statuses import never_ends, why_it_says_nothing
 
@@ -38,7 +39,6 @@ _BY_ENV: Final = r"#! *\S*/env +(?:-S *)?(\w[\w.+-]*)(?!\S)"
 _SERVICE_PATH: Final = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 _OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|pidof|ps +-C|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
 """Commands that can notice a dead service although a search for its process cannot."""
-_SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
 
 
 def other_names(case: Case) -> Iterator[ConfigProblem]:
@@ -91,7 +91,7 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
             message = f"{use.user}: `{words[0]}` has no path"
             effect = f"{path} is run; keepalived 2.2.7 does not run it if the account keepalived_script exists"
             yield ConfigProblem(use.span, Severity.NOTICE, message, effect, f"write `{path}`")
-        in_shell = len(words) > 2 and words[0].rpartition("/")[2] in _SHELLS and words[1] == "-c"
+        in_shell = len(words) > 2 and words[0].rpartition("/")[2] in SHELLS and words[1] == "-c"
         text, content = words[2] if in_shell else use.written, _shell_script(case.programs.read(words[0]) or "")
         if never_ends(text) or never_ends(content):
             message = f"{use.user}: `ping` without `-c` never ends"
@@ -136,24 +136,6 @@ def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> Config
 def _shell_script(text: str) -> str:
     """The commands of a shell script. Empty if it is for another interpreter."""
     return without_comments(text) if re.match(_SHELL_SCRIPT, text) else ""
-
-
-def without_comments(text: str) -> str:
-    """Its lines, without comments and very long ones."""
-    lines = (line for line in text.splitlines() if len(line) <= LINE_MAX)
-    return "\n".join(line for line in lines if line.strip() and not line.lstrip().startswith("#"))
-
-
-def texts_of(words: tuple[str, ...], read: Callable[[str], str | None]) -> Iterator[tuple[str, str]]:
-    """The texts of a command: scripts with their path; the command, or the text that a shell runs, without a path."""
-    direct = bool(words) and words[0].rpartition("/")[2] not in _SHELLS
-    if direct and len(words) > 1:
-        yield "", " ".join(words)
-    for word in words[:1] if direct else words[1:]:
-        if " " in word:
-            yield "", word
-        elif not word.startswith("-") and (text := read(word)) is not None:
-            yield word, text
 
 
 @cache

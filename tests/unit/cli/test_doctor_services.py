@@ -11,12 +11,12 @@ from typing import Any
 import pytest
 
 from pyvrrp.errors import Severity
+from pyvrrp.kernel.listeners import read_listeners
 from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.tools.diagnosis.facts import Listener, Process, Route
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.local_services import local_services
-from pyvrrp.tools.diagnosis.sockets import read_listeners
 from tests.unit.cli.examined import examine
 from tests.unit.cli.test_doctor import ETH0, HOST, web
 

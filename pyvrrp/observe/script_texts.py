@@ -1,0 +1,60 @@
+"""Reads the text of the user's scripts, to find the commands that they run."""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Callable, Iterator
+from shutil import which
+from typing import Final, TypeAlias
+
+from pyvrrp.config.process_searches import with_values
+from pyvrrp.config.useless_checks import LINE_MAX
+from pyvrrp.model.scripts import Command
+
+Read: TypeAlias = Callable[[str], str | None]
+"""A function like `read_script`."""
+
+SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
+_TEXT_MAX: Final = 256 * 1024
+"""Maximum number of bytes that are read of a script."""
+
+
+def read_script(program: str) -> str | None:
+    """The text of a script. None if the file is not text, or cannot be read."""
+    path = program if "/" in program else which(program)
+    try:
+        if path is None or not stat.S_ISREG(os.stat(path).st_mode):
+            return None
+        with open(path, "rb") as file:
+            content = file.read(_TEXT_MAX)
+    except (OSError, ValueError):
+        return None
+    return None if b"\0" in content else content.decode("utf-8", "surrogateescape")
+
+
+def without_comments(text: str) -> str:
+    """Its lines, without comments and very long ones."""
+    lines = (line for line in text.splitlines() if len(line) <= LINE_MAX)
+    return "\n".join(line for line in lines if line.strip() and not line.lstrip().startswith("#"))
+
+
+def texts_of(words: tuple[str, ...], read: Callable[[str], str | None]) -> Iterator[tuple[str, str]]:
+    """The texts of a command: scripts with their path; the command, or the text that a shell runs, without a path."""
+    direct = bool(words) and words[0].rpartition("/")[2] not in SHELLS
+    if direct and len(words) > 1:
+        yield "", " ".join(words)
+    for word in words[:1] if direct else words[1:]:
+        if " " in word:
+            yield "", word
+        elif not word.startswith("-") and (text := read(word)) is not None:
+            yield word, text
+
+
+def command_text(command: Command, read: Read) -> str:
+    """What a command runs: its own words, and the scripts in it, with the values of their arguments."""
+    words = command.words
+    texts = [" ".join(words)]
+    for path, text in texts_of(words, read):
+        texts.append(with_values(without_comments(text), words[words.index(path) + 1 :] if path else ()))
+    return "\n".join(dict.fromkeys(texts))
