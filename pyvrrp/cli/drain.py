@@ -10,7 +10,7 @@ from shlex import quote
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.cli.daemon_commands import call, prints_errors
-from pyvrrp.cli.show import REFUSED, print_error, say
+from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.control import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
-from pyvrrp.cli.show import REFUSED, print_error, say
+from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.selection import find_daemon

@@ -6,7 +6,7 @@ import json
 import sys
 from typing import Final
 
-from pyvrrp.cli.show import print_control_error, print_error
+from pyvrrp.cli.output import print_control_error, print_error
 from pyvrrp.core.lvs.snapshot import Difference, LvsSnapshot
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import (

@@ -6,7 +6,7 @@ import os
 import time
 from typing import Final
 
-from pyvrrp.cli.show import print_error
+from pyvrrp.cli.output import print_error
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,

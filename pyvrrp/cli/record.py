@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 
 from pyvrrp.cli.new_program import present_daemon
-from pyvrrp.cli.show import REFUSED, fail
+from pyvrrp.cli.output import REFUSED, fail
 from pyvrrp.observe.control import (
     DAEMON,
     ControlError,

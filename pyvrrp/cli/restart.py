@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from pyvrrp.cli.new_program import TEST_TIMEOUT_SECONDS, check_release, replace_program
+from pyvrrp.cli.output import REFUSED, fail, print_error, say
 from pyvrrp.cli.reload import ask_for_reload, print_plan
-from pyvrrp.cli.show import REFUSED, fail, print_error, say
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,
     ControlError,

@@ -6,7 +6,7 @@ from shlex import quote
 
 from pyvrrp.cli.daemon_commands import call, prints_errors
 from pyvrrp.cli.drain import warn_of_lost_services
-from pyvrrp.cli.show import say
+from pyvrrp.cli.output import say
 
 _DONE = {"add": "added to", "remove": "removed from", "weight": "changed in"}
 

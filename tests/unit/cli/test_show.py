@@ -16,7 +16,8 @@ from typing import Any
 import pytest
 
 from pyvrrp.cli.entry import main
-from pyvrrp.cli.show import STATUS, needed_part, print_control_error, show
+from pyvrrp.cli.output import STATUS, print_control_error
+from pyvrrp.cli.show import needed_part, show
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, named
 from pyvrrp.observe.json_times import status_with_times
