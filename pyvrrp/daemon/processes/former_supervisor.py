@@ -20,7 +20,7 @@ from pyvrrp.daemon.processes.channel import Channel
 from pyvrrp.daemon.processes.messages import HAND_OVER, LEAVE, AwaitsState, Start, order_frame, report_frame
 from pyvrrp.daemon.processes.process_settings import ALL
 from pyvrrp.daemon.processes.snapshot_text import plain
-from pyvrrp.former_names import ATTRIBUTES, PACKAGE, class_rows, present_name, read_rows
+from pyvrrp.released import ATTRIBUTES, PACKAGE, class_rows, present_name, read_rows
 
 _REPORTS: Final = {
     "Ready": (),

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.former_names import ATTRIBUTES, class_rows, present_name
 from pyvrrp.record.object_json import recorded_class
+from pyvrrp.released import ATTRIBUTES, class_rows, present_name
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
 from tests.unit.released.attributes import attributes, classes
@@ -61,7 +61,7 @@ def test_a_recording_replays_with_the_same_decisions(path):
 
 @pytest.mark.parametrize(("name", "old"), RELEASED, ids=[name for name, _ in RELEASED])
 def test_each_attribute_of_a_recording_has_a_place(name, old):
-    """If this fails, add a row to `pyvrrp/former_names.txt`."""
+    """If this fails, add a row to `pyvrrp/released/names.txt`."""
     cls = recorded_class(name)
     now = attributes(cls)
     if issubclass(cls, tuple):

@@ -1,8 +1,4 @@
-"""The standard `dataclasses`, under the name of our former copy of it.
-
-This is a file, not a line in `former_names.txt`, because running daemons of earlier releases import it after an
-upgrade.
-"""
+"""The standard `dataclasses`, under the name of our former copy of it."""
 
 from dataclasses import MISSING, Field, dataclass, field, fields, is_dataclass, replace
 
