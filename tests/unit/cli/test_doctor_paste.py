@@ -28,7 +28,22 @@ SHELLS = ["bash --norc -i", "dash -i", "zsh -f -o interactive_comments -i"]
 WORD = "a;evil;$(evil)`evil`|evil&evil"
 """A name that runs the program `evil` wherever it is not quoted."""
 TEXT = f"{WORD} ' \" !! && evil \\\nevil\revil\x1b[201~\x03\x15evil\u2028evil \\"
-PROGRAMS = ("evil", "meant", "chmod", "ip", "modprobe", "nft", "pgrep", "pyvrrp", "sed", "ss", "sysctl", "tee", "vi")
+PROGRAMS = (
+    "evil",
+    "meant",
+    "chmod",
+    "ip",
+    "modprobe",
+    "nft",
+    "pgrep",
+    "pyvrrp",
+    "sed",
+    "ss",
+    "sudo",
+    "sysctl",
+    "tee",
+    "vi",
+)
 
 
 def paste(text: str, shell: str, directory: Path) -> list[str]:
@@ -135,6 +150,6 @@ def test_the_command_with_a_hostile_file(name: str, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "pyvrrp", "doctor", "--listen", "0", str(tmp_path / name)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=120, check=False)
     # What it prints about this machine varies.
-    blocks = [block for block in (done.stdout + done.stderr).split("\n\n") if "evil" in block and "sudo" not in block]
+    blocks = [block for block in (done.stdout + done.stderr).split("\n\n") if str(tmp_path) in block]
     ran = paste("\n".join([*blocks, "meant\n"]), SHELLS[0], tmp_path)
-    assert set(ran) == ({"meant"} if "\n" in name else {"chmod", "vi", "meant"})
+    assert set(ran) - {"pyvrrp", "sudo"} == ({"meant"} if "\n" in name else {"chmod", "vi", "meant"})
