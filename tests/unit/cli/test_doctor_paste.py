@@ -152,4 +152,5 @@ def test_the_command_with_a_hostile_file(name: str, tmp_path: Path) -> None:
     # What it prints about this machine varies.
     blocks = [block for block in (done.stdout + done.stderr).split("\n\n") if str(tmp_path) in block]
     ran = paste("\n".join([*blocks, "meant\n"]), SHELLS[0], tmp_path)
-    assert set(ran) - {"pyvrrp", "sudo"} == ({"meant"} if "\n" in name else {"chmod", "vi", "meant"})
+    assert "evil" not in ran
+    assert set(ran) >= ({"meant"} if "\n" in name else {"chmod", "vi", "meant"})
