@@ -134,7 +134,7 @@ class _Machine:
         found = self._devices.get(device)
         if found is not None and found.kind == "vrf":
             return device
-        master = None if found is None else self._names.get(found.master)
+        master = "" if found is None else self._names.get(found.master, "")
         return master if master in self._devices and self._devices[master].kind == "vrf" else None
 
 
