@@ -14,6 +14,7 @@ from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.errors import ConfigProblem, KernelError, ProblemClass, Severity
 from pyvrrp.kernel.host_lookup import lookup
 from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.model.vrrp import VrrpInstance
 
 FEW: Final = 64
 """This many addresses fit into an advertisement on any usual interface."""
@@ -25,9 +26,13 @@ def check_outside(loaded: Loaded) -> Loaded:
     return look_up_hosts(count_addresses(loaded))
 
 
+def _advertised(instance: VrrpInstance) -> int:
+    return len(instance.virtual_ipaddress) + len(instance.repeated_addresses)
+
+
 def count_addresses(loaded: Loaded) -> Loaded:
     """Add a problem for each instance whose addresses do not fit into one advertisement."""
-    if not any(len(instance.virtual_ipaddress) > FEW for instance in loaded.config.vrrp_instances):
+    if not any(_advertised(instance) > FEW for instance in loaded.config.vrrp_instances):
         return loaded
     try:
         with closing(LinuxLinks()) as links:
@@ -37,7 +42,7 @@ def count_addresses(loaded: Loaded) -> Loaded:
     places = {use.user: use.span for use in loaded.interfaces}
     found = []
     for instance in (instance for instance in loaded.config.vrrp_instances if instance.name in places):
-        facts, total = present.get(instance.interface), len(instance.virtual_ipaddress)
+        facts, total = present.get(instance.interface), _advertised(instance)
         fitting = len(addresses_that_fit(instance, PACKET_MAX if facts is None else facts.mtu))
         if fitting < total:
             message = f"{instance.name} has {total} addresses, but an advertisement has room for {fitting}"

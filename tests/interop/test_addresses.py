@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from typing import Any
 
 import pytest
@@ -126,3 +127,54 @@ def test_a_refused_address_is_logged_once_and_not_announced(lab: Lab) -> None:
     assert not lab.garps("d1", "192.0.2.104")
     shown = lab.daemons["d1"].instance("VI_1")["addresses"]
     assert [entry["present"] for entry in shown] == [True, False]
+
+
+REPEATED = {
+    "ipv4": (f"{VIP}/24", "10.9.0.1/24", f"{VIP}/24", "10.9.0.2", "10.9.0.1/32", "10.9.0.2 dev eth0 label eth0:1", VIP),
+    "ipv6": ("fe80::100/64", "2001:db8::1/64", "2001:db8::1/64", "2001:db8::2", "2001:db8::1/128", "fe80::100/64"),
+}
+
+
+@pytest.mark.parametrize("vips", REPEATED.values(), ids=REPEATED)
+def test_repeated_addresses_are_advertised_and_added_as_by_keepalived(lab: Lab, vips: tuple[str, ...]) -> None:
+    """keepalived 2.2.7 refuses advertisements with another number of addresses."""
+    first = vips[0].partition("/")[0]
+    excluded = "virtual_ipaddress_excluded {\n 10.8.0.1/24\n 10.8.0.1/24\n 10.8.0.1/32\n 10.9.0.1/16\n }"
+
+    def added(name: str) -> set[str]:
+        """The addresses with their prefix lengths and labels."""
+        (device,) = json.loads(lab.hosts[name].run("ip", "-j", "addr", "show", "eth0"))
+        entries = (info for info in device["addr_info"] if info["local"] in found(lab, name))
+        return {f"{info['local']}/{info['prefixlen']} {info.get('label')}" for info in entries}
+
+    lab.start("d2", KEEPALIVED, instance(priority=100, vips=vips, more=excluded))
+    lab.until_master("d2", first, lasting=0.3)
+    theirs = added("d2")
+    lab.start("d1", OURS, instance(priority=150, vips=vips, more=excluded))
+    lab.until_master("d1", first, lasting=1)
+    assert added("d1") == theirs
+    assert len({advert.addresses for advert in lab.tap.adverts()}) == 1
+    lab.stop("d1")
+    assert found(lab, "d1") == {}
+
+
+@pytest.mark.parametrize("program", [OURS, KEEPALIVED])
+def test_the_source_of_advertisements_stays_when_the_interface_gets_other_addresses(lab: Lab, program: str) -> None:
+    """The kernel lists addresses with a narrower scope first."""
+    static = "static_ipaddress {\n 10.3.5.1/24 scope link dev eth0\n}\n"
+    lab.start("d1", program, static, instance(more=f"unicast_peer {{\n {lab.address('d2')}\n }}"))
+    lab.until_master("d1")
+    for address, scope in (("169.254.7.1/16", "link"), ("10.3.6.1/32", "host"), ("10.3.7.1/24", "global")):
+        lab.hosts["d1"].run("ip", "addr", "add", address, "dev", "eth0", "scope", scope)
+    for step in (lambda _: time.time(), lab.reload):
+        since = step("d1")
+        lab.until(lambda since=since: len(lab.tap.adverts(since=since)) > 10, what="it advertises")  # type: ignore[misc]
+    assert {advert.source for advert in lab.tap.adverts()} == {lab.address("d1")}
+
+
+def test_a_global_address_is_preferred_as_source(lab: Lab) -> None:
+    """keepalived takes the first address that the kernel lists at its start."""
+    lab.hosts["d1"].run("ip", "addr", "add", "169.254.7.1/16", "dev", "eth0", "scope", "link")
+    lab.start("d1", OURS, instance())
+    lab.until(lab.tap.adverts, what="it advertises")
+    assert {advert.source for advert in lab.tap.adverts()} == {lab.address("d1")}

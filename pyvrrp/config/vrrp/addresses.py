@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from ipaddress import IPv4Address, IPv4Interface, IPv6Interface
 from typing import Any, Final
 
@@ -50,6 +50,24 @@ def read_virtual_address(
         return _Reader(words, interface, groups).read()
     except SkipLineError:
         return None
+
+
+def split_repeated(
+    addresses: Iterable[VirtualAddress],
+) -> tuple[tuple[VirtualAddress, ...], tuple[tuple[int, Address], ...]]:
+    """The addresses that a device can have together, and the repeated ones with their positions.
+
+    A device can have an IPv4 address with several prefix lengths, but an IPv6 address only once.
+    """
+    unique: dict[object, VirtualAddress] = {}
+    repeated: list[tuple[int, Address]] = []
+    for position, vip in enumerate(addresses):
+        key = vip.dev, vip.interface if vip.interface.version == 4 else vip.address
+        if key in unique:
+            repeated.append((position, vip.address))
+        else:
+            unique[key] = vip
+    return tuple(unique.values()), tuple(repeated)
 
 
 class _Reader:

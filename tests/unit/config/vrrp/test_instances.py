@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv4Interface, IPv6Address
 
 import pytest
@@ -283,9 +284,9 @@ def test_ipv6_instances_use_version_3_and_the_ipv6_group(body: str) -> None:
     assert found == []
 
 
-def test_repeated_addresses_are_ignored() -> None:
+def test_a_repeated_address_is_added_once_and_advertised_twice() -> None:
     made, found = problems("virtual_ipaddress {\n10.0.0.1/24\n}\nvirtual_ipaddress_excluded {\n10.0.0.1/24\n}")
-    assert made == PLAIN
+    assert made == replace(PLAIN, repeated_addresses=((1, IPv4Address("10.0.0.1")),))
     assert found == [
         (7, Severity.NOTICE, "10.0.0.1 is in virtual_ipaddress too"),
         (11, Severity.NOTICE, "10.0.0.1 is repeated"),
