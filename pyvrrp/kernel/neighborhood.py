@@ -28,9 +28,16 @@ class Neighborhood:
         """Raises KernelError if a capability is missing. What arrives from now on is kept for `adverts`."""
         self.answers: dict[Place, bytes] = {}
         """The MAC addresses of other machines that have an address."""
-        self._places = places
+        self.all_answers: dict[Place, set[bytes]] = {}
+        """The same with all MAC addresses, not only the first one."""
+        self._places: set[Place] = set()
         self._capture = Capture(None, all_groups=all_groups, own=False)
         self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
+        self.ask(places)
+
+    def ask(self, places: Collection[Place]) -> None:
+        """Ask who has these addresses. `adverts` collects the answers."""
+        self._places.update(places)
         for device, address in list(places)[:_MAX_PROBES]:
             with suppress(KernelError):  # the device is down
                 if (mac := self._capture.mac(device)) is not None:
@@ -49,3 +56,4 @@ class Neighborhood:
                 # Another of our interfaces can be in the same network. All masters have the same virtual MAC address.
                 if (device, address) in self._places and (mac not in self._own or is_virtual_mac(mac)):
                     self.answers.setdefault((device, address), mac)
+                    self.all_answers.setdefault((device, address), set()).add(mac)

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from tests.topology.findings import conf, doctor, of, repair
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside
-from tests.topology.test_doctor import conf, doctor, of, repair
 
 HAPROXY = shutil.which("haproxy", path="/usr/sbin:/usr/bin")
 pytestmark = [pytest.mark.root, pytest.mark.skipif(HAPROXY is None, reason="needs haproxy")]

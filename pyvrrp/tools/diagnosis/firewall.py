@@ -147,7 +147,7 @@ class Firewall:
             return {"accept", "drop", "continue"}
         if rule.verdict not in ("jump", "goto"):
             return {rule.verdict}
-        target = self._find(chain, rule.target)
+        target = self.find(chain, rule.target)
         if target is None or depth == _DEPTH:
             return {"accept", "drop", "continue"}
         result = self._outcomes(target, packet, depth + 1, everybody and not rule.names_service)
@@ -156,7 +156,8 @@ class Firewall:
             return result - {"return"} | {back}
         return result
 
-    def _find(self, near: Chain, name: str) -> Chain | None:
+    def find(self, near: Chain, name: str) -> Chain | None:
+        """The chain with this name in the table of another one."""
         place = (near.family, near.table, near.tool, name)
         found = (chain for chain in self.chains if (chain.family, chain.table, chain.tool, chain.name) == place)
         return next(found, None)

@@ -272,7 +272,7 @@ def _closed_ports(case: Case, firewall: Firewall, service: LocalService) -> Iter
             severity = Severity.WARNING if is_needed and is_sure and not is_open_elsewhere else Severity.NOTICE
             place = f"({chain_name(chain)})" + ("" if is_sure else f", {UNREADABLE}")
             what = f"{'the answers from ' * ('sport' in packet)}{socket.protocol.upper()} port {socket.port}"
-            found.setdefault((place, severity), {})[f"{what} of {vip.address}"] = accept(chain, packet)
+            found.setdefault((place, severity), {})[f"{what} of {vip.address}"] = accept(chain, packet, firewall)
     for (place, severity), commands in found.items():
         command = " && ".join(dict.fromkeys(commands.values()))
         effect = f"clients do not reach {'the service' if service.name == 'a program' else service.name} there"

@@ -32,6 +32,8 @@ if TYPE_CHECKING:
 
 LISTEN_MAX_SECONDS: Final = 10.0
 """Maximum time to listen, unless the user sets it."""
+_ARP_SECONDS: Final = 0.5
+"""Time for an answer, also over Wi-Fi."""
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
 """Words in the name or command of a script that asks for the role of a database."""
@@ -66,7 +68,31 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                 for instance in case.instances
             ):
                 break
+        _find_strangers(case, heard, neighborhood)
     return heard
+
+
+def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> None:
+    """Keep only those answers for the VIPs of a master that come from other machines.
+
+    Linux answers ARP on each interface that is in the network. So a MAC address belongs to the master if it also
+    answers for the master's own address.
+    """
+    answers, doubtful = neighborhood.all_answers, {}
+    for instance in case.instances:
+        senders = heard.senders.get(instance.name, {})
+        known = {sender.mac for sender in senders.values()}
+        for place in _places(instance) if senders else ():
+            if macs := {mac for mac in answers.get(place, ()) if mac not in known and not is_virtual_mac(mac)}:
+                doubtful[place] = macs, [(place[0], source) for source in senders if source.version == 4]
+    if questions := {own for _, places in doubtful.values() for own in places}:
+        neighborhood.ask(questions)
+        list(neighborhood.adverts(_ARP_SECONDS))
+    for place, (macs, places) in doubtful.items():
+        if strangers := macs.difference(*(answers.get(own, ()) for own in places)):
+            neighborhood.answers[place] = min(strangers)
+        else:
+            del neighborhood.answers[place]
 
 
 def _places(instance: VrrpInstance) -> list[Place]:

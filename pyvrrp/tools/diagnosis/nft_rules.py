@@ -19,7 +19,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     address,
 )
 
-ICMPV6_TYPES: Final = {"mld-listener-query": 130, "nd-neighbor-solicit": 135}
+ICMPV6_TYPES: Final = {"mld-listener-query": 130, "nd-neighbor-solicit": 135, "nd-neighbor-advert": 136}
 """The protocols of the packets that `openings` names. Others keep their names, which equal no number."""
 _FAMILY4: Final = Condition("family", ("ipv4",))
 _FAMILY6: Final = Condition("family", ("ipv6",))

@@ -18,7 +18,7 @@ from pyvrrp.observe.summary import listed
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
+from pyvrrp.tools.diagnosis.firewall import Chain, Condition, Firewall, Rule, Value
 
 IGMP: Final = 2
 TCP: Final = 6
@@ -28,6 +28,7 @@ SCTP: Final = 132
 ICMPV6: Final = 58
 MLD_QUERY: Final = 130
 NEIGHBOR_SOLICITATION: Final = 135
+NEIGHBOR_ADVERTISEMENT: Final = 136
 UNREADABLE: Final = "unless a rule that pyvrrp does not understand accepts them"
 _PORT_NAMES: Final = {TCP: "tcp", UDP: "udp", SCTP: "sctp"}
 _NAMES: Final = {IPPROTO_VRRP: "vrrp", IPPROTO_AH: "ah", IGMP: "igmp"}
@@ -67,7 +68,7 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
                 severity = Severity.NOTICE  # the rule could be for the other director
         for chain in chains:
             dropped = found.setdefault((chain_name(chain), severity), {})
-            dropped.setdefault(opening.what, (opening.effect, accept(chain, opening.packet)))
+            dropped.setdefault(opening.what, (opening.effect, accept(chain, opening.packet, host.firewall)))
             if has_unreadable_rules(host.firewall, [chain]):
                 unreadable.add(chain_name(chain))
     for (name, severity), dropped in found.items():
@@ -101,7 +102,7 @@ def blocked_director(instance: VrrpInstance, source: Address, host: Host) -> Con
     if chain is None:
         return None
     message = f"the firewall drops {opening.what.partition(' from ')[0]} from {source}"
-    command = accept(chain, opening.packet)
+    command = accept(chain, opening.packet, host.firewall)
     return finding("firewall", message, opening.effect, command, hint=zone(command))
 
 
@@ -132,11 +133,15 @@ def openings(config: Config) -> Iterator[Opening]:
         packet = _packet(4, UDP, dport=port, iifname=sync.interface, state="new")
         what = "connections from the other director's lvs_sync_daemon"
         yield Opening(what, "connections break at a failover", "input", packet, sync.interface)
+        packet = _packet(4, UDP, dport=port, oifname=sync.interface, state="new")
+        yield Opening("connections that lvs_sync_daemon sends", "connections break at a failover", "output", packet)
     for session in config.bfd_instances:
         port = 4784 if session.multihop else 3784
         packet = _packet(session.neighbor_ip.version, UDP, saddr=session.neighbor_ip, dport=port, state="new")
         what, effect = f"BFD packets from {session.neighbor_ip}", f"the session {session.name} stays down"
         yield Opening(what, effect, "input", packet)
+        packet = _packet(session.neighbor_ip.version, UDP, daddr=session.neighbor_ip, dport=port, state="new")
+        yield Opening(f"BFD packets to {session.neighbor_ip}", effect, "output", packet)
 
 
 def _packet(version: int, protocol: int, **more: Value) -> dict[str, Value]:
@@ -149,7 +154,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     protocol = IPPROTO_AH if signed else IPPROTO_VRRP
     version = (instance.unicast_peer[0] if instance.unicast_peer else instance.mcast_dst_ip).version
     here = {"iifname": instance.advert_dev} if instance.advert_dev else {}
-    there = {"oifname": instance.advert_dev} if instance.advert_dev else {}
+    there = {"state": "new", "oifname": instance.advert_dev} if instance.advert_dev else {"state": "new"}
     name = "VRRP advertisements with AH" if signed else "VRRP advertisements"
     packet = _packet(version, protocol, state="new", **here)
     received = Opening(name, "both directors become master (split brain)", "input", packet, instance.interface)
@@ -170,15 +175,16 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     )
     if version == 4:
         yield membership
+        report = _packet(version, IGMP, **there)
+        yield replace(membership, what="IGMP reports of this machine", direction="output", packet=report)
         return
     mld = _packet(version, ICMPV6, type=MLD_QUERY, state="untracked", **here)
     yield replace(membership, what="MLD queries of switches", packet=mld)
-    yield replace(
-        received,
-        what="neighbor solicitations",
-        effect="other machines cannot find the IPv6 addresses of this machine",
-        packet=_packet(version, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here),
-    )
+    effect = "other machines cannot find the IPv6 addresses of this machine"
+    question = _packet(version, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here)
+    yield replace(received, what="neighbor solicitations", effect=effect, packet=question)
+    answer = _packet(version, ICMPV6, **{**there, "type": NEIGHBOR_ADVERTISEMENT, "state": "untracked"})
+    yield replace(sent, what="neighbor advertisements", effect=effect, packet=answer)
 
 
 def _copies(instance: VrrpInstance) -> Iterator[Opening]:
@@ -222,14 +228,16 @@ def zone(command: str) -> str | None:
     return "if the interface is not in the default zone, add --zone=ZONE after --permanent" if is_for_default else None
 
 
-def accept(chain: Chain, packet: Mapping[str, Value]) -> str:
-    """The command that lets the packet pass the chain: with the program that manages the firewall, if it can."""
-    if chain.hook == "input" and "sport" not in packet and packet.get("state") != "invalid":
-        if chain.table == "firewalld":
+def accept(chain: Chain, packet: Mapping[str, Value], rules: Firewall | None = None) -> str:
+    """The command that lets the packet pass the chain: with the program that manages the firewall, if it can.
+
+    `rules`: all chains. They show whether a new rule must come before others.
+    """
+    if chain.hook in ("input", "output") and "sport" not in packet and packet.get("state") != "invalid":
+        if chain.table == "firewalld" and chain.hook == "input":
             return _firewalld(packet)
-        prefixes = ("ufw-", "ufw6-") if "dport" in packet else ("ufw-",)
-        if any(rule.target.startswith(prefixes) for rule in chain.rules) and packet["protocol"] != SCTP:
-            return _ufw(packet)
+        if (command := _ufw(chain, packet, rules)) is not None:
+            return command
     if chain.tool != "nft":
         program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
         table = [] if chain.table == "filter" else ["-t", chain.table]
@@ -247,11 +255,33 @@ def _firewalld(packet: Mapping[str, Value]) -> str:
     return f"firewall-cmd --permanent {opening} && firewall-cmd --reload"
 
 
-def _ufw(packet: Mapping[str, Value]) -> str:
+def _ufw(chain: Chain, packet: Mapping[str, Value], rules: Firewall | None) -> str | None:
+    """None if ufw does not manage the chain, or if none of its commands helps."""
     protocol = int(str(packet["protocol"]))
+    prefix = "ufw6-" if chain.family == "ip6" else "ufw-"
+    if protocol in (SCTP, ICMPV6) or not any(rule.target.startswith(prefix) for rule in chain.rules):
+        return None
     port = f" port {packet['dport']}" if "dport" in packet else ""
     name = _PORT_NAMES.get(protocol) or _NAMES[protocol]
-    return f"ufw allow proto {name} from {packet.get('saddr', 'any')} to {packet.get('daddr', 'any')}{port}"
+    rule = f"allow {'out ' * (chain.hook == 'output')}proto {name}"
+    rule += f" from {packet.get('saddr', 'any')} to {packet.get('daddr', 'any')}{port}"
+    user = None if rules is None else rules.find(chain, f"{prefix}user-{chain.hook}")
+    if rules is None or user is None:
+        return f"ufw {rule}"
+    keys = (key for key in ("protocol", "saddr", "daddr", "dport") if key in packet)
+    new = Rule(tuple(Condition(key, (packet[key],)) for key in keys), "accept")  # type: ignore[arg-type]
+
+    def helps(*order: Rule) -> bool:
+        chains = tuple(replace(user, rules=order) if other is user else other for other in rules.chains)
+        return chain not in replace(rules, chains=chains).dropping(chain.hook, packet, everybody=True)
+
+    if helps(*user.rules, new):
+        return f"ufw {rule}"
+    if not helps(new, *user.rules):
+        return None
+    # ufw inserts no rule for the same packets as an existing one. `allow` replaces that one, whatever it does.
+    is_taken = any({c.key for c in old.conditions} == {c.key for c in new.conditions} for old in user.rules)
+    return f"ufw {rule} && ufw delete {rule} && " * is_taken + f"ufw prepend {rule}"
 
 
 def _nft_words(packet: Mapping[str, Value]) -> list[str]:

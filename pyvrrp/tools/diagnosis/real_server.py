@@ -191,7 +191,7 @@ def _firewall(service: Service, host: Host) -> Iterator[ConfigProblem]:
         chain = host.firewall.dropped_by("input", packet)
         if chain is not None:
             message = f"the firewall drops {protocol.upper()} packets to port {service.port} of {service.address}"
-            command = accept(chain, packet)
+            command = accept(chain, packet, host.firewall)
             yield finding("firewall", message, "clients get no answers", command, hint=zone(command))
 
 
