@@ -3,9 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from typing import Final
+
+_SHORT: Final = 3
 
 
-def listing(words: Iterable[object]) -> str:
-    """Write words as a list in a sentence: ``a, b and c``."""
-    *first, last = [str(word) for word in words]
-    return f"{', '.join(first)} and {last}" if first else last
+def listing(words: Iterable[object], others: int = 0, *, short: bool = False) -> str:
+    """Write words as a list in a sentence: ``a, b and c``. `others`: how many more there are.
+
+    `short`: each word only once, and only the first ones: ``a, b, c and 5 more``.
+    """
+    shown = [str(word) for word in words]
+    if short:
+        shown = list(dict.fromkeys(shown))
+        if len(shown) + others != _SHORT + 1:  # a word is as short as "1 more"
+            shown, others = shown[:_SHORT], others + len(shown[_SHORT:])
+    if others:
+        shown.append(f"{others} more")
+    return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))

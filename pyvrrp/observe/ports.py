@@ -63,7 +63,7 @@ def find_ports(config: Config, listeners: Collection[Listener], read: Read) -> d
     """The ports of each instance by its name, in the order of its VIPs and then by number. Each is listed once."""
     tracked = TrackedPrograms(config, read, listeners, {listener.address for listener in listeners})
     balanced: dict[Address, list[Port]] = {}
-    for port in _virtual_servers(config):
+    for port in virtual_server_ports(config):
         balanced.setdefault(port.address, []).append(port)
     bound: dict[Address, list[Listener]] = {}
     wildcards: list[Listener] = []
@@ -122,7 +122,7 @@ def _is_helper(listener: Listener, everywhere: Collection[tuple[str, int, str]])
     return listener.port != 53 and (listener.protocol, listener.port, program_of(listener)) in everywhere
 
 
-def _virtual_servers(config: Config) -> Iterator[Port]:
+def virtual_server_ports(config: Config) -> Iterator[Port]:
     """Those with a firewall mark have neither address nor port."""
     for key in (key for virtual in config.virtual_servers for key in virtual.services()):
         if key.endpoint is not None and key.protocol is not None:

@@ -1,0 +1,133 @@
+"""Watches the ports of this director while others are connected, and finds those of the others that are closed here.
+
+The supervisor only lists the sockets. If they have changed, a child process finds their programs and compares them.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from functools import cache, partial
+from itertools import islice
+from typing import Final, NamedTuple
+
+from pyvrrp.daemon.connections.other_directors import read_served_ports
+from pyvrrp.daemon.connections.this_director import describe_ports
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.listeners import Process, Sockets, read_programs, read_sockets, with_owners
+from pyvrrp.kernel.netns import current_id
+from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.model.config import Config
+from pyvrrp.observe.others import ClosedPort
+from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
+from pyvrrp.observe.script_texts import read_script
+
+_MIN_INTERVAL_SECONDS: Final = 1.5
+_THROTTLE_FACTOR: Final = 20
+"""The interval is at least this multiple of the CPU time of the last run."""
+_MAX_AGE_SECONDS: Final = 60.0
+"""Scripts and programs can change without any change of the sockets."""
+_TIMEOUT_SECONDS: Final = 60.0
+_MAX_CLOSED: Final = 2000
+"""Maximum number of closed ports that are reported for each other director."""
+
+
+class _Result(NamedTuple):
+    messages: dict[str, str]
+    closed: list[ClosedPort]
+    cpu_seconds: float
+
+
+class PortWatch:
+    def __init__(self, publish: Callable[[Mapping[str, str]], None], changed: Callable[[], None]) -> None:
+        """`changed` is called when `closed` has changed."""
+        self._publish = publish
+        self._changed = changed
+        self.closed: list[ClosedPort] = []
+        """The ports of the other directors that this one would not serve, whatever their states are."""
+        self._found: list[ClosedPort] = []
+        """Those of the last run. A port must be closed in two runs, because its program may be restarting."""
+        self._config: Config | None = None
+        self._inputs: object = None
+        """What the last run has examined."""
+        self._task: asyncio.Task[None] | None = None
+        self._next = self._expiry = 0.0
+
+    def configure(self, config: Config | None) -> None:
+        self._config, self._expiry = config, 0.0
+        if self._task is not None:  # its result is outdated
+            self._task.cancel()
+
+    def poll(self, theirs: Callable[[], Mapping[str, tuple[str, ...]]]) -> None:
+        """Start a run if it is due. `theirs` returns the messages about ports of each connected director."""
+        if self._config is None or time.monotonic() < self._next or not (self._task is None or self._task.done()):
+            return
+        if messages := theirs():
+            self._task = asyncio.get_running_loop().create_task(self._run(self._config, messages))
+        else:
+            self._inputs = None
+            self._report([])
+
+    async def _run(self, config: Config, theirs: Mapping[str, tuple[str, ...]]) -> None:
+        began, cost = time.process_time(), _MAX_AGE_SECONDS / _THROTTLE_FACTOR
+        try:
+            sockets = read_sockets()
+            inputs, own_cost = (sockets.by_inode.keys(), theirs), time.process_time() - began
+            if inputs == self._inputs and self._found == self.closed and time.monotonic() < self._expiry:
+                cost = own_cost
+                return
+            result = await in_child(partial(_examine, config, sockets, theirs), _TIMEOUT_SECONDS)
+            self._inputs, self._expiry = inputs, time.monotonic() + _MAX_AGE_SECONDS
+            cost = own_cost + result.cpu_seconds
+            self._publish(result.messages)
+            self._report(result.closed)
+        except (OSError, KernelError):  # nothing is known, so nothing is reported
+            self._inputs = None
+            self._report([])
+        except asyncio.CancelledError:
+            cost = 0.0
+            raise
+        finally:
+            self._next = time.monotonic() + max(_MIN_INTERVAL_SECONDS, _THROTTLE_FACTOR * cost)
+
+    def _report(self, found: list[ClosedPort]) -> None:
+        before, self._found = set(self._found), found
+        closed = [port for port in found if port in before]
+        if closed != self.closed:
+            self.closed = closed
+            self._changed()
+
+
+def _examine(config: Config, sockets: Sockets, theirs: Mapping[str, tuple[str, ...]]) -> _Result:
+    """Runs in a child process, which must not compete with the workers as a realtime process."""
+    with suppress(OSError):
+        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+    programs, sysctls = list(read_programs()), LinuxSysctls()
+    facts = LocalFacts(
+        config=config,
+        listeners=list(with_owners(sockets, programs)),
+        programs=list(_local(programs)),
+        read=cache(read_script),
+        nonlocal_bind=[version for version in (4, 6) if sysctls.read(f"net/ipv{version}/ip_nonlocal_bind") == "1"],
+        unread=sockets.unread,
+    )
+    closed: list[ClosedPort] = []
+    if wanted := {address: ports for address, texts in theirs.items() if (ports := read_served_ports(texts))}:
+        comparison = Comparison(facts)
+        for address, ports in wanted.items():
+            closed += islice(comparison.closed_ports(address, ports), _MAX_CLOSED)
+    return _Result(describe_ports(served_ports(facts)), closed, time.process_time())
+
+
+def _local(programs: Iterable[Process]) -> Iterator[Process]:
+    """The processes that are not known to be in another network namespace."""
+    here = current_id()
+    for process in programs:
+        with suppress(OSError):
+            if os.stat(f"/proc/{process.pid}/ns/net").st_ino != here:
+                continue
+        yield process

@@ -1,0 +1,99 @@
+"""What a director does when it becomes MASTER, as far as this can open a port: run_unit, notify scripts and FIFOs."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from pyvrrp.model.config import Config
+from pyvrrp.model.scripts import Command
+from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
+from pyvrrp.observe.script_texts import SHELLS, Read, command_text, texts_of
+
+_HARMLESS: Final = frozenset(
+    {
+        *("echo", "printf", "logger", "mail", "mailx", "sendmail", "wall", "date", "hostname", "cat", "tee", "sleep"),
+        *("ip", "arping", "test", "[", "[[", ":", "true", "false", "set", "exit", "return", "shift"),
+        *("case", "esac", "fi", "for", "done"),
+    }
+)
+"""Commands that start no service."""
+_COMMAND: Final = re.compile(
+    r"(?m)(?:^|[;|`]|(?<![<>])&(?!>)|\$\()[ \t]*+"
+    r"(?:(?:if|then|elif|else|do|while|until|local|export|[!{}(])[ \t]++"
+    r"|\w+=[^\s;|&`(]*+[ \t]*+)*+"
+    r"([^\s;|&`<>(){}#]++)(?! *\(\))"
+)
+"""The first word of each command in a shell script: behind keywords and assignments."""
+_COMMENT_OR_TEXT: Final = r"""(?<!\S)#.*|('[^'\n]*'|"(?:[^"`$\n]|\$(?!\())*")"""
+"""A quoted text counts only if it has no command in it."""
+_CASE_PATTERN: Final = r"(?m)(?:^|;;|\bin )[ \t]*[\w*|]+\)"
+_MAX_NESTED: Final = 20
+"""Maximum number of other scripts that are read for a script."""
+
+
+class MasterActions(NamedTuple):
+    may_start: bool
+    """Whether any of them could start a program. A script that only logs or sends mail cannot."""
+    words: frozenset[str]
+    """The words in those that could: the names of units, and the texts of scripts."""
+
+    def names(self, *programs: str) -> bool:
+        """Whether they mention one of these programs or units."""
+        return any(words and words <= self.words for words in map(_words, programs))
+
+
+def master_actions(config: Config, read: Read) -> dict[str, MasterActions]:
+    """The actions for each instance by its name, with those of its sync group, whose members become MASTER together."""
+    by_command: dict[Command, MasterActions] = {}
+
+    def of_command(command: Command) -> MasterActions:
+        if command not in by_command:
+            by_command[command] = _of_script(command, read)
+        return by_command[command]
+
+    def of_block(block: VrrpInstance | SyncGroup) -> Iterator[MasterActions]:
+        yield from (MasterActions(True, _words(unit)) for unit in (block.options.run_unit if block.options else ()))
+        commands = (block.notify.notify_master, block.notify.notify) if block.notify else ()
+        yield from map(of_command, filter(None, commands))
+
+    shared, fifos = [], config.global_defs.fifos
+    if fifos is not None and (fifos.notify_fifo or fifos.vrrp_notify_fifo):
+        readers = filter(None, (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script))
+        shared = [MasterActions(True, frozenset()), *map(of_command, readers)]
+    found = {instance.name: _joined([*shared, *of_block(instance)]) for instance in config.vrrp_instances}
+    for group in config.vrrp_sync_groups:
+        members = [name for name in group.members if name in found]
+        found |= dict.fromkeys(members, _joined([*of_block(group), *(found[name] for name in members)]))
+    return found
+
+
+def _joined(actions: Iterable[MasterActions]) -> MasterActions:
+    starting = {action for action in actions if action.may_start}
+    if len(starting) == 1:
+        return starting.pop()
+    return MasterActions(bool(starting), frozenset().union(*(action.words for action in starting)))
+
+
+def _of_script(command: Command, read: Read) -> MasterActions:
+    words = command.words
+    scripts = [text for path, text in texts_of(words, read) if path or words[0].rpartition("/")[2] in SHELLS]
+    programs = {word for script in scripts for word in _programs(script)} if scripts else words[:1]
+    if all(program.rpartition("/")[2] in _HARMLESS for program in programs):
+        return MasterActions(False, frozenset())
+    text = command_text(command, read)
+    paths = list(dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run)/[\w./-]+", text)))[:_MAX_NESTED]
+    nested = (script for script in map(read, paths) if script and script.startswith("#!"))
+    return MasterActions(True, _words("\n".join([text, *nested])))
+
+
+def _programs(script: str) -> set[str]:
+    """The programs that a shell script runs. In another language, its first words look like unknown programs."""
+    text = re.sub(_COMMENT_OR_TEXT, lambda found: "_" if found[1] else "", script)
+    text = re.sub(_CASE_PATTERN, ";", text)
+    return set(_COMMAND.findall(text)).difference(re.findall(r"\b(\w+) *\(\)\s*\{", text))
+
+
+def _words(text: str) -> frozenset[str]:
+    return frozenset(re.findall(r"[a-z0-9]+", text.lower().replace(".service", " ")))
