@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.model.config import Config
 from pyvrrp.tools import init_service
-from pyvrrp.tools.diagnosis.check import against_other
+from pyvrrp.tools.diagnosis.check import against_other, examine
 from tests.unit.cli.test_init import COMMAND, VIP, in_namespace, init
 from tests.unit.config.files import source
 
@@ -73,7 +74,31 @@ def test_the_tracker_of_a_service(tmp_path: Path, name: str, tracks: str, enable
     assert done.exit_code == 0, done.stderr
     assert tracked(first) == tracked(second) == [tracks]
     assert against_other(str(first), [str(second)]) == ()
-    assert f"\n  systemctl enable --now {enables}\n" in done.stdout
+    assert f"\n  systemctl enable {enables}\n" in done.stdout
+
+
+@pytest.mark.parametrize("more", ["--service haproxy", "--server 192.0.2.21:80"])
+def test_a_pair_has_a_key_of_its_own(tmp_path: Path, more: str) -> None:
+    """So neither check nor doctor has a notice about keep_connections."""
+    paths = [tmp_path / name for name in "abcd"]
+    for pair in (paths[:2], paths[2:]):
+        assert init(*pair, *VIP, *more.split()).exit_code == 0
+    a, b, c, _ = (config_of(path).vrrp_instances[0].auth_hmac for path in paths)
+    assert a == b != c
+    assert [problem for problem in examine(str(paths[0]), advice=True) if "connections" in problem.message] == []
+
+
+def test_a_password_replaces_the_key(tmp_path: Path) -> None:
+    init(tmp_path / "a", tmp_path / "b", *VIP, "--service", "nginx", "--password", "secret")
+    assert config_of(tmp_path / "a").vrrp_instances[0].auth_hmac is None
+
+
+def test_the_last_commands_are_those_of_the_manual(tmp_path: Path) -> None:
+    page = (Path(__file__).parents[3] / "docs/haproxy.md").read_text()
+    (block,) = re.findall(r"```sh\n(sysctl .*?)```", page, re.DOTALL)
+    said = init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP, "--service", "haproxy").stdout
+    (printed,) = re.findall(r"On each director, run as root:\n((?:  .*\n)+)", said)
+    assert [line.strip() for line in printed.splitlines()] == block.splitlines()
 
 
 def test_several_services(tmp_path: Path) -> None:
