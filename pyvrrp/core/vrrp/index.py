@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from itertools import count
 
 from pyvrrp.core.vrrp.conditions import relevant_devices
@@ -50,6 +50,16 @@ def instances_by_key(config: Config, before: Mapping[Key, VrrpInstance] = {}) ->
             key = same.pop(name)
         by_key[key] = instance
     return by_key
+
+
+def known_directors(machines: Iterable[Machine]) -> tuple[str, ...]:
+    """The addresses of the unicast peers, and of the masters that the instances follow."""
+    found: set[Address] = set()
+    for machine in machines:
+        found.update(peer for peer in machine.config.unicast_peer if peer != machine.instance.source)
+        if machine.follows_master and (advert := machine.instance.current_master.advert) is not None:
+            found.add(advert.source)
+    return tuple(sorted(map(str, found)))
 
 
 class Index:

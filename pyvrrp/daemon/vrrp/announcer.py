@@ -1,0 +1,124 @@
+"""Paces gratuitous ARPs and neighbor advertisements, so that they delay no VRRP advertisement."""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Iterable
+from typing import Final
+
+from pyvrrp.core.vrrp.messages import SendGratuitousArps
+from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.config import Config
+from pyvrrp.units import Micros, seconds
+
+_AT_ONCE: Final = 64
+"""Packets that are sent before other events are handled: half a millisecond."""
+_PACKETS_PER_CHECK: Final = 8
+"""Packets between two checks whether a deadline is due."""
+
+Send = Callable[[str, VirtualAddress], None]
+"""Sends one packet; the arguments are the instance and the address."""
+QueueKey = tuple[str | int, int]
+"""Interface, or number of a garp_group, and IP version."""
+
+
+class Announcer:
+    """Without an interval packets are sent at once, otherwise one by one from queues."""
+
+    def __init__(self, send: Send, is_deadline_due: Callable[[], bool]) -> None:
+        self._send = send
+        self._is_deadline_due = is_deadline_due
+        self._intervals: dict[int, Micros] = {4: 0, 6: 0}
+        """By IP version."""
+        self._group_intervals: dict[QueueKey, Micros] = {}
+        self._group_of: dict[str, int] = {}
+        """Numbers of garp_groups, by interface."""
+        self._queued: Counter[tuple[str, VirtualAddress]] = Counter()
+        """How often an instance's address is in the queue."""
+        self._parents: dict[str, str] = {}
+        """Parent interfaces of VMACs."""
+        self._max_repeats: dict[str, int] = {}
+        """How often an instance repeats an address at most. More packets for it are not queued."""
+        self._queues: dict[QueueKey, deque[tuple[str, VirtualAddress]]] = {}
+        self._first: deque[tuple[str, VirtualAddress]] = deque()
+        self._repeats: deque[tuple[str, VirtualAddress]] = deque()
+        """What is sent without an interval: each address once, then the repeats."""
+
+    def configure(self, config: Config) -> None:
+        self._intervals = {4: config.global_defs.garp_interval, 6: config.global_defs.gna_interval}
+        self._parents = {vmac.name: vmac.parent for i in config.vrrp_instances for vmac in i.vmacs}
+        self._group_of, self._group_intervals = {}, {}
+        for number, group in enumerate(config.garp_groups):
+            self._group_of |= dict.fromkeys(group.interfaces, number)
+            self._group_intervals |= {(number, 4): group.garp_interval, (number, 6): group.gna_interval}
+        self._max_repeats = {
+            i.name: max(i.garp.repeat, i.garp.refresh_repeat, i.garp.lower_prio_repeat) for i in config.vrrp_instances
+        }
+
+    def announce(self, bursts: Iterable[SendGratuitousArps]) -> None:
+        """Send `repeat` rounds over the addresses of each burst, in keepalived's order."""
+        is_idle = not (self._first or self._repeats)
+        for burst in bursts:
+            items = [(burst.instance, address) for address in burst.addresses]
+            self._first += items
+            self._repeats += items * (burst.repeat - 1)
+        if is_idle:
+            self._send_some()
+
+    def _send_some(self) -> None:
+        """Send a part now and the rest after other events: thousands take longer than an advertisement interval."""
+        for number in range(1, _AT_ONCE + 1):
+            queue = self._first or self._repeats
+            if not queue:
+                return
+            self._announce(*queue.popleft())
+            if number % _PACKETS_PER_CHECK == 0 and self._is_deadline_due():
+                break
+        asyncio.get_running_loop().call_soon(self._send_some)
+
+    def cancel(self, instances: Collection[str]) -> None:
+        """Send nothing more for these instances, because they have removed their addresses."""
+        for queue in (self._first, self._repeats, *self._queues.values()):
+            kept = [item for item in queue if item[0] not in instances]
+            queue.clear()
+            queue += kept
+        for item in [item for item in self._queued if item[0] in instances]:
+            del self._queued[item]
+
+    def _announce(self, instance: str, address: VirtualAddress) -> None:
+        """Send one packet, or queue it if another one was sent less than an interval ago."""
+        key = self._queue_key(address)
+        queue = self._queues.get(key)
+        if queue is not None:
+            item = instance, address
+            if self._queued[item] < self._max_repeats.get(instance, 1):
+                self._queued[item] += 1
+                queue.append(item)
+            return
+        self._send(instance, address)
+        if self._interval(key):
+            self._queues[key] = deque()
+            self._start_timer(key)
+
+    def _queue_key(self, address: VirtualAddress) -> QueueKey:
+        device = self._parents.get(address.dev, address.dev)
+        return self._group_of.get(device, device), address.address.version
+
+    def _interval(self, key: QueueKey) -> Micros:
+        return self._group_intervals.get(key, self._intervals[key[1]])
+
+    def _start_timer(self, key: QueueKey) -> None:
+        asyncio.get_running_loop().call_later(seconds(self._interval(key)), self._send_next, key)
+
+    def _send_next(self, key: QueueKey) -> None:
+        queue = self._queues[key]
+        if not queue:
+            del self._queues[key]
+            return
+        item = queue.popleft()
+        self._queued[item] -= 1
+        if not self._queued[item]:
+            del self._queued[item]
+        self._send(*item)
+        self._start_timer(key)
