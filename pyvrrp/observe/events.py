@@ -6,18 +6,15 @@ changes that `Event` with defaults and ignored members does not cover.
 
 Frequent similar events are rate-limited. The newest one stands for the suppressed ones, and is in
 ``events-merged.jsonl``, which is replaced at each change.
-
-    from pyvrrp.observe.events import find_events, last_events
-
-    for event in last_events(find_events(), 20): ...
 """
 
 from __future__ import annotations
 
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from contextlib import suppress
+import time
+from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
+from contextlib import closing, suppress
 from dataclasses import dataclass
 from io import BufferedReader
 from itertools import islice
@@ -34,6 +31,9 @@ PREFIX: Final = "events-"
 SUFFIX: Final = ".jsonl"
 MERGED: Final = f"{PREFIX}merged{SUFFIX}"
 """File with the newest ones of frequent events, which are not in a segment yet."""
+_POLL_SECONDS: Final = 0.3
+_MAX_WRITE_DELAY: Final[Micros] = 10 * SECOND
+"""An event that is older than its predecessor by more than this means that the clock was set back."""
 _NEVER: Final[Micros] = 253_402_300_800 * SECOND
 """The year 10000, which `datetime` cannot represent. A time beyond it comes from a damaged file."""
 
@@ -221,6 +221,29 @@ class EventReader:
             return []
         *lines, self._rest = (self._rest + self._file.read()).split(b"\n")
         return list(filter(None, map(read_event, lines)))
+
+
+def read_batches(directory: str, *, follow: bool) -> Generator[list[Event], None, None]:
+    """Yield all stored events. With `follow`, then yield the new ones at short intervals. Raises ControlError."""
+    with closing(EventReader(directory)) as reader:
+        yield _in_order(reader.read())
+        while follow:
+            time.sleep(_POLL_SECONDS)
+            yield reader.read()
+
+
+def _in_order(events: Iterable[Event]) -> list[Event]:
+    """Sort the events by time. A worker's events are written up to a few seconds later than the daemon's.
+
+    After a clock was set back, the newest events stay at the end.
+    """
+    found: list[Event] = []
+    for event in events:
+        place = len(found)
+        while place and 0 < found[place - 1].at - event.at < _MAX_WRITE_DELAY:
+            place -= 1
+        found.insert(place, event)
+    return found
 
 
 # ---- The directory for files that must survive a restart. Each daemon has a subdirectory (`daemon.files`).

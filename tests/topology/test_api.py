@@ -1,0 +1,70 @@
+"""The examples of docs/api.md, with two real daemons."""
+
+from __future__ import annotations
+
+import re
+import shlex
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+
+from tests.topology.machines import Machines
+from tests.waiting import until
+
+pytestmark = pytest.mark.root
+PAGE = (Path(__file__).parents[2] / "docs/api.md").read_text()
+CONFIGURATION = """\
+vrrp_instance VI_1 {
+    interface eth0
+    virtual_router_id 7
+    priority %d
+    version 3
+    advert_int 0.2
+    colour blue
+    virtual_ipaddress {
+        192.0.2.10/24
+    }
+}
+"""
+
+
+@pytest.fixture
+def machines(tmp_path: Path) -> Iterator[Machines]:
+    with ExitStack() as stack:
+        made = Machines(tmp_path, {"first": ["192.0.2.1"], "second": ["192.0.2.2"]}, stack)
+        for name, priority in (("first", 150), ("second", 100)):
+            (tmp_path / name / "keepalived.conf").write_text(CONFIGURATION % priority)
+        yield made
+
+
+def python(machines: Machines, code: str) -> list[str]:
+    return machines.run("first", shlex.join(["timeout", "120", sys.executable, "-c", code])).splitlines()
+
+
+def test_the_examples_of_the_manual(machines: Machines) -> None:
+    read, hand_over, replay = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
+    for name, state in (("first", "This machine has"), ("second", "this machine can take over")):
+        machines.run(name, "systemctl start pyvrrp")
+        until(lambda name=name, state=state: state in machines.run(name, "pyvrrp show"), f"{name}: {state}")
+
+    lines = python(machines, read)
+    assert (lines[0], lines[-1]) == ("VI_1 150", "VI_1 MASTER")
+    assert "7 error `colour` is not a keyword of vrrp_instance" in lines
+
+    machines.run("first", "pyvrrp record start vrrp.recording")
+    assert python(machines, hand_over) == ["taken over"]
+    until(lambda: "This machine has" in machines.run("first", "pyvrrp show"), "the first director is master again")
+    machines.run("first", "pyvrrp record stop")
+
+    decisions = python(machines, replay)
+    assert any("from MASTER to BACKUP" in line for line in decisions)
+    assert all(line.endswith(" None") for line in decisions)
+
+    refused = "from pyvrrp import api\ntry: api.command('resume', name='x')\nexcept api.RefusedError as e: print(e)"
+    assert "VI_1" in python(machines, refused)[0]
+    assert python(machines, "from pyvrrp import api; print(type(api.command('reload', plan=True)).__name__)") == [
+        "dict"
+    ]
