@@ -1,15 +1,19 @@
-"""Completes names on the command line, from the running daemon. It prints no error and never takes long."""
+"""Completes names on the command line, from the running daemon. It prints no error and never takes long.
+
+Each command imports this module, so it loads the classes of the status only for a completion.
+"""
 
 from __future__ import annotations
 
 import signal
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.observe.control import OVERVIEW, SERVICES, SOCKET_DIRECTORY
-from pyvrrp.observe.selection import PARTS, find_daemon, names
-from pyvrrp.observe.status import Status
+
+if TYPE_CHECKING:
+    from pyvrrp.observe.status import Status
 
 _ANSWER_TIMEOUT_SECONDS: Final = 0.4
 """For the answer of each daemon."""
@@ -27,6 +31,8 @@ def complete_names(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """For `pyvrrp show`: the names that begin like this; only `PARTS` if no daemon answers, or more than one."""
+    from pyvrrp.observe.selection import PARTS
+
     parts = [part for part in PARTS if part.startswith(incomplete)]
     found = complete_subjects(incomplete, socket=socket, netns=netns, directory=directory)
     return list(dict.fromkeys((*parts, *found)))
@@ -36,6 +42,8 @@ def complete_subjects(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
     """For `pyvrrp events`: the names that begin like this."""
+    from pyvrrp.observe.selection import names
+
     return [name for name in dict.fromkeys(_query(names, socket, netns, directory)) if name.startswith(incomplete)]
 
 
@@ -85,6 +93,8 @@ def _query(
     choose: Callable[[Status], list[str]], socket: str | None, netns: str | None, directory: str, part: str = ""
 ) -> list[str]:
     """The names in that part of the daemon's status; none if there is no answer."""
+    from pyvrrp.observe.selection import find_daemon
+
     try:
         with _timeout(_TOTAL_TIMEOUT_SECONDS):
             found = find_daemon(

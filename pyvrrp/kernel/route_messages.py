@@ -25,6 +25,7 @@ RTM_DELROUTE: Final = 25
 RTM_GETROUTE: Final = 26
 RTM_NEWRULE: Final = 32
 RTM_DELRULE: Final = 33
+RTM_GETRULE: Final = 34
 RTMSG: Final = Struct("=BBBBBBBBI")
 """Family, destination and source prefix length, ToS, table, protocol, scope, type, flags.
 

@@ -10,10 +10,8 @@ from typing import Final
 
 from pyvrrp.config.host_names import unknown_hosts
 from pyvrrp.config.loaded import Loaded
-from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.errors import ConfigProblem, KernelError, ProblemClass, Severity
 from pyvrrp.kernel.host_lookup import lookup
-from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.model.vrrp import VrrpInstance
 
 FEW: Final = 64
@@ -34,6 +32,9 @@ def count_addresses(loaded: Loaded) -> Loaded:
     """Add a problem for each instance whose addresses do not fit into one advertisement."""
     if not any(_advertised(instance) > FEW for instance in loaded.config.vrrp_instances):
         return loaded
+    from pyvrrp.core.vrrp.advertiser import addresses_that_fit
+    from pyvrrp.kernel.links import LinuxLinks
+
     try:
         with closing(LinuxLinks()) as links:
             present = links.dump()

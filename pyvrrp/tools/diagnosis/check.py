@@ -16,11 +16,9 @@ from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern, split_director
 from pyvrrp.terminal import enable_colors
-from pyvrrp.tools.compare.compare import compare_all
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.compiler_format import render_problems
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose, far_servers, read_case
-from pyvrrp.tools.diagnosis.sarif import to_sarif
 
 ERROR_STATUS: Final = 1
 """Exit status for an error that keepalived does not report, or a difference that breaks a pair of directors."""
@@ -53,6 +51,8 @@ def check(
     status = status or error_status(problems)
     problems = summarize(problems)
     if sarif:
+        from pyvrrp.tools.diagnosis.sarif import to_sarif
+
         text = to_sarif(problems)
     elif json_output:
         text = to_json(problems, status)
@@ -88,6 +88,8 @@ def against_other(path: str, others: Iterable[str], config_id: str | None = None
     The files can be written as NAME=FILE. The lines marked @NAME are then read, and not those of `config_id`.
     If there are fatal errors, only they are returned: an incomplete configuration would show false differences.
     """
+    from pyvrrp.tools.compare.compare import compare_all
+
     directors = []
     fatal: list[ConfigProblem] = []
     for name, file in map(split_director, (path, *others)):

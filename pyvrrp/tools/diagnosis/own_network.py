@@ -1,27 +1,29 @@
-"""Reads the network devices, routes and kernel settings of this machine."""
+"""Reads the network devices, routes and kernel settings of this machine.
+
+`pyvrrp check` needs them, so this module uses the netlink code of the daemon: pyroute2 takes 0.2 s to import.
+"""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from ipaddress import ip_address, ip_interface
-from socket import AF_INET, AF_INET6, if_indextoname
+import sys
+from collections.abc import Callable
+from contextlib import closing
+from ipaddress import ip_interface
+from socket import if_indextoname
 from typing import Any, Final, TypeVar
 
-from pyroute2 import IPRoute, NetlinkError
-from pyroute2.netlink.rtnl import ifinfmsg
-
-from pyvrrp.daemon.stray_addresses import added_before
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.config_files import Files
-from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
+_IFLA_MASTER: Final = 10
 _SINGLE_LOOKUPS: Final = 200
-"""Each lookup takes a millisecond, but listing the routes of a BGP router takes far longer than this many lookups."""
+"""Listing the routes of a BGP router takes far longer than this many lookups."""
 K = TypeVar("K")
 V = TypeVar("V")
 
@@ -59,12 +61,11 @@ class _Routes(Asked[Address, Route]):
         if len(self) < _SINGLE_LOOKUPS:
             return find_route(address)
         if self._prefixes is None:
+            from pyvrrp.kernel.route_lookups import destinations
+
             self._prefixes = {(4, 32): {0}, (6, 128): {0}}
-            with _netlink() as netlink:
-                entries = [e for f in (AF_INET, AF_INET6) for e in (*netlink.get_routes(f), *netlink.get_rules(f))]
-            for entry in (entry for entry in entries if entry["dst_len"]):
-                destination = ip_address(entry.get("dst"))
-                bits = destination.max_prefixlen - entry["dst_len"]
+            for destination, length in destinations():
+                bits = destination.max_prefixlen - length
                 self._prefixes.setdefault((destination.version, bits), set()).add(int(destination) >> bits)
         key = tuple(
             (version, bits, int(address) >> bits)
@@ -76,42 +77,29 @@ class _Routes(Asked[Address, Route]):
         return self._found[key]
 
 
-@contextmanager
-def _netlink() -> Iterator[IPRoute]:
-    """Raises KernelError."""
-    try:
-        with IPRoute() as netlink:
-            yield netlink
-    except (NetlinkError, OSError) as error:
-        code = error.code if isinstance(error, NetlinkError) else error.errno
-        raise kernel_error(code or 0, "read the network settings") from error
-
-
 def read_network() -> Host:
     """The facts about the current network namespace that need no privileges. KernelError if it refuses."""
     held: dict[int, list[Interface]] = {}
-    with _netlink() as netlink:
-        links = list(netlink.get_links())
-        for entry in netlink.get_addr():
-            if entry["family"] in (AF_INET, AF_INET6):
-                address = entry.get_attr("IFA_LOCAL") or entry.get_attr("IFA_ADDRESS")
-                held.setdefault(entry["index"], []).append(ip_interface((address, entry["prefixlen"])))
-    # pyroute2 returns bytes for a name that is not UTF-8.
-    names = {link["index"]: os.fsdecode(link.get("ifname")) for link in links}
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        bodies = netlink.dump(rt.RTM_GETLINK, 0, rt.IFINFOMSG.pack(0, 0, 0, 0, 0), "list links")
+        for entry in rt.dump_addresses(netlink):
+            held.setdefault(entry.index, []).append(ip_interface((entry.address, entry.prefix_length)))
+    links = [(rt.parse_link(body), attributes(body, rt.IFINFOMSG.size)) for body in bodies]
+    names = {link.index: link.name for link, _ in links}
     devices = {
-        names[link["index"]]: Device(
-            name=names[link["index"]],
-            up=bool(link["flags"] & ifinfmsg.IFF_UP),
-            carrier=bool(link["flags"] & ifinfmsg.IFF_RUNNING),
-            loopback=bool(link["flags"] & ifinfmsg.IFF_LOOPBACK),
-            arp=not link["flags"] & ifinfmsg.IFF_NOARP,
-            kind=link.get(("linkinfo", "kind")) or "",
-            master=names.get(link.get("master"), ""),
-            mtu=link.get("mtu"),
-            mac=link.get("address") or "",
-            addresses=tuple(held.get(link["index"], ())),
+        link.name: Device(
+            name=link.name,
+            up=bool(link.flags & rt.IFF_UP),
+            carrier=bool(link.flags & rt.IFF_RUNNING),
+            loopback=bool(link.flags & rt.IFF_LOOPBACK),
+            arp=not link.flags & rt.IFF_NOARP,
+            kind=attributes(more.get(rt.IFLA_LINKINFO, b"")).get(rt.IFLA_INFO_KIND, b"").rstrip(b"\0").decode(),
+            master=names.get(int.from_bytes(more.get(_IFLA_MASTER, b""), sys.byteorder), ""),
+            mtu=link.mtu,
+            mac=link.mac.hex(":"),
+            addresses=tuple(held.get(link.index, ())),
         )
-        for link in links
+        for link, more in links
     }
     return Host(
         devices=devices,
@@ -124,12 +112,12 @@ def read_network() -> Host:
 
 def find_route(address: Address) -> Route | None:
     """The route from this machine to an address; None if there is none."""
+    from pyvrrp.kernel import route_lookups
+
     try:
-        with _netlink() as netlink:
-            route, *_ = netlink.route("get", dst=str(address))
-            gateway = route.get("gateway")
-            return Route(device=if_indextoname(route.get("oif") or 0), gateway=gateway and ip_address(gateway))
-    except KernelError:
+        device, gateway = route_lookups.find_route(address)
+        return Route(device=if_indextoname(device), gateway=gateway)
+    except (KernelError, OSError):
         return None
 
 
@@ -150,6 +138,8 @@ def _sysctl(path: str) -> int | None:
 
 def _added_addresses(devices: dict[str, Device]) -> frozenset[tuple[str, Address]]:
     """The addresses that daemons have added to devices. Without root, all could be."""
+    from pyvrrp.daemon.stray_addresses import added_before
+
     try:
         return frozenset(added_before())
     except PermissionError:

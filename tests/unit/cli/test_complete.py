@@ -7,13 +7,13 @@ import time
 import pytest
 
 from pyvrrp.cli.complete import (
-    PARTS,
     complete_electors,
     complete_names,
     complete_servers,
     complete_subjects,
     complete_virtual_servers,
 )
+from pyvrrp.observe.selection import PARTS
 from tests.unit.cli.test_show import PYVRRP
 from tests.unit.observe.pictures import WORST, serving
 
