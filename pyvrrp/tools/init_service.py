@@ -18,6 +18,7 @@ from shutil import which
 from typing import Final
 
 from pyvrrp.kernel import processlist
+from pyvrrp.tools.distribution import this_distribution
 
 _PROXIES: Final = {
     **{name: (name,) for name in ("haproxy", "nginx", "caddy", "traefik", "envoy", "squid", "pgbouncer", "proxysql")},
@@ -47,7 +48,6 @@ _DATABASES: Final = {
 _PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _DATABASES
 """The names that the process of a well-known service can have, the most common one first."""
 _UNITS: Final = {
-    "apache": "apache2",
     "bind": "named",
     "bind9": "named",
     "pihole": "pihole-FTL",
@@ -104,7 +104,7 @@ def parse_service(text: str) -> LocalService:
     if known in ("pyvrrp", "pyvrrpd", "keepalived"):
         raise ValueError(f"{name} moves the address: write the service that clients use, such as haproxy")
     if known in _PROCESSES:
-        name = _UNITS.get(known, known)
+        name = this_distribution().apache if known == "apache" else _UNITS.get(known, known)
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
     if unit and known not in _PROCESSES:
@@ -144,7 +144,7 @@ def _unit_warnings(name: str, unit: dict[str, str]) -> Iterator[str]:
             " If it starts a daemon, use the name of that process or of its unit."
         )
     if not os.path.exists(_SYSTEM_BUS):
-        yield f"To track {name}.service, each director needs the system bus: install the package dbus."
+        yield f"To track {name}.service, each director needs the system bus: {this_distribution().advise('dbus')}."
     if find_spec("dbus_fast") is None:
         yield f"To track {name}.service, each director needs the Python package dbus-fast."
 

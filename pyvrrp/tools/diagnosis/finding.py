@@ -10,13 +10,13 @@ from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, NOWHERE, Host, Module, Unread
+from pyvrrp.tools.distribution import module_hint
 
 SYSCTL_FILE: Final = "/etc/sysctl.d/60-pyvrrp.conf"
 _KEEP: Final = f" | tee -a {SYSCTL_FILE}"
 """Makes settings persistent."""
 _OF_NAMESPACES: Final = frozenset({"ethtool", "ip", "ip6tables", "iptables", "nft", "ping", "pyvrrp", "ss", "sysctl"})
 """Programs that read or change one network namespace."""
-MODULE_HINT: Final = "if it fails, install the distribution's full kernel package and reboot"
 _EDITOR: Final = "${EDITOR:-vi} "
 _INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ")
 """Prefixes of commands that only inspect."""
@@ -85,7 +85,7 @@ def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
 def missing_module(check: str, name: str, host: Host, effect: str) -> Iterator[ConfigProblem]:
     """A finding if the kernel cannot use this module."""
     if host.modules.get(name) in (Module.ABSENT, Module.REFUSED):
-        yield finding(check, f"the kernel has no module {name}", effect, f"modprobe {name}", hint=MODULE_HINT)
+        yield finding(check, f"the kernel has no module {name}", effect, f"modprobe {name}", hint=module_hint())
 
 
 def set_sysctls(*settings: tuple[str, int | str]) -> str:

@@ -14,6 +14,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls, write_file
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
+from pyvrrp.tools.distribution import this_distribution
 
 DHCP_CLIENTS: Final = ("dhclient", "dhcpcd", "udhcpc", "dhcpcd5")
 """Names of their processes."""
@@ -74,7 +75,8 @@ def _clients(device: Device, host: Host) -> Iterator[ConfigProblem]:
     for client in host.dhcp_clients:
         if name in client.devices or not client.devices:
             message = f"{client.name} (pid {client.pid}) {'uses' if client.devices else 'may use'} {name}"
-            hint = f"remove {name} from its settings, such as /etc/network/interfaces{f'; {end}' if end else ''}"
+            place = this_distribution().network_settings
+            hint = f"remove {name} from its settings{place and f', such as {place}'}{f'; {end}' if end else ''}"
             severity = Severity.WARNING if client.devices else Severity.NOTICE
             yield finding("dhcp-address", message, effect, f"kill {client.pid}", severity, hint)
     if any(managed.device == name for managed in host.networkd):

@@ -12,9 +12,10 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, KUBE_DEVICE, KUBE_PROXY, SYNC_REFRESH, SYNC_THRESHOLD, Host, Module
-from pyvrrp.tools.diagnosis.finding import MODULE_HINT, edit, finding, missing_module, set_sysctls, write_file
+from pyvrrp.tools.diagnosis.finding import edit, finding, missing_module, set_sysctls, write_file
 from pyvrrp.tools.diagnosis.firewall import Value
 from pyvrrp.tools.diagnosis.internet import find
+from pyvrrp.tools.distribution import module_hint
 
 CONNTRACK: Final = "nf_conntrack_netlink"
 MODULES_FILE: Final = "/etc/modules-load.d/pyvrrp.conf"
@@ -88,7 +89,7 @@ def ipvs(case: Case) -> Iterator[ConfigProblem]:
     elif absent:
         message = f"the kernel has no module {', '.join(absent)}"
         effect = "virtual servers with this lb_algo do not work"
-        yield finding("ipvs", message, effect, f"modprobe -a {' '.join(map(quote, absent))}", hint=MODULE_HINT)
+        yield finding("ipvs", message, effect, f"modprobe -a {' '.join(map(quote, absent))}", hint=module_hint())
 
 
 def kube_proxy(case: Case) -> Iterator[ConfigProblem]:
