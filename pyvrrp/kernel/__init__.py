@@ -4,9 +4,10 @@
 |---|---|
 | **Basics** | |
 | the protocols that the daemon uses and that tests fake | `api` |
-| errno to `KernelError`; calls that some builds of Python lack | `errors`, `libc` |
+| errno to `KernelError`; calls that some builds of Python or musl lack | `errors`, `libc` |
 | the netlink socket; messages about devices and addresses | `netlink`, `rtnetlink` |
 | the clock and timers; arrival times of packets | `timer`, `timestamps` |
+| sizes of receive buffers | `socket_buffers` |
 | network namespaces | `netns` |
 | sysctls; their original values, for the cleanup after a crash | `sysctl`, `saved_settings` |
 | **Devices, addresses and routes** | |

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import subprocess
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from ipaddress import ip_address
 from itertools import chain, repeat
 from sys import byteorder
@@ -109,11 +110,10 @@ _ABSENT: Final = (
     "the module comes with the distribution's full kernel package"
 )
 _GONE: Final = "its module was unloaded; `modprobe ip_vs` loads it again"
+_ONLY_IPIP: Final = "this kernel uses a tunnel of type ipip instead: gue needs Linux 5.2, and gre 5.3"
 _NAME: Final = b"IPVS\0"
 _WRITE_BATCH_SIZE: Final = 1000
 """Number of operations that are encoded at a time, so that the messages for a large table need little memory."""
-_READ_BATCH_SIZE: Final = 100
-"""Number of services that are requested at a time. The receive buffer must have room for the answers."""
 _SBIN: Final = "/usr/sbin:/sbin:/usr/bin:/bin"
 
 
@@ -132,6 +132,7 @@ class LinuxIpvs:
         self._monitor: Monitor | None = None
         self._changed: Callable[[KernelError | None], None] = lambda gone: None
         self._family = 0
+        self._has_tunnel_types = False
         self._tried_modprobe = False
 
     def ready(self) -> None:
@@ -185,7 +186,25 @@ class LinuxIpvs:
                     again.append(SetDestination(key, destination))
                 case _:
                     refused.append((operation, error))
-        return refused + (self._transact(again) if again else [])
+        return refused + (self._transact(again) if again else []) + self._ignored_tunnels(operations)
+
+    def _ignored_tunnels(self, operations: Sequence[Operation]) -> list[tuple[Operation, KernelError]]:
+        """Kernels before 5.2 accept each type of tunnel, and use ipip."""
+        if self._has_tunnel_types:
+            return []
+        changes = (one for one in operations if isinstance(one, AddDestination | SetDestination))
+        tunnels = [one for one in changes if ip_vs.needs_tunnel_type(one.destination)]
+        bodies: list[bytes] = []
+        with suppress(KernelError):  # the kernel has refused the service
+            bodies = self._destinations(tunnels[0].key) if tunnels else []
+        if not bodies:
+            return []
+        self._has_tunnel_types = ip_vs.has_tunnel_type(_inner(bodies[0], ip_vs.DEST))
+        return [
+            (one, KernelError(errno.EOPNOTSUPP, ip_vs.describe(one), KernelFault.UNSUPPORTED, _ONLY_IPIP))
+            for one in tunnels
+            if not self._has_tunnel_types
+        ]
 
     def dump(self, wanted: Table) -> Dump:
         """See `kernel.api.Ipvs`."""
@@ -276,11 +295,7 @@ class LinuxIpvs:
         """The body of the answer for each service; None if it does not exist."""
         header = ip_vs.GENL_HEADER.pack(ip_vs.GET_SERVICE, 1, 0)
         requests = [header + attribute(ip_vs.SERVICE, ip_vs.encode_key(key)) for key in keys]
-        found: list[bytes | None] = []
-        for start in range(0, len(requests), _READ_BATCH_SIZE):
-            batch = requests[start : start + _READ_BATCH_SIZE]
-            found += self._socket().get_each(self._known_family(), batch, "read the IPVS table")
-        return found
+        return self._socket().get_each(self._known_family(), requests, "read the IPVS table") if requests else []
 
     def _get(self, command: int, body: bytes, operation: str) -> list[bytes]:
         """The bodies of the answers to a request that is no dump."""

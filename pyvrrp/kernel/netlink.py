@@ -9,6 +9,9 @@ one fails, the next ones are handled anyway. Errors are reported even without a 
 answer before the last sequence number is an error, and its sequence number identifies the message. The last message is
 an empty one because the kernel does not answer a message that ends with EINTR: it does so when an IPVS synchronisation
 daemon is stopped before its thread has run.
+
+The kernel drops answers for which the receive buffer has no room, and all that follow them. So the size of the buffer
+limits a batch. If answers are lost anyway, the messages without an answer are sent again.
 """
 
 from __future__ import annotations
@@ -24,6 +27,7 @@ from typing import Final, TypeAlias
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import kernel_error, translated
+from pyvrrp.kernel.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.units import MILLISECOND
 
@@ -50,7 +54,6 @@ _NETLINK_CAP_ACK: Final = 10
 _NETLINK_EXT_ACK: Final = 11
 _NETLINK_GET_STRICT_CHK: Final = 12
 _NLMSGERR_ATTR_MSG: Final = 1
-_SO_RCVBUFFORCE: Final = 33
 _SIOCGIFINDEX: Final = 0x8933
 _IFREQ: Final = Struct("=16si20x")
 """struct ifreq: device name and index."""
@@ -63,8 +66,10 @@ _INT: Final = Struct("=i")
 _NESTED_MASK: Final = 0x3FFF
 
 _BATCH_MESSAGES: Final = 100
-"""Maximum number of messages in a batch. The receive buffer has room for about 250 errors, and more than 100 messages
-save no time."""
+"""Maximum number of messages in a batch. More save no time."""
+_ANSWER_BYTES: Final = 2048
+"""The room that a short answer needs in the receive buffer, at most."""
+_LOST: Final = "the kernel's answer was lost"
 _BATCH_BYTES: Final = 65_536
 """Maximum size of a batch. One send must fit into the default send buffer of 212,992 bytes."""
 _BUFFER_BYTES: Final = 65_536
@@ -136,10 +141,10 @@ receive_buffers: Final = ReceiveBuffers()
 class _Socket:
     """Base class of both types of netlink sockets. Raises KernelError if the kernel does not support the protocol."""
 
-    def __init__(self, protocol: int, groups: int, *, blocking: bool) -> None:
+    def __init__(self, protocol: int, groups: int) -> None:
         with translated("open a netlink socket"):
             self._socket = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW | socket.SOCK_CLOEXEC, protocol)
-            self._socket.setblocking(blocking)
+            self._socket.setblocking(False)
             self._socket.bind((0, groups))
         self._buffer = bytearray(_BUFFER_BYTES)
         self._view = memoryview(self._buffer)
@@ -162,10 +167,12 @@ class Netlink(_Socket):
     """Sends requests and receives their answers. It must not be shared between threads."""
 
     def __init__(self, protocol: int) -> None:
-        super().__init__(protocol, 0, blocking=True)
+        super().__init__(protocol, 0)
         if receive_buffers.command:
-            option = _SO_RCVBUFFORCE if receive_buffers.command_forced else socket.SO_RCVBUF
-            self._socket.setsockopt(socket.SOL_SOCKET, option, receive_buffers.command)
+            set_receive_buffer(self._socket, receive_buffers.command, force=receive_buffers.command_forced)
+        room = self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) // _ANSWER_BYTES
+        self._batch = max(1, min(_BATCH_MESSAGES, room - 1))
+        """Maximum number of messages in a batch. The acknowledgement needs room too."""
         self._sequence = 0
         self._indexes: dict[str, int] = {}
         """The last known index of each device."""
@@ -214,12 +221,18 @@ class Netlink(_Socket):
         start = 0
         while start < len(messages):
             end, size = start, 0
-            while end < len(messages) and end - start < _BATCH_MESSAGES:
+            while end < len(messages) and end - start < self._batch:
                 size += 16 + len(messages[end][2])
                 if size > _BATCH_BYTES and end > start:
                     break
                 end += 1
-            for index, number, detail in self._exchange(messages[start:end]):
+            errors, answered = self._exchange(messages[start:end])
+            if answered == 0 and end == start + 1:
+                errors = [(0, errno.ENOBUFS, _LOST)]
+            elif answered < end - start:
+                self._batch = max(1, (end - start) // 2)
+                end = start + answered
+            for index, number, detail in errors:
                 what = operation if isinstance(operation, str) else operation(start + index)
                 refused.append((start + index, kernel_error(number, what, detail)))
             start = end
@@ -227,11 +240,16 @@ class Netlink(_Socket):
 
     def commit(self, messages: Sequence[Message], operation: str) -> list[KernelError]:
         """Send a transaction of nftables, with its begin and end. Returns the errors."""
-        refused = self._exchange(messages, is_transaction=True)
+        refused, answered = self._exchange(messages, is_transaction=True)
+        if answered < len(messages) and not refused:
+            return [kernel_error(errno.ENOBUFS, operation, _LOST)]
         return [kernel_error(number, operation, detail) for _, number, detail in refused]
 
-    def _exchange(self, messages: Sequence[Message], *, is_transaction: bool = False) -> list[tuple[int, int, str]]:
-        """Send one batch. Returns index, errno and text for each message that was refused."""
+    def _exchange(
+        self, messages: Sequence[Message], *, is_transaction: bool = False
+    ) -> tuple[list[tuple[int, int, str]], int]:
+        """Send one batch. Returns index, errno and text for each refused message, and for how many messages the result
+        is known: all, unless answers were lost."""
         first = self._sequence + 1
         self._sequence = last = first + len(messages)
         parts: list[bytes] = []
@@ -240,21 +258,40 @@ class Netlink(_Socket):
             parts.append(body)
         parts.append(HEADER.pack(16, NLMSG_NOOP, NLM_F_REQUEST | NLM_F_ACK, last & 0xFFFFFFFF, 0))
         refused: list[tuple[int, int, str]] = []
+        answered = 0
         with translated("send netlink messages"):
+            self._discard_answers()
             if is_transaction:  # the kernel ignores what follows its end
                 self._socket.send(b"".join(parts[:-1]))
                 del parts[:-1]
             self._socket.send(b"".join(parts))
-            while True:
-                for answer, answer_flags, sequence, data in _messages(self._receive()):
+            for buffer in self._answers():
+                for answer, answer_flags, sequence, data in _messages(buffer):
                     index = (sequence - first) & 0xFFFFFFFF
-                    if answer != _NLMSG_ERROR or index > len(messages):
+                    if index > len(messages):
                         continue
                     if index == len(messages):
-                        return refused
-                    number = -_INT.unpack_from(data)[0]
-                    if number:
+                        return refused, index
+                    answered = index + 1
+                    if answer == _NLMSG_ERROR and (number := -_INT.unpack_from(data)[0]):
                         refused.append((index, number, _explanation(answer_flags, bytes(data))))
+        return refused, answered
+
+    def _discard_answers(self) -> None:
+        """Make room: an error may have left answers to an earlier request."""
+        for _ in self._answers():
+            pass
+
+    def _answers(self) -> Iterator[memoryview]:
+        """Yield the datagrams of the kernel. There is no need to wait for one: if it is not there, it was lost."""
+        while True:
+            try:
+                yield self._receive()
+            except BlockingIOError:
+                return
+            except OSError as error:
+                if error.errno != errno.ENOBUFS:  # the answers before the loss are still there
+                    raise
 
     def dump(self, kind: int, flags: int, body: bytes, operation: str = "netlink dump") -> list[bytes]:
         """Read the bodies of all objects. It starts again if they change meanwhile. Raises KernelError if refused."""
@@ -269,28 +306,36 @@ class Netlink(_Socket):
         return self._ask(kind, flags | NLM_F_ACK, body, operation)[0]
 
     def get_each(self, kind: int, bodies: Sequence[bytes], operation: str) -> list[bytes | None]:
-        """Read one object for each request, all sent at once. None for those that do not exist."""
+        """Read one object for each request; many are sent at once. None for those that do not exist."""
+        found: list[bytes | None] = []
+        while len(found) < len(bodies):
+            found += self._get_some(kind, bodies[len(found) : len(found) + self._batch], operation)
+        return found
+
+    def _get_some(self, kind: int, bodies: Sequence[bytes], operation: str) -> list[bytes | None]:
+        """The answers to the first requests: as many as the receive buffer holds, and at least one."""
         first = self._sequence + 1
         self._sequence += len(bodies)
-        found: dict[int, bytes | None] = {}
+        found: list[bytes | None] = []
         requests = (
             HEADER.pack(16 + len(body), kind, NLM_F_REQUEST, sequence & 0xFFFFFFFF, 0) + body
             for sequence, body in enumerate(bodies, first)
         )
         with translated(operation):
+            self._discard_answers()
             self._socket.send(b"".join(requests))
-            while len(found) < len(bodies):
-                for answer, flags, sequence, data in _messages(self._receive()):
-                    index = (sequence - first) & 0xFFFFFFFF
-                    if index >= len(bodies):
+            for buffer in self._answers():
+                for answer, flags, sequence, data in _messages(buffer):
+                    if sequence != (first + len(found)) & 0xFFFFFFFF:
                         continue
-                    found[index] = bytes(data)
                     if answer == _NLMSG_ERROR:
                         error = kernel_error(-_INT.unpack_from(data)[0], operation, _explanation(flags, bytes(data)))
                         if error.fault is not KernelFault.ABSENT:
                             raise error
-                        found[index] = None
-        return [found[index] for index in range(len(bodies))]
+                    found.append(None if answer == _NLMSG_ERROR else bytes(data))
+        if not found:
+            raise kernel_error(errno.ENOBUFS, operation, _LOST)
+        return found
 
     def _ask(self, kind: int, flags: int, body: bytes, operation: str) -> tuple[list[bytes], bool]:
         self._sequence += 1
@@ -299,9 +344,9 @@ class Netlink(_Socket):
         interrupted = False
         size = 0
         with translated(operation):
+            self._discard_answers()
             self._socket.send(HEADER.pack(16 + len(body), kind, flags | NLM_F_REQUEST, expected, 0) + body)
-            while True:
-                buffer = self._receive()
+            for buffer in self._answers():
                 size += len(buffer)
                 if size > _DUMP_BYTES:
                     detail = f"the kernel's answer is larger than {_DUMP_BYTES >> 20} MiB"
@@ -318,6 +363,9 @@ class Netlink(_Socket):
                         return bodies, interrupted
                     if answer != NLMSG_NOOP:
                         bodies.append(bytes(data))
+        if bodies and flags & NLM_F_ACK:  # the answer has filled the buffer, so only the acknowledgement is missing
+            return bodies, False
+        raise kernel_error(errno.ENOBUFS, operation, _LOST)
 
 
 class Monitor(_Socket):
@@ -326,20 +374,17 @@ class Monitor(_Socket):
     def __init__(self, protocol: int, groups: int, without: tuple[int | None, int] | None = None) -> None:
         """`without`: type (None: any) and netlink port of messages that the kernel drops before they reach this
         process."""
-        super().__init__(protocol, groups, blocking=False)
+        super().__init__(protocol, groups)
         self._lost = False
         """Messages were lost, which `read` has not reported yet."""
         if without is not None:
             self.filter(bpf.netlink_filter(*without))
-        if receive_buffers.monitor:
-            option = _SO_RCVBUFFORCE if receive_buffers.monitor_forced else socket.SO_RCVBUF
-            self._socket.setsockopt(socket.SOL_SOCKET, option, receive_buffers.monitor)
-            return
-        try:
-            self._socket.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _MONITOR_BUFFER)
-        except OSError:
-            # This needs no privilege to exceed the system's limit: lost messages are handled, it only takes more time.
-            self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _MONITOR_BUFFER)
+        # The keywords are for devices, addresses and routes. A lost message of nftables makes a worker write its rules
+        # again, and two workers with small buffers would make each other do that without end.
+        if receive_buffers.monitor and protocol == NETLINK_ROUTE:
+            set_receive_buffer(self._socket, receive_buffers.monitor, force=receive_buffers.monitor_forced)
+        else:
+            set_receive_buffer(self._socket, _MONITOR_BUFFER, force=True)
 
     def filter(self, program: Sequence[bpf.Instruction]) -> None:
         """Set the filter for messages from now on."""

@@ -20,6 +20,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.bpf import DROP, JUMP_EQUAL, KEEP, Instruction, attach
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.netns import namespace_path, visit
+from pyvrrp.kernel.socket_buffers import set_receive_buffer
 
 _NETLINK_CONNECTOR: Final = 11
 _CN_IDX_PROC: Final = 1
@@ -31,7 +32,6 @@ _ACKNOWLEDGED: Final = 8
 """Index of the field `ack` of struct cn_msg. A confirmation has that of the request plus one."""
 _EVENT: Final = struct.Struct("=IIQIIII")
 """struct proc_event up to its fourth number. Only the event for a new process has all four."""
-_SO_RCVBUFFORCE: Final = 33
 _CONFIRMED: Final = 0
 """PROC_EVENT_NONE."""
 _CONFIRM_TIMEOUT_SECONDS: Final = 0.05
@@ -98,8 +98,7 @@ class ProcessEvents:
             self._socket = _open()
         try:
             if buffer:
-                option = _SO_RCVBUFFORCE if force else socket.SO_RCVBUF
-                self._socket.setsockopt(socket.SOL_SOCKET, option, buffer)
+                set_receive_buffer(self._socket, buffer, force=force)
             attach(self._socket, _filter())
             self._socket.bind((0, _CN_IDX_PROC))
             number = int.from_bytes(os.urandom(3), "big")
@@ -120,8 +119,13 @@ class ProcessEvents:
         programs, whose process ids are not valid here.
         """
         end = time.monotonic() + _CONFIRM_TIMEOUT_SECONDS
-        while select.select([self._socket], [], [], max(0.0, end - time.monotonic()))[0]:
-            data = self._socket.recv(4096)
+        waiting = select.poll()
+        waiting.register(self._socket, select.POLLIN)
+        while waiting.poll(max(0.0, 1000 * (end - time.monotonic()))):
+            try:
+                data = self._socket.recv(4096)
+            except OSError:  # ENOBUFS: events have filled the buffer
+                data = b""
             if len(data) >= _HEADER.size and _HEADER.unpack_from(data)[_ACKNOWLEDGED] == number + 1:
                 return True
             if time.monotonic() > end:

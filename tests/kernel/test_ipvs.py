@@ -6,6 +6,7 @@ import os
 import socket
 import subprocess
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from ipaddress import IPv4Address, ip_address
 from pathlib import Path
@@ -29,11 +30,13 @@ from pyvrrp.core.lvs.ipvs_table import (
 )
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.errors import KernelFault
+from pyvrrp.kernel import ipvs_messages
 from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.netlink import receive_buffers
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
-from pyvrrp.model.real_server import Forwarding
+from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
 from tests.topology.net import Host, inside
 from tests.waiting import until
 
@@ -130,6 +133,37 @@ def director(the_director: Director) -> Director:
     """With an empty table."""
     assert the_director.ipvs.apply([Flush()]) == []
     return the_director
+
+
+def test_a_kernel_that_knows_only_ipip(director: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Before Linux 5.2, the kernel ignores the attribute with the type, as this one ignores an unknown number."""
+    plain = destination("10.71.12.77", 80, Forwarding.TUN)
+    gue = replace(plain, endpoint=at("10.71.12.78", 80), tunnel=Tunnel(type=TunnelType.GUE, port=6080))
+    operations = [AddService(Service(key=VIP, scheduler="rr")), AddDestination(VIP, plain), AddDestination(VIP, gue)]
+    with inside(director.host.namespace), closing(LinuxIpvs()) as ipvs:
+        with monkeypatch.context() as old:
+            old.setattr(ipvs_messages, "_DEST_TUN_TYPE", 200)
+            ((operation, error),) = ipvs.apply(operations)
+        assert operation == operations[-1]
+        assert "ipip instead: gue needs Linux 5.2" in str(error)
+        assert ipvs.apply(operations) == []
+    assert any("--tun-type gue" in rule for rule in director.rules)
+
+
+def test_the_smallest_receive_buffer(director: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(receive_buffers, "command", 1)
+    keys = [ServiceKey.of(at("10.77.0.1", port), Protocol.TCP) for port in range(1, 151)]
+    servers = [destination(f"10.71.12.{number}", 80) for number in range(1, 201)]
+    operations: list[Operation] = [AddService(Service(key=key, scheduler="rr")) for key in keys]
+    operations += [AddDestination(keys[0], server) for server in servers]
+    with inside(director.host.namespace), closing(LinuxIpvs()) as ipvs:
+        assert ipvs.apply(operations) == []
+        assert ipvs.apply(operations) == [], "the kernel refuses each one, because it exists"
+        table = ipvs.table([*keys, VIP6])
+        assert list(table) == keys
+        assert list(table[keys[0]][1].values()) == servers
+        assert ipvs.table() == table
+        assert ipvs.settings().daemons == {}
 
 
 def test_nat_direct_routing_and_tunnel(director: Director) -> None:

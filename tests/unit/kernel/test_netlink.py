@@ -19,6 +19,7 @@ from pyvrrp.kernel.netlink import (
     Netlink,
     attribute,
     attributes,
+    receive_buffers,
 )
 from pyvrrp.kernel.rtnetlink import (
     IFA_LOCAL,
@@ -35,9 +36,15 @@ from pyvrrp.kernel.rtnetlink import (
 NO_DEVICE = 2_000_000_000
 
 
-@pytest.fixture
-def netlink() -> Iterator[Netlink]:
+@pytest.fixture(params=[0, 1, 2048, 30_000, 2**32 - 1, "shrunk"])
+def netlink(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[Netlink]:
+    """With receive buffers of all sizes. "shrunk": the buffer is smaller than expected, so answers are lost."""
+    if request.param != "shrunk":
+        monkeypatch.setattr(receive_buffers, "command", request.param)
+        monkeypatch.setattr(receive_buffers, "command_forced", True)  # without root, the kernel refuses that
     made = Netlink(NETLINK_ROUTE)
+    if request.param == "shrunk":
+        made._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1)
     yield made
     made.close()
 
@@ -93,6 +100,12 @@ def test_refusals_have_the_index_of_their_message(netlink: Netlink) -> None:
         assert error.operation == f"message {position}"
         assert error.errno in (errno.ENODEV, errno.EPERM)
     assert len(dump_links(netlink)) >= 1, "no answer is left in the socket"
+
+
+def test_each_request_gets_its_answer(netlink: Netlink) -> None:
+    indexes = [NO_DEVICE if position % 7 == 3 else 1 for position in range(250)]
+    bodies = netlink.get_each(RTM_GETLINK, [IFINFOMSG.pack(0, 0, index, 0, 0) for index in indexes], "look")
+    assert [NO_DEVICE if body is None else parse_link(body).index for body in bodies] == indexes
 
 
 def test_answers_to_earlier_requests_are_ignored(netlink: Netlink) -> None:
