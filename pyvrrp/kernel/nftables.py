@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import re
 from collections.abc import Container
 from contextlib import suppress
 from typing import Final
@@ -24,6 +25,9 @@ _SUBSYSTEM: Final = 10
 _DELETIONS: Final = frozenset({2, 5, 8, 11, 14})
 """NFT_MSG_DELTABLE, DELCHAIN, DELRULE, DELSET, DELSETELEM. The first attribute of each is the name of the table."""
 _NFGENMSG: Final = 4
+_RESERVED_NAME: Final = re.compile(r"^(\s*chain (?:in|out)) \{", re.MULTILINE)
+"""keepalived's names of chains. For nftables 0.9.8 and older they are keywords, so the chains are `input` and `output`
+there."""
 
 
 class LinuxFirewall:
@@ -56,6 +60,23 @@ class LinuxFirewall:
 
     def apply(self, text: str) -> None:
         """Perform these commands in one transaction."""
+        try:
+            self._run(text)
+        except KernelError:
+            renamed, count = _RESERVED_NAME.subn(r"\1put {", text)
+            if not count:
+                raise
+            self._run(renamed)
+
+    def dry_run(self, text: str) -> None:
+        """Let the library and the kernel check these commands. Nothing changes. KernelError if they refuse one."""
+        self._library.nft_ctx_set_dry_run(self._context, ctypes.c_bool(True))
+        try:
+            self.apply(text)
+        finally:
+            self._library.nft_ctx_set_dry_run(self._context, ctypes.c_bool(False))
+
+    def _run(self, text: str) -> None:
         status = self._library.nft_run_cmd_from_buffer(self._context, ctypes.c_char_p(text.encode()))
         messages = self._library.nft_ctx_get_error_buffer(self._context) or b""
         if self._monitor is not None and self._port is None:

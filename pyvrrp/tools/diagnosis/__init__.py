@@ -6,6 +6,7 @@ All findings are a `ConfigProblem`, and all examinations are functions from a `C
 - `examinations` lists what both commands find, in the modules that it imports. `check` prints it.
 - `director`, `running` and `network` examine more for `doctor`: the machine, its daemon, and other directors.
 - `local_services` examines a service on the director, such as HAProxy; `tracked_programs` finds it.
+- `own_rules` tries the nftables rules of the daemon in the kernel.
 - `load_balancing` also checks a real server.
 - `doctor` prints the findings. `severity` says which of `check` are only notices there.
 """

@@ -55,6 +55,7 @@ from pyvrrp.tools.diagnosis.internet import internet
 from pyvrrp.tools.diagnosis.local_services import CLIENT_ROUTE, local_services
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hear
 from pyvrrp.tools.diagnosis.openings import firewall
+from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.programs import clock, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
@@ -112,7 +113,7 @@ def check_director(
         except KernelError as error:
             reason = NEEDS_ROOT if os.geteuid() else str(error)
             unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
-        found = [*diagnose(case, (*DAEMON, *MACHINE)), *_of_file(case)]  # meanwhile, the network answers
+        found = [*diagnose(case, (*DAEMON, *MACHINE, own_rules)), *_of_file(case)]  # meanwhile, the network answers
         if neighborhood is not None:
             interval = max(SECOND, *(instance.advert_int for instance in case.instances))
             wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
