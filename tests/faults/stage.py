@@ -12,6 +12,7 @@ import signal
 import socket
 import struct
 import subprocess
+import sys
 import sysconfig
 import tempfile
 import threading
@@ -31,6 +32,12 @@ from tests.waiting import until
 SETUP = Path(__file__).parent / "private_mounts.sh"
 PRIORITIES = {"d1": 150, "d2": 100}
 PROGRAM_FILES = str(Path(__file__).resolve().parents[2] / "pyvrrp"), sysconfig.get_paths()["stdlib"], "/usr/sbin"
+KEPT_IN_TMP = {
+    path.parts[2]
+    for path in map(Path, (SETUP, sys.prefix, sys.base_prefix, sys.pycache_prefix or "/", *PROGRAMS.values()))
+    if path.is_relative_to("/tmp") and path.exists()
+}
+"""Directories in /tmp that the daemons need, such as the checkout."""
 EXTRA_LINES: list[str] = []
 """Lines that all instances get (option --line)."""
 FILE_SYSTEMS = ("/run", "/tmp", "/var/lib/pyvrrp")
@@ -220,6 +227,7 @@ class Stage:
             PROGRAMS[self.program],
         )
         environment = {key: value for key, value in os.environ.items() if key != "STATE_DIRECTORY"}
+        environment["KEPT_IN_TMP"] = "\n".join(KEPT_IN_TMP)
         with self._log(name).open("a") as output:
             self.daemons[name] = subprocess.Popen(
                 [*command, *arguments],
