@@ -7,13 +7,14 @@ from ipaddress import IPv4Address
 from struct import Struct
 from typing import Final
 
-from pyvrrp.errors import KernelError
-from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Netlink, attribute
+from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Netlink, attribute, attributes
 from pyvrrp.net import AF_INET
 
 _RTM_NEWNEIGH, _RTM_GETNEIGH = 28, 30
 _MESSAGE: Final = Struct("=BxxxiHBB")
 """Family, index of the device, state, flags, type."""
+_DESTINATION: Final = 1
 _PROBE: Final = 0x10
 """State: probe the machine now. Packets to it do not wait for the answer."""
 _KNOWN: Final = 0xDE
@@ -39,12 +40,10 @@ class Neighbor:
 
     def is_silent(self) -> bool:
         """Whether it has not answered for some seconds."""
-        index, address = self._netlink.device_index(self.device), attribute(1, self.address.packed)
+        index, address = self._netlink.device_index(self.device), attribute(_DESTINATION, self.address.packed)
         state = 0
         with suppress(KernelError):  # nobody has looked for it yet
-            body = _MESSAGE.pack(AF_INET, index, 0, 0, 0) + address
-            (found,) = self._netlink.get(_RTM_GETNEIGH, 0, body, f"look for {self.address}")
-            state = _MESSAGE.unpack_from(found)[2]
+            state = self._state(index, address)
         self._calls += 1
         self._misses = 0 if state & _KNOWN else self._misses + 1
         if not state & _KNOWN or self._calls % _CALLS_PER_PROBE == 0:
@@ -52,3 +51,19 @@ class Neighbor:
             body = _MESSAGE.pack(AF_INET, index, *wanted, 0) + address
             self._netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_REPLACE, body)], f"ask {self.address}")
         return self._misses >= _MAX_MISSES
+
+    def _state(self, index: int, address: bytes) -> int:
+        """The state of its entry in the table. KernelError or 0 if there is none."""
+        operation = f"look for {self.address}"
+        try:
+            found = self._netlink.get(_RTM_GETNEIGH, 0, _MESSAGE.pack(AF_INET, index, 0, 0, 0) + address, operation)
+        except KernelError as error:
+            if error.fault is not KernelFault.UNSUPPORTED:
+                raise
+            # Kernels before 5.0 only list the whole table.
+            found = self._netlink.dump(_RTM_GETNEIGH, 0, _MESSAGE.pack(AF_INET, 0, 0, 0, 0), operation)
+        for body in found:
+            _, device, state, _, _ = _MESSAGE.unpack_from(body)
+            if device == index and attributes(body, _MESSAGE.size).get(_DESTINATION) == self.address.packed:
+                return int(state)
+        return 0

@@ -11,9 +11,9 @@ from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error, translated
+from pyvrrp.kernel.libc import real_time_priority, set_scheduler
 from pyvrrp.kernel.process_title import set_name
 
-_MCL_CURRENT_AND_FUTURE: Final = 3
 _NICE: Final = os.getpriority(os.PRIO_PROCESS, 0)
 _CPUS: Final = frozenset(os.sched_getaffinity(0))
 """The values with which this process was started."""
@@ -51,7 +51,8 @@ def apply(wanted: ProcessSettings, before: ProcessSettings) -> list[KernelError]
 
 def raise_priority(highest: int) -> int | None:
     """Raise the real-time priority by one. Returns the new one, or None if it is the highest already. KernelError."""
-    present = os.sched_getparam(0).sched_priority
+    with translated("read the real-time priority"):
+        present = real_time_priority()
     if present >= highest:
         return None
     _run_in_real_time(present + 1)
@@ -67,7 +68,7 @@ def restore_nice() -> None:
 def _run_in_real_time(priority: int) -> None:
     with translated(f"run with real-time priority {priority}"):
         # Scripts that this process starts get ordinary scheduling.
-        os.sched_setscheduler(0, os.SCHED_RR | os.SCHED_RESET_ON_FORK, os.sched_param(priority))
+        set_scheduler(os.SCHED_RR | os.SCHED_RESET_ON_FORK, priority)
 
 
 def _scheduling(settings: ProcessSettings) -> tuple[int, ...]:
@@ -84,7 +85,7 @@ def _schedule(wanted: ProcessSettings, before: ProcessSettings) -> None:
         _run_in_real_time(wanted.real_time)
     else:
         with translated("run with ordinary priority"):
-            os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+            set_scheduler(os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, 0)
     nice = wanted.nice or _NICE
     with translated(f"run with nice value {nice}"):
         os.setpriority(os.PRIO_PROCESS, 0, nice)
@@ -101,7 +102,8 @@ def _lock_memory(wanted: ProcessSettings, before: ProcessSettings) -> None:
     if wanted.no_swap == before.no_swap:
         return
     libc = ctypes.CDLL(None, use_errno=True)
-    done = libc.mlockall(_MCL_CURRENT_AND_FUTURE) if wanted.no_swap else libc.munlockall()
+    current_and_future = 0x6000 if os.uname().machine.startswith(("ppc", "sparc", "alpha")) else 3  # MCL_*
+    done = libc.mlockall(current_and_future) if wanted.no_swap else libc.munlockall()
     if done:
         raise kernel_error(ctypes.get_errno(), "lock the process in memory")
 

@@ -38,7 +38,11 @@ else:
     import ctypes
 
     _libc = ctypes.CDLL(None, use_errno=True)
-    _ITIMERSPEC = Struct("@4l")
+    # With 32 bits, newer C libraries have a second function for a time_t of 64 bits. The usual name finds the first one
+    # with glibc, and the second one with musl.
+    _settime64 = getattr(_libc, "__timerfd_settime64", None)
+    _settime = _settime64 or _libc.timerfd_settime
+    _ITIMERSPEC = Struct("=4q" if _settime64 else "@4l")
 
     def _create() -> int:
         descriptor: int = _libc.timerfd_create(time.CLOCK_MONOTONIC, _TFD_NONBLOCK_CLOEXEC)
@@ -48,7 +52,7 @@ else:
 
     def _set(descriptor: int, nanoseconds: int) -> None:
         value = _ITIMERSPEC.pack(0, 0, *divmod(nanoseconds, _NANOSECONDS))
-        if _libc.timerfd_settime(descriptor, _TFD_TIMER_ABSTIME, value, None) < 0:
+        if _settime(descriptor, _TFD_TIMER_ABSTIME, value, None) < 0:
             raise OSError(ctypes.get_errno(), "timerfd_settime")
 
 

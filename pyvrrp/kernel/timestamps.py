@@ -12,7 +12,9 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.units import Micros
 
 _SO_TIMESTAMPNS: Final = 35
-_TIMESPEC = Struct("@2l")
+_TIMESPEC = Struct("@2L")
+"""With this number of the option, the kernel writes two longs, whatever time_t the C library has. Without a sign, 32
+bits last until 2106."""
 ANCILLARY: Final = socket.CMSG_SPACE(_TIMESPEC.size)
 """Size of the control messages that `read_timestamp` reads."""
 

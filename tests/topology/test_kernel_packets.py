@@ -7,12 +7,13 @@ import socket
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
-from ipaddress import IPv4Address, IPv6Address
+from ipaddress import IPv4Address, IPv6Address, ip_interface
 from itertools import count
 
 import pytest
 
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel import raw_sockets
 from pyvrrp.kernel.bpf import Part
 from pyvrrp.kernel.packets import LinuxPackets
 from pyvrrp.kernel.timer import monotonic
@@ -234,6 +235,49 @@ def test_ipv6_multicast_is_received_once(scene: Scene) -> None:
         assert {got[2] for got in scene.a.got} == {destination}
         assert len({got[4] for got in scene.a.got}) == len(scene.a.got)
         scene.a.got.clear()
+
+
+def test_ipv6_on_a_kernel_that_delivers_all_groups(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Before Linux 4.20, each socket gets the packets of all groups, also one that is bound to a unicast address."""
+    monkeypatch.setattr(raw_sockets, "_IPV6_MULTICAST_ALL", 999)
+    ours, source, other = IPv6Address("fe80::a"), IPv6Address("fe80::b"), IPv6Address("ff02::13")
+    for station, address in ((scene.a, ours), (scene.b, source)):
+        station.host.run("ip", "addr", "add", f"{address}/64", "dev", "eth0", "nodad")
+        station.open(51, group=VRRP_GROUP6)
+    scene.a.open(51, group=ours)
+    scene.a.open(52, group=other)
+    priorities = count(1)
+
+    def arrived() -> bool:
+        for destination in (other, VRRP_GROUP6):  # the first one is for another virtual router 51
+            scene.b.packets.send("eth0", source, [destination], advert(51, next(priorities)), 1)
+        return bool(scene.a.got)
+
+    scene.a.until(arrived)
+    scene.a.read()
+    assert {got[2] for got in scene.a.got} == {VRRP_GROUP6}
+    assert len({got[4] for got in scene.a.got}) == len(scene.a.got)
+
+
+@pytest.mark.parametrize("network", ["198.51.100.{}/24", "2001:db8::{}/64"])
+def test_a_missing_address_on_a_kernel_that_cannot_bind_to_it(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch, network: str
+) -> None:
+    """Raw sockets of older kernels ignore FREEBIND."""
+    monkeypatch.setattr(raw_sockets, "_IP_FREEBIND", raw_sockets._IP_PKTINFO)
+    monkeypatch.setattr(raw_sockets, "_IPV6_FREEBIND", socket.IPV6_RECVPKTINFO)
+    wanted, other, source = (ip_interface(network.format(number)) for number in (1, 2, 3))
+    scene.a.open(51, group=wanted.ip)
+    for station, address in ((scene.a, wanted), (scene.a, other), (scene.b, source)):
+        station.host.run("ip", "addr", "add", str(address), "dev", "eth0", *["nodad"] * (address.version == 6))
+    scene.b.open(51, group=source.ip)
+
+    def arrived() -> bool:
+        scene.b.packets.send("eth0", source.ip, [other.ip, wanted.ip], advert(51), 1)
+        return len(scene.a.got) > 3
+
+    scene.a.until(arrived)
+    assert {got[2] for got in scene.a.got} == {wanted.ip}
 
 
 def test_other_interfaces_and_groups_are_not_received(scene: Scene) -> None:
