@@ -51,6 +51,16 @@ def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> 
     _call("capset", header, words)
 
 
+def use_permitted_capabilities() -> None:
+    """Make all permitted capabilities effective again, as execve(2) does for root. KernelError."""
+    header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
+    words = (ctypes.c_uint32 * _WORDS)()
+    _call("capget", header, words)
+    for index in (0, _WORDS // 2):
+        words[index] = words[index + 1]
+    _call("capset", header, words)
+
+
 def forbid_new_privileges() -> None:
     """Programs that this process starts never get more privileges than it has. KernelError."""
     _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)

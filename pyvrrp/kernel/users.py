@@ -1,9 +1,11 @@
-"""Finds the account that runs a script."""
+"""Asks the user database for the account that runs a script, and for the sender of mails."""
 
 from __future__ import annotations
 
 import grp
+import os
 import pwd
+from contextlib import suppress
 from typing import Final
 
 DEFAULT_ACCOUNT: Final = "keepalived_script"
@@ -27,3 +29,12 @@ def account(user: str | None, group: str | None) -> tuple[int, int] | str:
         return entry.pw_uid, grp.getgrnam(name).gr_gid
     except KeyError:
         return f"there is no group {name}"
+
+
+def default_sender() -> str:
+    """The address of this process's user on this machine, from which mails are sent by default."""
+    name = "root"
+    if os.geteuid():  # otherwise the user database is not needed, which may not answer
+        with suppress(KeyError):
+            name = pwd.getpwuid(os.geteuid()).pw_name
+    return f"{name}@{os.uname().nodename}"

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.processes import default_sender
+from pyvrrp.kernel.users import default_sender
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.child import Program

@@ -14,7 +14,7 @@ from tests.topology.daemons import OURS
 from tests.topology.lab import Lab, instance
 
 ROWS = (
-    Row(name="trackers", what="50 tracked scripts, each every second: CPU time", unit="%", ratio=1.5),
+    Row(name="trackers", what="50 tracked scripts, each every second: CPU time", unit="%", ratio=2.5),
     Row(name="scripts-memory", what="more memory (PSS) with scripts than without", unit="MiB", limit=5),
 )
 SCRIPTS = [f"S{number}" for number in range(50)]

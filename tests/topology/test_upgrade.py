@@ -24,6 +24,7 @@ from tests.topology.lab import VIP_2, Lab, instance
 from tests.topology.net import monitored
 from tests.topology.test_metrics import ADDRESS, serves
 from tests.topology.test_restart import install_program, restart, watched_address
+from tests.waiting import lives
 
 # On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced.
 pytestmark = [pytest.mark.root, pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'")]
@@ -165,6 +166,35 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
             lambda: len(last_events(str(directory), 100)) == len(file.read_text().splitlines()) - 1,
             what="each line after the first is read as an event",
         )
+
+
+@pytest.mark.parametrize("commit", ["287b4ef", "3e632a49", "949b8bc4", None])
+def test_nothing_is_left_of_the_old_fifo_reader(
+    commit: str | None, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
+) -> None:
+    """Nor of the old script starter. A notify script that still runs continues."""
+    reader, pids, notified = tmp_path / "reader", tmp_path / "pids", tmp_path / "notified"
+    reader.write_text(f"#!/bin/sh\nsh -c 'echo $$ >>{pids}; exec cat' <$1 | cat\n")
+    reader.chmod(0o755)
+    pids.touch()
+    fifo = f"vrrp_notify_fifo {tmp_path}/fifo\nvrrp_notify_fifo_script {reader}"
+    notify = f"notify_master \"/bin/sh -c 'echo $PPID $$ >{notified}; exec sleep 600'\""
+    replace_files(site, ROOT if commit is None else unpack(commit, tmp_path / "release"))
+    lab.start("d1", OURS, f"global_defs {{\nscript_user root\n{fifo}\n}}\n", instance(more=notify))
+    lab.until(lambda: pids.read_text() and notified.exists() and notified.read_text(), what="both scripts run")
+    if commit == "287b4ef":  # it has no copy of its program, and loads modules when it first needs them
+        lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the daemon has written events")
+        assert lab.daemons["d1"].states() == {"VI_1": "MASTER"}
+    else:
+        lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    replace_files(site, ROOT)
+    restart(lab)
+    lab.until(lambda: len(pids.read_text().split()) == 2, what="the new reader runs")
+    old, new, parent, script = map(int, (pids.read_text() + notified.read_text()).split())
+    lab.until(lambda: not lives(old), what="the old reader has ended")
+    lab.until(lambda: not Path(f"/proc/{parent}").exists(), what="the old parent of the scripts is gone")
+    assert lives(new)
+    assert lives(script)
 
 
 @pytest.mark.parametrize("commit", [commit for commit in RELEASES if commit != "8a9fe8d"])

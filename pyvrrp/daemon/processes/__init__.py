@@ -25,6 +25,7 @@ machines. All live by one rule:
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
 | how another program or daemon continues | `restart`, `former_workers`, `former_supervisor`, `kept_state` |
+| who ends the FIFO readers of earlier versions | `_former_readers` |
 
 The program of a worker is `daemon.worker`, that of a helper uses `helper_process`.
 """

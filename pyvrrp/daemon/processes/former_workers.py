@@ -9,11 +9,13 @@ import socket
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
+from pyvrrp.daemon.processes._former_readers import end_readers, find_scripts
 from pyvrrp.daemon.processes.spawn import StartedWorker
 from pyvrrp.daemon.signals import DUMPS
 from pyvrrp.kernel.child import given_up
 
 if TYPE_CHECKING:
+    from pyvrrp.model.globals import Fifos
     from pyvrrp.observe.codec import JSON
 
 
@@ -24,6 +26,8 @@ class FormerWorkers:
         self.workers = {worker.role: worker for worker in workers}
         self.previous = previous
         """What `RunningConfig.previous_graph` returned in the former program."""
+        self._scripts: dict[int, set[str]] = {}
+        """The scripts of a version that does not end its FIFO readers completely (`_former_readers`)."""
 
     @classmethod
     def of_former_program(cls, descriptor: int) -> FormerWorkers:
@@ -36,4 +40,12 @@ class FormerWorkers:
             os.set_inheritable(worker["descriptor"], False)
             workers.append(StartedWorker(worker["role"], worker["pid"], socket.socket(fileno=worker["descriptor"])))
         given_up.update(state.get("given_up", ()))
-        return cls(workers, state.get("previous"))
+        former = cls(workers, state.get("previous"))
+        if state.get("version", "0.2.0") in ("0.1.0", "0.2.0"):
+            former._scripts = find_scripts()
+        return former
+
+    def end_readers(self, fifos: Fifos | None) -> None:
+        """End what is left of their FIFO readers, after the new workers have taken over."""
+        if fifos is not None:
+            end_readers(self._scripts, fifos)

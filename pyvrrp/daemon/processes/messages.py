@@ -50,6 +50,8 @@ class Start:
     """Continue from a worker that still runs, or that has just handed over."""
     privileges: frozenset[str] = frozenset()
     """What the worker will need after a reload that follows, beside that for `config` (`process_settings`)."""
+    has_starter: bool = False
+    """Whether the last descriptor that comes with this order leads to the script starter (`script_starter`)."""
 
 
 @dataclass(frozen=True, slots=True)

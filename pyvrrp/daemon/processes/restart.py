@@ -19,6 +19,7 @@ from collections.abc import Sequence
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp import __version__
 from pyvrrp.daemon.processes.own_program import VARIABLE, memory_file
 from pyvrrp.kernel.child import given_up
 
@@ -79,7 +80,7 @@ def execute(
     inherited = [descriptor, *(int(str(worker["descriptor"])) for worker in workers)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up)}
+        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up), "version": __version__}
         os.write(descriptor, json.dumps(state).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)
         for fd in inherited:

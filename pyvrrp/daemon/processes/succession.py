@@ -18,6 +18,7 @@ import asyncio
 import os
 import signal
 from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pyvrrp.core.notes import Level
@@ -282,8 +283,10 @@ class Succession:
         config = state.configs[-1] if state.is_final else self.config
         try:
             order = self._workers.start_order(self, config)
-            ends = self._workers.session_lines.ends(self.role) + self._workers.starter.ends(self.role, self.config)
-            process.begin(order, self.config, state, ends)
+            starter = self._workers.starter.ends(self.role, self.config)
+            if starter and isinstance(order, Start):
+                order = replace(order, has_starter=True)
+            process.begin(order, self.config, state, self._workers.session_lines.ends(self.role) + starter)
         except MemoryError as error:
             process.leave(monotonic() + _EXIT_TIMEOUT)
             self._start_failed(error)

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, ip_address
 from typing import Final
 
-from pyvrrp.kernel.processes import default_sender
+from pyvrrp.kernel.users import default_sender
 from pyvrrp.model.config import FlushOnStop
 from pyvrrp.model.globals import Mail, VrrpGlobals
 from pyvrrp.net import Address

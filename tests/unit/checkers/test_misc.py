@@ -16,19 +16,11 @@ from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command
 from pyvrrp.units import MILLISECOND, SECOND
 from tests.unit.checkers.single_check import run_check, spawn
-from tests.waiting import eventually
+from tests.waiting import eventually, lives
 
 
 def check(*words: str, timeout: int = 20 * SECOND, dynamic: bool = False) -> MiscCheck:
     return MiscCheck(timing=CheckTiming(), command=Command(words), timeout=timeout, dynamic=dynamic)
-
-
-def lives(pid: int) -> bool:
-    try:
-        state = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
-    except OSError:
-        return False
-    return state != "Z"
 
 
 @pytest.mark.parametrize(
@@ -94,9 +86,9 @@ async def test_cancelling_ends_the_script_and_closing_waits_for_it(tmp_path: Pat
 
 
 async def test_without_room_for_a_process_the_state_of_the_server_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse() -> NoReturn:
+    def refuse(*_: object) -> NoReturn:
         raise OSError(errno.EMFILE, "")
 
-    monkeypatch.setattr(processes, "launch", refuse)
+    monkeypatch.setattr(processes, "fork", refuse)
     with pytest.raises(CannotCheck, match=r"^cannot run /bin/check: Too many open files$"):
         await run_check(check("/bin/check"))

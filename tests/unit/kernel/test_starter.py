@@ -3,16 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-import ctypes
+import marshal
 import os
 import pwd
 import resource
+import shutil
 import signal
 import socket
+import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator
-from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -24,15 +25,16 @@ from pyvrrp.checkers.outcome import CheckFailed, Passed
 from pyvrrp.core.notes import Level
 from pyvrrp.kernel import processes, system
 from pyvrrp.kernel.processes import Process, Programs, Starter, launch
-from pyvrrp.kernel.starter import id_syscalls
+from pyvrrp.kernel.starter import PING
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.notify import scripts
 from pyvrrp.trackers.scripts import ScriptTracker
 from pyvrrp.units import SECOND
 from tests.topology.silent_disk import EXECUTION, silent
-from tests.unit.checkers.test_misc import lives
-from tests.waiting import eventually
+from tests.waiting import WITHIN, eventually, lives
+
+CHILD = "sh -c 'echo $$ >{}/child; exec sleep 600'"
 
 
 class Client:
@@ -64,6 +66,18 @@ async def client() -> AsyncIterator[Client]:
 async def ended(process: Process) -> Process:
     await eventually(lambda: process.has_ended)
     return process
+
+
+async def suspend(pid: int) -> None:
+    os.kill(pid, signal.SIGSTOP)
+    await eventually(lambda: "State:\tT" in Path(f"/proc/{pid}/status").read_text())
+
+
+async def child_in(directory: Path) -> int:
+    """The process id of the command `CHILD`."""
+    file = directory / "child"
+    await eventually(lambda: file.exists() and file.read_text())
+    return int(file.read_text())
 
 
 def ignore(level: Level, text: str) -> None:
@@ -127,9 +141,14 @@ async def test_a_script_whose_disk_hangs_delays_no_other_one(client: Client, tmp
     far.chmod(0o755)
     with silent(far, EXECUTION):
         hanging = client.programs.start(Command((str(far),)))
+        await eventually(lambda: hanging.pid)
         assert (await ended(client.shell("exit 3"))).status() == 3
         assert (await ended(client.shell("exit 4", "nobody"))).status() == 4
         assert not hanging.has_ended
+        status = Path("/proc", str(await client.starter_pid()), "status")
+        await eventually(lambda: "Threads:\t1\n" in status.read_text())  # a user can signal a thread that has its id
+        files = Path(f"/proc/{hanging.pid}/fd")
+        await eventually(lambda: len(list(files.iterdir())) == 4)  # with the pipe for the error of execve(2)
         hanging.end(kill=False)
         assert (await ended(hanging)).status() == -signal.SIGTERM
         check = MiscCheck(timing=CheckTiming(), command=Command((str(far),)), timeout=SECOND // 10)
@@ -180,9 +199,127 @@ async def test_an_error_of_the_starter_is_logged(client: Client) -> None:
 
 async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
-        patch.setattr(sys, "executable", "/no/such/python")
+        patch.setattr(sys, "executable", "/bin/false")
         assert (await ended(client.shell(""))).is_transient
     assert (await ended(client.shell("exit 3"))).status() == 3
+
+
+async def test_scripts_start_after_the_installation_was_removed(
+    client: Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(sys, "executable", "/no/such/python")
+    assert (await ended(client.shell("exit 3"))).status() == 3
+    assert client.warnings == []
+
+
+async def test_a_cancelled_script_does_not_start_in_the_next_starter(client: Client, tmp_path: Path) -> None:
+    pid = await client.starter_pid()
+    await suspend(pid)
+    cancelled, wanted = client.shell(f"touch {tmp_path}/cancelled"), client.shell("exit 3")
+    cancelled.end(kill=False)
+    os.kill(pid, signal.SIGKILL)
+    assert (await ended(wanted)).status() == 3
+    assert (await ended(cancelled)).problem == "/bin/sh did not start: the script starter has ended"
+    assert not (tmp_path / "cancelled").exists()
+
+
+async def test_the_children_of_a_check_do_not_survive_its_timeout(client: Client, tmp_path: Path) -> None:
+    """The check ends at SIGTERM, and its child ignores it."""
+    check = await client.running(f"(trap '' TERM; {CHILD.format(tmp_path)}) & wait", mortal=True)
+    child = await child_in(tmp_path)
+    with pytest.raises(CheckFailed, match="timed out"):
+        await misc.check(MiscCheck(timing=CheckTiming(), command=Command(("x",)), timeout=1), lambda command: check)
+    assert check.status() == -signal.SIGTERM
+    await eventually(lambda: not lives(child))
+
+
+@pytest.mark.parametrize("who_ends", ["client", "starter"])
+async def test_a_pipeline_ends_with_its_client_or_starter(client: Client, tmp_path: Path, who_ends: str) -> None:
+    """Otherwise the old reader of a FIFO would take events from the new one."""
+    pid = await client.starter_pid()
+    await client.running(f"{CHILD.format(tmp_path)} | cat", mortal=True)
+    child = await child_in(tmp_path)
+    if who_ends == "client":
+        client.starter.close()
+    else:
+        os.kill(pid, signal.SIGKILL)
+    await eventually(lambda: not lives(child))
+
+
+async def test_the_end_of_a_client_does_not_interrupt_the_cleanup_of_a_script(client: Client, tmp_path: Path) -> None:
+    pid = await client.starter_pid()
+    cleanup = "sh -c 'touch cleaning; until [ -e go ]; do sleep 0.02; done; touch done'"
+    text = f"cd {tmp_path}; clean() {{ {cleanup}; exit; }}; trap clean TERM; touch ready; sleep 600 & wait"
+    process = await client.running(text, mortal=True)
+    await eventually((tmp_path / "ready").exists)
+    process.end(kill=False)
+    await eventually((tmp_path / "cleaning").exists)
+    client.starter.close()
+    await eventually(lambda: not lives(pid))
+    (tmp_path / "go").touch()
+    await eventually((tmp_path / "done").exists)
+
+
+async def test_a_client_that_does_not_read_delays_no_other_one() -> None:
+    """The replies are more than its socket holds. It gets all of them later."""
+    with launch() as listener:
+        stalled, other = Client(listener.dup()), Client(listener.dup())
+    connection, loop = stalled.starter.connect(), asyncio.get_running_loop()
+    await stalled.starter_pid()
+    loop.remove_reader(connection)
+    connection.settimeout(WITHIN)
+    for _ in range(5000):
+        connection.send(marshal.dumps((PING, 0)))
+    assert (await ended(other.shell("exit 3"))).status() == 3
+    assert other.warnings == []
+    assert [marshal.loads(connection.recv(4096))[0] for _ in range(5000)] == [PING] * 5000
+    for each in (stalled, other):
+        each.starter.close()
+
+
+async def test_a_check_that_ends_with_its_parent(client: Client) -> None:
+    """For the kernel, the parent is a thread."""
+    if shutil.which("setpriv") is None:
+        pytest.skip("needs the program setpriv")
+    command = Command(("setpriv", "--pdeathsig", "KILL", "sleep", "0.1"))
+    checks = [client.programs.start(command, mortal=True) for _ in range(20)]
+    assert [(await ended(check)).status() for check in checks] == [0] * 20
+
+
+@pytest.mark.parametrize("locale", [None, "C", "POSIX", "C.UTF-8"])
+@pytest.mark.parametrize("starter", ["None", "Starter()"], ids=["single", "shared"])
+def test_the_environment_of_a_script(locale: str | None, starter: str, tmp_path: Path) -> None:
+    """That of the daemon before Python changed it, without the variables that change how programs run."""
+    kept = {"PATH": os.defpath, "PYTHONPYCACHEPREFIX": sys.pycache_prefix or "", "ODD": "a=b\n\udcff"}
+    kept |= {"LC_CTYPE": locale} if locale else {}
+    hidden = {"IFS": ":", "LD_PRELOAD": "", "NOTIFY_SOCKET": "@x", "LD_LIBRARY_PATH": os.getenv("LD_LIBRARY_PATH", "")}
+    code = f"""
+from pyvrrp.kernel.processes import Command, Programs, Starter
+command = Command(("cp", "/proc/self/environ", "{tmp_path}/seen"))
+raise SystemExit(Programs(None, {starter}).start(command, variables={{"MORE": "1"}}).status())
+"""
+    subprocess.run([sys.executable, "-c", code], env=kept | hidden, check=True)
+    seen = os.fsdecode((tmp_path / "seen").read_bytes()).split("\0")[:-1]
+    assert dict(variable.split("=", 1) for variable in seen) == kept | {"MORE": "1"}
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("executable", [sys.executable, "/no/such/python"], ids=["installed", "removed"])
+def test_a_script_of_another_user_loses_ambient_capabilities(executable: str) -> None:
+    """The client has dropped its effective capabilities, like a worker."""
+    code = f"""
+import sys
+from pyvrrp.kernel.processes import Command, Programs, Starter
+from pyvrrp.kernel.rights import keep_capabilities
+keep_capabilities((), for_programs=True)
+sys.executable = "{executable}"
+command = Command(("/bin/sh", "-c", "echo $(id -u; grep -E 'Cap(Prm|Eff|Amb)' /proc/$$/status) >&2"), "nobody")
+process = Programs(None, Starter()).start(command, listen=True)
+print(process.status(), process.last_error_line)
+"""
+    ambient = ["setpriv", "--inh-caps", "+net_admin", "--ambient-caps", "+net_admin"]
+    said = subprocess.check_output([*ambient, sys.executable, "-c", code], text=True)
+    assert said == f"0 65534 CapPrm: {0:016} CapEff: {0:016} CapAmb: {0:016}\n"
 
 
 async def test_the_end_of_a_client(tmp_path: Path) -> None:
@@ -206,12 +343,9 @@ async def test_the_end_of_a_client(tmp_path: Path) -> None:
 async def test_a_background_program_can_write_to_stderr(client: Client, tmp_path: Path, script_ends: bool) -> None:
     """Also after the end of the daemon, and more than a pipe holds."""
     pid = await client.starter_pid()
-    service = (
-        f"touch ready; until [ -e go ]; do sleep 0.02; done; head -c 300000 /dev/zero >&2 && touch {tmp_path}/done"
-    )
-    process = client.shell(
-        f"cd {tmp_path}; ({service}) & {'exit' if script_ends else 'wait'}", listen=True, mortal=True
-    )
+    service = "touch ready; until [ -e go ]; do sleep 0.02; done; head -c 300000 /dev/zero >&2 && touch done"
+    text = f"cd {tmp_path}; setsid sh -c '{service}' & {'exit' if script_ends else 'wait'}"
+    process = client.shell(text, listen=True, mortal=True)
     await eventually(lambda: (tmp_path / "ready").exists() and process.has_ended == script_ends)
     client.starter.close()
     await eventually(lambda: not lives(pid))
@@ -231,8 +365,10 @@ async def test_another_user_has_no_rights_of_root_and_can_open_stderr(client: Cl
 async def test_what_a_script_inherits(client: Client, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """The first limit of open files, although the starter needs more; the present umask and CPUs; no signal or file."""
     monkeypatch.setattr(system, "_OPEN_FILES", (16, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
-    for _ in range(10):
-        await client.running(mortal=True, listen=True)
+    (without_shebang := tmp_path / "check").write_text("exec sleep 600\n")
+    without_shebang.chmod(0o755)
+    checks = [client.programs.start(Command((str(without_shebang),)), mortal=True, listen=True) for _ in range(20)]
+    await eventually(lambda: all(check.pid for check in checks))
     cpus, umask = os.sched_getaffinity(0), os.umask(0o27)
     os.sched_setaffinity(0, {min(cpus)})
     try:
@@ -248,6 +384,7 @@ async def test_what_a_script_inherits(client: Client, monkeypatch: pytest.Monkey
     assert all(line in status for line in ("Umask:\t0027", f"SigBlk:\t{0:016}", f"SigIgn:\t{0:016}"))
     assert resource.prlimit(process.pid, resource.RLIMIT_NOFILE)[0] == 16
     assert os.sched_getaffinity(process.pid) == {min(cpus)}
+    assert [check.problem for check in checks if check.has_ended] == []
 
 
 @pytest.mark.parametrize("word", ["a\0b", "x" * 200_000], ids=["NUL", "long"])
@@ -255,21 +392,7 @@ async def test_an_impossible_argument(client: Client, word: str) -> None:
     assert ((await ended(client.shell(word))).problem or "").startswith("cannot run /bin/sh: ")
 
 
-@pytest.mark.parametrize(
-    ("machine", "bits", "name"),
-    [
-        *((name, 64, name) for name in ("x86_64", "aarch64", "riscv64", "ppc64le", "s390x")),
-        *(("i686", 32, "x86"), ("x86_64", 32, "x86"), ("armv7l", 32, "arm"), ("aarch64", 32, "arm")),
-        *(("ppc", 32, "ppc"), ("mips", 32, "mipsel"), ("mips64", 64, "mipsel64")),
-    ],
-)
-def test_the_numbers_of_system_calls_are_those_of_libseccomp(machine: str, bits: int, name: str) -> None:
-    try:
-        library = ctypes.CDLL("libseccomp.so.2")
-    except OSError:
-        pytest.skip("libseccomp is not installed")
-    number = partial(library.seccomp_syscall_resolve_name_arch, library.seccomp_arch_resolve_name(name.encode()))
-    calls = (b"setgroups", b"setresgid", b"setresuid")
-    # Where there is a variant for ids of 32 bits, the plain call has 16.
-    wanted = tuple(number(call + b"32") if number(call + b"32") > 0 else number(call) for call in calls)
-    assert id_syscalls(machine, bits) == wanted
+def test_a_single_script_needs_no_interpreter(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Such as shutdown_script, after the standard library was removed."""
+    monkeypatch.setattr(sys, "executable", "/bin/false")
+    assert processes.spawn(("/bin/sh", "-c", "exit 3"), None).status() == 3
