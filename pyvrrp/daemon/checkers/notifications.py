@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.messages import ReportChecker, ReportFirstFailure, ReportRealServer, ReportVirtualServer
 from pyvrrp.core.lvs.real_server import display_name
 from pyvrrp.daemon.notifications import Notifications
@@ -36,6 +37,21 @@ class LvsNotifications:
         self._config, self._servers = config, {}
         self._services = self._removed | {service.key: service for service in config.virtual_servers}
         self._notifications.configure(config.global_defs)
+        self.keep_failed(self.failed_scripts)
+
+    @property
+    def failed_scripts(self) -> tuple[FailedScript, ...]:
+        return self._notifications.failed_scripts
+
+    def keep_failed(self, scripts: Collection[FailedScript]) -> None:
+        """Continue with those of these failures whose scripts are still configured."""
+        names = {script.subject.rpartition(" of ")[2] for script in scripts}
+        found: dict[str, VirtualServer | RealServer] = {}
+        for service in self._config.virtual_servers if names else ():
+            if (name := str(service.key)) in names:
+                found[name] = service
+                found |= {_subject(server.endpoint, service.key): server for server in service.real_servers}
+        self._notifications.keep_failed(scripts, lambda one: getattr(found.get(one.subject), one.keyword, None))
 
     def _options(self, service: ServiceKey, endpoint: Endpoint) -> RealServer | None:
         """The options of a real server: those of one that may differ in its endpoint."""
@@ -106,8 +122,7 @@ class LvsNotifications:
     def _notify(self, server: RealServer, endpoint: Endpoint, service: ServiceKey, alive: bool) -> None:
         """Run the script of a real server, and write the line for the FIFOs."""
         keyword = "notify_up" if alive else "notify_down"
-        name = display_name(endpoint, service)
-        source = f"{name} of {service}"
+        name, source = display_name(endpoint, service), _subject(endpoint, service)
         self._notifications.state_changed(source)
         self._notifications.run(source, keyword, getattr(server, keyword))
         self._notifications.write(f"RS {name} {service} {_state(alive)}")
@@ -123,6 +138,10 @@ class LvsNotifications:
 def checker_text(kind: str, up: bool) -> str:
     """The text of keepalived's mail about a checker."""
     return mail_text(BY_KEYWORD.get(kind), up)
+
+
+def _subject(endpoint: Endpoint, service: ServiceKey) -> str:
+    return f"{display_name(endpoint, service)} of {service}"
 
 
 def _state(up: bool) -> str:

@@ -14,6 +14,7 @@ from ipaddress import ip_address
 from itertools import islice
 from typing import Final
 
+from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
@@ -45,6 +46,7 @@ def pieces(
     part: str = "",
     unanswered: Collection[ServiceKey] = (),
     disabled_forwarding: tuple[str, ...] = (),
+    failed_scripts: tuple[FailedScript, ...] = (),
 ) -> Iterator[str]:
     """The `LvsSnapshot`, or this part of it (`observe.control`), as `codec.to_json_chunks` returns it.
 
@@ -53,7 +55,7 @@ def pieces(
     summary, chosen = balancer.summary(), None
     if part == OVERVIEW and _size(balancer) > MANY:
         summary, chosen = yield from _overview(balancer, unanswered)
-    summary = replace(summary, disabled_forwarding=disabled_forwarding)
+    summary = replace(summary, disabled_forwarding=disabled_forwarding, failed_scripts=failed_scripts)
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
     if part == HEALTH:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from pyvrrp.core.lvs.ipvs_table import Dump, ServiceState
-from pyvrrp.kernel.ipvs import HALF_OPEN, connection_states
+from pyvrrp.kernel.ipvs_clients import HALF_OPEN, latest_states
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros
@@ -47,7 +47,7 @@ class UnansweredClients:
     def __init__(
         self,
         is_counted: Callable[[ServiceKey], bool],
-        read_states: Callable[[Endpoint], list[str]] = connection_states,
+        read_states: Callable[[Endpoint], list[str]] = latest_states,
     ) -> None:
         """`is_counted`: whether all real servers of a service use NAT."""
         self._read_states = read_states

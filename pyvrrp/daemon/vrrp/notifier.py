@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.notifications import Notifications
 from pyvrrp.model.config import Config
@@ -55,6 +56,17 @@ class VrrpNotifier:
         }
         self._group_of = {name: group for group in config.vrrp_sync_groups for name in group.members}
         self._notifications.configure(config.global_defs)
+        self.keep_failed(self.failed_scripts)
+
+    @property
+    def failed_scripts(self) -> tuple[FailedScript, ...]:
+        return self._notifications.failed_scripts
+
+    def keep_failed(self, scripts: Iterable[FailedScript]) -> None:
+        """Continue with those of these failures whose scripts are still configured."""
+        blocks: list[VrrpInstance | SyncGroup] = [*self._config.vrrp_sync_groups, *self._config.vrrp_instances]
+        found = {block.name: block.notify for block in blocks if block.notify is not None}
+        self._notifications.keep_failed(scripts, lambda one: getattr(found.get(one.subject), one.keyword, None))
 
     def state_changed(
         self, kind: str, name: str, state: str, priority: int = 0, *, old_state: str = "", reason: str = ""

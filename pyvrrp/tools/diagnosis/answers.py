@@ -12,7 +12,7 @@ from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.ping import check
 from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.ipvs import half_open_connections
+from pyvrrp.kernel.ipvs_clients import half_open_connections
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding

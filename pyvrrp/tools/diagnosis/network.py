@@ -25,7 +25,7 @@ from pyvrrp.tools.diagnosis.openings import blocked_director, firewall
 from pyvrrp.tools.sniff.output import mac_text
 from pyvrrp.tools.sniff.validation import Validator
 from pyvrrp.units import SECOND
-from pyvrrp.wire.frames import is_virtual_mac
+from pyvrrp.wire.frames import Advert, is_virtual_mac
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination
@@ -40,12 +40,21 @@ _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|c
 
 
 def ask(case: Case) -> Neighborhood:
-    """Ask the network who has the virtual addresses. What arrives meanwhile is for `hear`. KernelError."""
+    """Ask who has the VIPs, and this machine's addresses. What arrives meanwhile is for `hear`. KernelError."""
     devices = {device.name for device in case.host.devices.values() if device.up and device.carrier}
-    own = (
-        instance for instance in case.instances if instance.cloud is None and instance.interface in devices
-    )  # others hear no master
-    return Neighborhood({place for instance in own for place in _places(instance) if place[0] in devices})
+    # The others hear no master.
+    own = [instance for instance in case.instances if instance.cloud is None and instance.interface in devices]
+    neighborhood = Neighborhood({place for instance in own for place in _places(instance) if place[0] in devices})
+    interfaces = {instance.interface for instance in own}
+    neighborhood.ask([place for place in _own_places(case) if place[0] in interfaces])
+    return neighborhood
+
+
+def _own_places(case: Case) -> list[Place]:
+    """The addresses of this machine on the interfaces of instances, without VIPs."""
+    held, vips = case.host.addresses_by_device, {vip.address for one in case.instances for vip in one.addresses}
+    devices = dict.fromkeys(instance.interface for instance in case.instances)
+    return [(device, address) for device in devices for address in held.get(device, ()) if address not in vips]
 
 
 def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
@@ -63,6 +72,8 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                     sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
                     sender.adverts += 1
                     sender.refusal, sender.addresses = refusal, advert.addresses
+                elif name and advert.priority and _is_from_clone(case, name, device, advert):
+                    neighborhood.answers.setdefault((device, advert.source), advert.mac)
             if all(
                 heard.senders.get(instance.name) or not _addresses_in_use(heard, instance)
                 for instance in case.instances
@@ -70,6 +81,17 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                 break
         _find_strangers(case, heard, neighborhood)
     return heard
+
+
+def _is_from_clone(case: Case, name: str, device: str, advert: Advert) -> bool:
+    """Whether an advertisement from an address of this machine is not its own, which a switch may send back.
+
+    A copy of a virtual machine can also have the same MAC address, and then answers no probe in a way that counts.
+    """
+    ours = next((one for one in case.status.instances if one.name == name), None) if case.status else None
+    if ours is None or device != ours.interface:
+        return False
+    return ours.state != "MASTER" or advert.priority != ours.effective_priority
 
 
 def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> None:
@@ -173,13 +195,36 @@ def _is_master(case: Case, instance: VrrpInstance) -> bool:
     )
 
 
+def duplicate_addresses(case: Case) -> Iterator[ConfigProblem]:
+    """Another machine has an address of this one, as a copy of it does. The kernel drops its advertisements."""
+    heard = case.host.heard
+    for (device, address), mac in _duplicates(case).items():
+        message = f"another machine has {address}, the own address of this machine on {device}"
+        message += "" if is_virtual_mac(mac) else f": its MAC address is {mac_text(mac)}"
+        instances = (instance for instance in case.instances if instance.interface == device)
+        is_director = any(_addresses_in_use(heard, instance) for instance in instances)
+        effect = "the directors drop each other's advertisements, and both become master (split brain)"
+        effect = effect if is_director else "packets for this machine may reach the other one"
+        hint = "give one of the two machines another address. If it is a copy of the other, also change its router_id"
+        yield finding("duplicate-address", message, effect, f"ip address show dev {quote(device)}", hint=hint)
+
+
+def _duplicates(case: Case) -> dict[Place, bytes]:
+    """The addresses of this machine for which another one answers."""
+    heard = case.host.heard
+    own = [place for place in _own_places(case) if place in heard.answers] if heard.answers else []
+    return {place: heard.answers[place] for place in own}
+
+
 def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     """Machines that have virtual addresses, although no advertisement of them arrives."""
     unheard = {} if case.status is None else case.status.unheard_masters
-    subnets = case.subnets
+    subnets, cloned = case.subnets, {device for device, _ in _duplicates(case)}
     for instance in case.instances:
         if instance.interface in dict(misplaced_addresses(case, instance, subnets).values()):
             continue  # `wrong_interfaces` names the cause
+        if instance.interface in cloned:
+            continue  # `duplicate_addresses` does
         name, fix = instance.name, "allow IP protocol 112 (VRRP) in the switch, hypervisor or security group"
         command = f"pyvrrp sniff {quote(instance.interface)}"
         if not instance.unicast_peer:
@@ -298,7 +343,7 @@ def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
             yield finding("no-master", message, "clients are not served", command, hint=hint)
 
 
-NETWORK: Final[tuple[Examination, ...]] = (other_masters, silent_machines, missing_primaries)
+NETWORK: Final[tuple[Examination, ...]] = (other_masters, duplicate_addresses, silent_machines, missing_primaries)
 """The examinations that need `Host.heard`."""
 
 

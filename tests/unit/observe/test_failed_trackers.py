@@ -12,7 +12,7 @@ from pyvrrp.cli import failover
 from pyvrrp.cli.state_status import takeover_status_of
 from pyvrrp.config.load import load
 from pyvrrp.core.vrrp.conditions import TrackerResult, tracker_snapshots
-from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
+from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority, TrackerSnapshot
 from pyvrrp.errors import Severity
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.layout import Style
@@ -89,7 +89,10 @@ def test_on_a_master_it_is_a_problem() -> None:
     assert severities(status) == severities(status, "/bin/is-primary") == [Severity.WARNING]
     assert text.encode() in status_page(status, (), 2)
     with_backup = with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=())
-    assert first(with_backup)[0] == f"{text} If 192.0.2.1 does not take over by itself, run: pyvrrp failover web."
+    text += " If 192.0.2.1 does not take over by itself, run: pyvrrp failover web."
+    reason = "The weight is too small for a failover: the priority is 100 here, and 90 on 192.0.2.1."
+    assert first(with_backup)[0] == f"{text} {reason}"
+    assert first(with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=(), priority=101))[0] == text
 
 
 def test_on_a_backup_it_is_a_problem_only_if_the_master_fails_too() -> None:
@@ -103,7 +106,47 @@ def test_on_a_backup_it_is_a_problem_only_if_the_master_fails_too() -> None:
 
 def test_a_backup_names_the_failure_of_its_master() -> None:
     text = "192.0.2.1 has 192.0.2.10, but track_script chk fails there (exit status 1)."
-    assert first(with_other(BACKUP, state="MASTER", failed_trackers=(BAD,))) == (text, Style.BAD)
+    higher = replace(BACKUP, master_priority=99, preempt=True)
+    assert first(with_other(higher, state="MASTER", failed_trackers=(BAD,))) == (text, Style.BAD)
+
+
+@pytest.mark.parametrize(
+    ("changes", "ending"),
+    [
+        ({"master_priority": 101}, "The weight is too small for a failover: the priority is 101 there, and 100 here."),
+        ({"master_priority": 100}, "The weight is too small for a failover: the priority is 100 there, and 100 here."),
+        ({"master_priority": 99, "preempt": False}, "With nopreempt on this machine, a weight causes no failover."),
+    ],
+)
+def test_a_backup_says_why_it_does_not_take_over(changes: dict[str, Any], ending: str) -> None:
+    backup = replace(BACKUP, **changes)
+    for status in (of(replace(backup, seen_priority=FELL)), with_other(backup, state="MASTER", failed_trackers=(BAD,))):
+        assert first(status)[0].endswith(ending)
+
+
+def test_a_master_that_knows_no_backup_names_its_priority() -> None:
+    text = first(of(replace(MASTER, trackers=(BAD,), preempt=True)))[0]
+    assert text.endswith("Its priority is still 100: if no backup has a higher one, the weight is too small.")
+
+
+@pytest.mark.parametrize(
+    ("fields", "style"),
+    [
+        ({"failure": "has no link", "is_up": False}, Style.BAD),
+        ({"failure": "is up", "is_up": True}, Style.WARN),
+        ({"failure": "is down"}, Style.BAD),  # from an earlier release
+        ({"failure": "is up"}, Style.WARN),
+    ],
+)
+def test_a_link_that_is_down_on_a_backup_is_a_problem(fields: dict[str, Any], style: Style) -> None:
+    link = InstanceTracker(kind="track_interface", name="eth1", weight=5, **fields)
+    assert first(of(replace(BACKUP, trackers=(link,))))[1] is style
+
+
+def test_a_script_without_a_result_in_this_release_and_in_earlier_ones() -> None:
+    earlier = TrackerSnapshot(kind="track_script", name="chk", state="not run yet")
+    found = (earlier, replace(earlier, state="waits", has_run=False), replace(earlier, state="fails"))
+    assert [tracker.awaits_first_run for tracker in found] == [True, True, False]
 
 
 def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
