@@ -18,13 +18,13 @@ def git(*arguments: str | Path, cwd: Path = ROOT) -> subprocess.CompletedProcess
     return subprocess.run(["git", "-c", "safe.directory=*", *arguments], cwd=cwd, capture_output=True, check=False)
 
 
-def unpack(commit: str, directory: Path) -> Path:
-    """The package of a released version. Skips the test if this checkout does not have the commit."""
-    archive = git("archive", commit, "pyvrrp")
+def unpack(commit: str, directory: Path, *others: str) -> Path:
+    """The package of a release, and `others` folders. Skips the test if this checkout does not have the commit."""
+    archive = git("archive", commit, "pyvrrp", *others)
     if archive.returncode:
         origin = Path(git("remote", "get-url", "origin").stdout.decode().strip().removeprefix("file://"))
         if origin.is_absolute() and origin.is_dir():  # a shallow clone of a repository on this machine
-            archive = git("archive", commit, "pyvrrp", cwd=origin)
+            archive = git("archive", commit, "pyvrrp", *others, cwd=origin)
     if archive.returncode:
         pytest.skip(f"this checkout has no commit {commit} (a shallow clone?): git fetch --unshallow")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:

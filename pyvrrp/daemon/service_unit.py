@@ -21,8 +21,14 @@ def unit_name() -> str | None:
 
 def is_restart(unit: str | None) -> bool:
     """Whether systemd stops the service in order to start it again."""
-    jobs = _systemctl("list-jobs", "--no-legend", "--plain", unit) if unit is not None else ""
-    return any(line.split()[1:3] == [unit, "restart"] for line in jobs.splitlines())
+    if unit is None:
+        return False
+    jobs = (line.split() for line in _systemctl("list-jobs", "--no-legend", "--plain").splitlines())
+    restarted = {job[1] for job in jobs if job[2:3] == ["restart"]}
+    if not restarted or unit in restarted:
+        return bool(restarted)
+    # A unit that was renamed while it ran still has the control group of its former name, which is now an alias.
+    return _systemctl("show", "--property=Id", "--value", unit).strip() in restarted
 
 
 def is_watched(unit: str | None) -> bool:

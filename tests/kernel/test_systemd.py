@@ -19,7 +19,7 @@ from tests.topology.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 105
+COST = 90
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")
@@ -300,56 +300,6 @@ def test_an_installation_of_keepalived_leaves_pyvrrp_alone(systemd: Systemd, dev
     assert running(systemd) == ["pyvrrp"]
     assert systemd.show("MainPID") == first
     assert not enabled.is_symlink(), "it would start at the next boot"
-
-
-@pytest.fixture
-def name_keepalived(systemd: Systemd) -> Iterator[None]:
-    program = Path("/usr/sbin/keepalived")
-    saved = program.rename("/usr/sbin/keepalived.saved")
-    subprocess.run([BIN / "pyvrrp", "install", "--as-keepalived", "--yes"], check=True, capture_output=True)
-    systemd.systemctl("daemon-reload")
-    yield
-    systemd.systemctl("stop", "pyvrrp")
-    subprocess.run([BIN / "pyvrrp", "install", "--as-keepalived", "--remove"], check=True, capture_output=True)
-    saved.rename(program)
-    systemd.systemctl("daemon-reload")
-
-
-@pytest.mark.usefixtures("name_keepalived")
-def test_both_names_lead_to_one_daemon(systemd: Systemd, device: str) -> None:
-    both, script, dead = ["keepalived", "pyvrrp"], Path("/etc/keepalived/check"), Path("/run/dead")
-    script.write_text(f"#!/bin/sh\n! rm {dead} || /etc/init.d/keepalived stop\n")
-    script.chmod(0o755)
-    head = f"global_defs {{\n script_user root\n}}\nvrrp_script check {{\n script {script}\n timeout 60\n}}"
-    text = conf(254, head).replace("eth0", device).replace("advert_int 20", "track_script {\n check\n }")
-    CONF.write_text(text)
-
-    def run(command: str) -> str:
-        """Returns the daemon's pid at the moment when the command has ended."""
-        done = systemd.run("sh", "-c", f"{command} && systemctl show --property MainPID --value pyvrrp")
-        assert done.returncode == 0, (done, systemd.systemctl("status", *both).stdout)
-        return done.stdout.strip()
-
-    first = run("systemctl start keepalived && test -s /run/keepalived.pid")
-    assert run("systemctl reload keepalived") == first
-    CONF.write_text(f"{text}vrrp_instance W {{\n")
-    assert systemd.systemctl("reload", "keepalived").returncode != 0, "the configuration is refused"
-    CONF.write_text(text)
-    second = run("service keepalived restart")
-    assert second not in ("0", first)
-    assert running(systemd) == both
-
-    run(f"kill -KILL {second}")
-    until(lambda: systemd.show("MainPID") not in ("0", second) and running(systemd) == both, "a restart", within=60)
-    assert run("systemctl stop keepalived") == "0"
-    assert running(systemd) == []
-
-    for stop in ("systemctl kill keepalived", f"touch {dead}"):
-        run("/etc/init.d/keepalived start")
-        assert running(systemd) == both
-        until(lambda: systemd.run("pgrep", "-fx", "sleep infinity").stdout, "keepalived.service forwards signals")
-        run(stop)
-        until(lambda: systemd.systemctl("is-active", *both).stdout.split() == ["inactive"] * 2, stop, within=60)
 
 
 JOBS = {

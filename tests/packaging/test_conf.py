@@ -157,7 +157,7 @@ def test_its_example_is_one(host: Host, tmp_path: Path) -> None:
     assert "real_server 10.71.12.69 80" in host.run(str(BIN / "pyvrrp"), "config", str(example))
 
 
-def test_needrestart_leaves_the_service_alone() -> None:
+def test_needrestart_leaves_the_service_alone(tmp_path: Path) -> None:
     """It reads its settings as Perl, and compares the names of services with these patterns."""
     program = """
         our %nrconf = (blacklist_rc => []);
@@ -167,7 +167,11 @@ def test_needrestart_leaves_the_service_alone() -> None:
             print "$rc\\n" if grep { $rc =~ /$_/ } @{$nrconf{blacklist_rc}};
         }
     """
-    assert run("perl", "-we", program, CONF / "needrestart/pyvrrp.conf").split() == ["pyvrrp.service", "pyvrrp"]
+    settings, link = tmp_path / "pyvrrp.conf", tmp_path / "keepalived"
+    settings.write_text((CONF / "needrestart/pyvrrp.conf").read_text().replace("/usr/sbin", str(tmp_path)))
+    assert run("perl", "-we", program, settings).split() == ["pyvrrp.service", "pyvrrp"]
+    link.symlink_to("/usr/lib/pyvrrp/bin/pyvrrpd")
+    assert run("perl", "-we", program, settings).split() == ["pyvrrp.service", "pyvrrp", "keepalived.service"]
 
 
 def test_modules_are_named_one_a_line() -> None:

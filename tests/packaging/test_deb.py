@@ -36,6 +36,7 @@ cat >/usr/bin/systemctl <<'END'
 #!/bin/sh
 case "$*" in
 *able*) [ ! -e /usr/bin/systemctl.real ] || exec /usr/bin/systemctl.real --root=/ "$@" ;;
+*ActiveState*) ;;
 *MainPID*) cat /run/keepalived.pid ;;
 *is-active*) [ -e /run/keepalived.pid ] ;;
 *) echo "$@" >>/tmp/calls ;;
@@ -90,17 +91,6 @@ dpkg-deb -Znone -b /tmp/new /tmp/new.deb
 dpkg --force-unsafe-io -i /tmp/new.deb
 calls upgraded
 pyvrrp show web | grep MASTER
-
-# Earlier releases made keepalived.service an alias.
-rm /etc/systemd/system/keepalived.service /etc/systemd/system/*.wants/keepalived.service
-/usr/lib/pyvrrp/bin/python3 - <<END
-from pyvrrp.tools.install import *
-installed = Installed("/")
-installed.carry_out(installed.additions([SystemFile(KEEPALIVED_UNIT, link="/usr/lib/systemd/system/pyvrrp.service")]))
-END
-sh /var/lib/dpkg/info/pyvrrp.postinst configure 1
-calls migrated
-[ "$(systemctl is-enabled keepalived)" = enabled ]
 
 # With a configuration that cannot be used, systemctl restart would only stop the daemon.
 echo "vrrp_instance unfinished {" >>/tmp/web.conf
@@ -159,7 +149,6 @@ def test_install_use_upgrade_and_remove(name: str, package: Path, tmp_path: Path
     lines = said.splitlines()
     assert "installed: daemon-reload;" in lines, "no service is started"
     assert "upgraded: daemon-reload;" in lines, "no service is stopped"
-    assert "migrated: daemon-reload;start keepalived.service;" in lines
     assert "No state has changed." in said
     assert "removed: stop pyvrrp.service;daemon-reload;" in lines
 

@@ -10,7 +10,6 @@ import pytest
 
 from pyvrrp.tools import install as command
 from tests.packaging.system_copy import run_in_copy
-from tests.packaging.test_conf import CONF
 from tests.topology.daemons import BIN
 
 
@@ -37,7 +36,7 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
         for name in pyvrrp keepalived; do
             for state in disable enable; do
                 systemctl $state $name
-                [ "$(systemctl is-enabled pyvrrp) $(systemctl is-enabled keepalived)" = "${{state}}d ${{state}}d" ]
+                [ "$(systemctl is-enabled pyvrrp) $(systemctl is-enabled keepalived)" = "alias ${{state}}d" ]
             done
         done
         pyvrrp doctor --listen 0 | grep 'keepalived.service' && exit 1
@@ -122,17 +121,6 @@ def test_the_init_script_without_systemd(tmp_path: Path) -> None:
     """A tracked script of the daemon calls it too."""
     environment = f"export PYTHONPYCACHEPREFIX={os.environ.get('PYTHONPYCACHEPREFIX', '')} PATH={BIN}:$PATH"
     run_in_copy(environment + INIT_SCRIPT, tmp_path / "copy")
-
-
-def test_the_unit_has_the_same_options_under_both_names() -> None:
-    started = [
-        line.split(maxsplit=1)[1]
-        for name in ("pyvrrp.service", "pyvrrp.service.d/keepalived-name.conf")
-        for line in (CONF / name).read_text().splitlines()
-        if line.startswith("ExecStart=/")
-    ]
-    assert len(started) == 2
-    assert started[0] == started[1]
 
 
 @pytest.fixture

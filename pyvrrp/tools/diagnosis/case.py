@@ -40,6 +40,8 @@ class Programs:
     """Returns the text of a script; None if the file is not text, or cannot be read."""
     unlike_keepalived: tuple[str, ...] = ("process", "unit", "init")
     """Where pyvrrp does not have the name keepalived, which it gets by `pyvrrp install --as-keepalived`."""
+    missing_init_scripts: tuple[str, ...] = ()
+    """Paths of keepalived's init script on other systems, which that command does not write on this one."""
 
 
 @dataclass(slots=True)

@@ -6,6 +6,7 @@ EXAMINATIONS here, or in those of `tools.diagnosis.doctor` if it needs more time
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
@@ -25,7 +26,7 @@ from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.diagnosis.routes import direct_answers, routes
-from pyvrrp.tools.install import KEEPALIVED_INIT, KEEPALIVED_UNIT, leads_to_pyvrrp
+from pyvrrp.tools.install import KEEPALIVED_INIT, has_init_scripts, has_name_keepalived, leads_to_pyvrrp
 from pyvrrp.tools.outside_checks import check_outside
 
 Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
@@ -98,6 +99,19 @@ def far_servers(case: Case) -> Iterator[ConfigProblem]:
 
 def _programs() -> Programs:
     """The programs and scripts of this machine."""
-    places = {"process": which("keepalived") or "", "unit": KEEPALIVED_UNIT, "init": KEEPALIVED_INIT}
-    other = tuple(kind for kind, path in places.items() if not leads_to_pyvrrp(path))
-    return Programs(find=which, read=cache(read_script), unlike_keepalived=other)  # many checks can use one script
+    named = {
+        "process": leads_to_pyvrrp(which("keepalived") or ""),
+        "unit": has_name_keepalived(),
+        "init": leads_to_pyvrrp(KEEPALIVED_INIT),
+    }
+    # Only RHEL with chkconfig has both paths, and `pyvrrp install` writes none on RHEL without it.
+    written = os.path.realpath(KEEPALIVED_INIT) if has_init_scripts() else None
+    paths = (KEEPALIVED_INIT, "/etc/rc.d/init.d/keepalived")
+    return Programs(
+        find=which,
+        read=cache(read_script),  # many checks can use one script
+        unlike_keepalived=tuple(kind for kind, is_ours in named.items() if not is_ours),
+        missing_init_scripts=tuple(
+            path for path in paths if os.path.realpath(path) != written and not leads_to_pyvrrp(path)
+        ),
+    )

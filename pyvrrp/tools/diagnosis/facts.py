@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, Literal
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
@@ -204,6 +204,8 @@ class Host:
     """Devices that NetworkManager shuts down after a few seconds without link, and configures again with it."""
     heard: Heard = field(default_factory=Heard)
     unread: tuple[Unread, ...] = ()
+    lost_program: Literal["replaced", "missing"] | None = None
+    """Under the name keepalived: what has happened to the link that the service starts."""
 
     @property
     def own_addresses(self) -> frozenset[Address]:

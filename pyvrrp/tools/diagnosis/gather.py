@@ -15,7 +15,7 @@ from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
-from typing import Final, TypeVar
+from typing import Final, Literal, TypeVar
 
 from pyroute2 import IPRoute
 
@@ -45,7 +45,7 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
-from pyvrrp.tools.install import leads_to_pyvrrp
+from pyvrrp.tools.install import KEEPALIVED, has_name_keepalived, leads_to_pyvrrp
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
 T = TypeVar("T")
@@ -124,6 +124,7 @@ def gather() -> Host:
         was_killed=any(map(os.path.exists, _PID_FILES)),
         is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
+        lost_program=_lost_program() if first else None,
         former_configurations=former_configurations() if first else frozenset(),
         enabled_units=frozenset(_enabled_units() if first else ()),
         unit_files=frozenset(path.name for path in _unit_files("*.*")),
@@ -342,20 +343,26 @@ def _systemctl(*arguments: str) -> str:
 
 
 def _unit_files(pattern: str) -> Iterator[Path]:
-    for directory in ("/etc", "/run", "/usr/lib", "/lib"):
+    for directory in ("/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"):
         yield from Path(directory, "systemd/system").glob(pattern)
 
 
 def _enabled_units() -> Iterator[str]:
     for name in OTHERS:
         for link in Path("/etc/systemd/system").glob(f"*.wants/{name}.service"):
-            if not leads_to_pyvrrp(str(link)):
+            if not (leads_to_pyvrrp(str(link)) or (name == "keepalived" and has_name_keepalived())):
                 yield f"{name}.service"
 
 
 def _starts_at_boot() -> bool:
     """Whether systemd starts pyvrrpd at the next boot."""
-    return _boot_state("pyvrrp.service") == "enabled"
+    return _boot_state("keepalived.service" if has_name_keepalived() else "pyvrrp.service") == "enabled"
+
+
+def _lost_program() -> Literal["replaced", "missing"] | None:
+    if not has_name_keepalived() or leads_to_pyvrrp(KEEPALIVED):
+        return None
+    return "replaced" if os.path.exists(KEEPALIVED) else "missing"
 
 
 def _settings(program: str) -> dict[str, str]:

@@ -12,12 +12,15 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS
 from pyvrrp.tools.diagnosis.finding import finding, write_file
+from pyvrrp.tools.install import KEEPALIVED, keepalived_removal
 
 
 def others(case: Case) -> Iterator[ConfigProblem]:
     running = {process.name for process in case.host.processes}
     effect = "it changes the same addresses and services as pyvrrpd"
     for process in rivals(case.host):
+        if process.unit == "keepalived.service" and case.host.lost_program:
+            continue  # `service` has the cause, and the right command
         command = f"systemctl disable --now {quote(process.unit)}" if process.unit else f"kill {process.pid}"
         hint = "stop it just before you start pyvrrpd, so that the addresses stay reachable"
         message = f"{process.name} is running (pid {process.pid})"
@@ -36,6 +39,9 @@ def others(case: Case) -> Iterator[ConfigProblem]:
 def service(case: Case) -> Iterator[ConfigProblem]:
     """The daemon should run, now and after a reboot, because its service is enabled or it has run before."""
     host = case.host
+    if host.lost_program:
+        yield _lost_program(is_replaced=host.lost_program == "replaced")
+        return
     for daemon in host.daemons:
         is_enabled = host.starts_at_boot if daemon.starts_at_boot is None else daemon.starts_at_boot
         if daemon.unit and not is_enabled and os.path.realpath(case.file) == os.path.realpath(daemon.config_file):
@@ -52,6 +58,20 @@ def service(case: Case) -> Iterator[ConfigProblem]:
             command, log = f"pyvrrpd -f {quote(case.file)}", "the system log"
         hint = f"if it exits again, {log} has the reason"
         yield finding("service", "pyvrrpd does not run", "this machine never takes over", command, hint=hint)
+
+
+def _lost_program(*, is_replaced: bool) -> ConfigProblem:
+    """Under the name keepalived, the service starts a link that the package keepalived replaces or removes."""
+    repair = "pyvrrp install --yes && systemctl daemon-reload && systemctl enable --now keepalived"
+    if not is_replaced:
+        return finding("service", f"{KEEPALIVED}, the link to pyvrrpd, is missing", "the service cannot start", repair)
+    message = f"the package keepalived was installed over pyvrrp, and has replaced the link {KEEPALIVED}"
+    effect = "the service runs keepalived instead of pyvrrpd from its next start on"
+    hint = (
+        "this stops the service for a moment, and the other director takes over; if Ansible or a similar program"
+        " installs the package, remove that task"
+    )
+    return finding("service", message, effect, f"{keepalived_removal()} && {repair}", hint=hint)
 
 
 def network_services(case: Case) -> Iterator[ConfigProblem]:

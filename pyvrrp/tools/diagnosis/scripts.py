@@ -43,10 +43,17 @@ _OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|pidof|ps +-C|mysql
 
 def other_names(case: Case) -> Iterator[ConfigProblem]:
     """Scripts that use the name keepalived for a daemon with another name."""
-    patterns = [_BY_NAME[kind] for kind in case.programs.unlike_keepalived]
+    missing = "|".join(rf"{re.escape(path)}\b" for path in case.programs.missing_init_scripts) or "(?!)"
+    patterns = [f"(?!{missing})(?:{_BY_NAME[kind]})" for kind in case.programs.unlike_keepalived]
     for use, command, _ in _commands(case, "|".join(patterns)) if patterns else ():
         message = f"{command} does not find pyvrrp, which runs under another name"
         effect, fix = "the script cannot look for, stop or restart the daemon", "pyvrrp install --as-keepalived --yes"
+        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
+    for use, command, match in _commands(case, missing):
+        message, effect = f"{command} does not exist on this machine", "the script cannot stop or restart the daemon"
+        if case.programs.read(match[0]) is not None:
+            message = f"{command} does not find pyvrrp"
+        fix = "use systemctl in the script, such as `systemctl stop pyvrrp`"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 

@@ -17,6 +17,7 @@ from pyvrrp.tools.install import (
     NAME_FILE,
     RECORD,
     REFUSED,
+    RENAMED_UNIT,
     InstallError,
     install,
     program_directory,
@@ -25,6 +26,7 @@ from pyvrrp.tools.install import (
 
 CONF = Path(__file__).parents[3] / "conf"
 UNIT = "etc/systemd/system/pyvrrp.service"
+ALIAS = "usr/local/lib/systemd/system/pyvrrp.service"
 Run = Callable[..., str]
 
 
@@ -51,7 +53,7 @@ def files(root: Path) -> set[str]:
 def test_lists_and_writes_nothing_without_yes(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert install(write=False, as_keepalived=True, root=str(root)) == 0
     listed = capsys.readouterr().out
-    assert "write     /etc/systemd/system/pyvrrp.service\n" in listed
+    assert f"write     {RENAMED_UNIT}\n" in listed
     assert f"/opt/pyvrrp/bin/pyvrrp install --as-keepalived --root {root} --yes" in listed
     assert list(root.iterdir()) == []
 
@@ -86,7 +88,7 @@ def test_updates_its_own_files(root: Path, monkeypatch: pytest.MonkeyPatch) -> N
     write(root, as_keepalived=True)
     use_program(monkeypatch, "/usr/local/bin")
     assert write(root) == 0
-    assert "ExecStart=/usr/local/bin/pyvrrpd" in (root / UNIT).read_text()
+    assert "ExecReload=/usr/local/bin/pyvrrp " in (root / RENAMED_UNIT[1:]).read_text()
     assert os.readlink(root / KEEPALIVED[1:]) == "/usr/local/bin/pyvrrpd"
     assert not (root / "usr/local/bin/pyvrrp").is_symlink(), "pip has put the program there"
 
@@ -160,26 +162,84 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
     write(root)
     before, entries = files(root), set(root.rglob("*"))
     assert write(root, as_keepalived=True) == 0
-    added = (KEEPALIVED, KEEPALIVED_UNIT, NAME_FILE, command.KEEPALIVED_INIT, "/usr/bin/genhash")
-    assert files(root) - before == {path[1:] for path in added}
-    settings = [line for line in (root / UNIT).read_text().splitlines() if not line.startswith("#")]
+    added = (KEEPALIVED, RENAMED_UNIT, f"/{ALIAS}", command.KEEPALIVED_INIT, "/usr/bin/genhash")
+    assert files(root) ^ before == {UNIT, *(path[1:] for path in added)}
+    assert os.readlink(root / ALIAS) == "keepalived.service"
+    settings = [line for line in (root / ALIAS).read_text().splitlines() if not line.startswith("#")]
     assert not [line for line in settings if "keepalived.service" in line]
     assert "After=network-online.target systemd-modules-load.service" in settings
-    assert all(command.leads_to_pyvrrp(f"{root}{path}") for path in (KEEPALIVED, KEEPALIVED_UNIT, added[3]))
+    assert "ExecStart=/usr/sbin/keepalived --dont-fork $KEEPALIVED_OPTIONS $DAEMON_ARGS" in settings
+    assert all(command.leads_to_pyvrrp(f"{root}{path}") for path in added)
     assert os.readlink(root / KEEPALIVED[1:]) == "/opt/pyvrrp/bin/pyvrrpd"
     assert remove(as_keepalived=True, root=str(root)) == 0
     assert set(root.rglob("*")) == entries
     assert "\nConflicts=keepalived.service\n" in (root / UNIT).read_text()
 
 
-def test_replaces_the_alias_of_an_earlier_release(root: Path) -> None:
-    links = {KEEPALIVED: "/opt/pyvrrp/bin/pyvrrpd", KEEPALIVED_UNIT: f"/{UNIT}"}
+def write_as_version_0_2(root: Path) -> None:
     write(root)
     installed = command.Installed(str(root))
-    installed.carry_out(installed.additions(command.SystemFile(path, link=link) for path, link in links.items()))
+    shell, link = command.SystemFile(KEEPALIVED_UNIT, "shell"), command.SystemFile(KEEPALIVED, link="/opt/old/pyvrrpd")
+    installed.carry_out(installed.additions([link, shell, command.SystemFile(NAME_FILE, "drop-in")]))
+
+
+@pytest.mark.parametrize("kind", ["multi-user.target.wants", "web.service.requires"])
+def test_the_start_at_boot_moves_with_the_name(root: Path, kind: str) -> None:
+    write(root)
+    directory = (root / UNIT).with_name(kind)
+    directory.mkdir()
+    (directory / "pyvrrp.service").symlink_to(f"/{UNIT}")
+    write(root, as_keepalived=True)
+    assert {link.name: os.readlink(link) for link in directory.iterdir()} == {"keepalived.service": RENAMED_UNIT}
+    assert remove(as_keepalived=False, root=str(root)) == REFUSED
+    remove(as_keepalived=True, root=str(root))
+    assert {link.name: os.readlink(link) for link in directory.iterdir()} == {"pyvrrp.service": f"/{UNIT}"}
+
+
+def test_the_name_of_an_earlier_version_is_given_back(root: Path) -> None:
+    write(root)
+    before = files(root)
+    write_as_version_0_2(root)
+    assert remove(as_keepalived=True, root=str(root)) == 0
+    assert files(root) == before
+
+
+@pytest.mark.parametrize("path", [f"/{UNIT}", KEEPALIVED_UNIT])
+def test_an_upgrade_changes_nothing_if_a_changed_unit_would_hide_the_new_one(
+    root: Path, path: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    write_as_version_0_2(root)
+    (root / path[1:]).write_text("mine")
+    before = files(root)
+    assert write(root) == REFUSED
+    assert f"delete {path}, and run the command again" in capsys.readouterr().err
+    assert files(root) == before
+    (root / path[1:]).unlink()
     assert write(root) == 0
-    assert "Also=pyvrrp.service" in (root / KEEPALIVED_UNIT[1:]).read_text()
-    assert "Conflicts=" not in (root / UNIT).read_text()
+    assert not [name for name in files(root) if name.startswith("etc/systemd/system/")]
+
+
+def test_a_copy_of_the_renamed_unit_is_accepted(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """As `systemctl edit --full keepalived` writes it."""
+    write(root, as_keepalived=True)
+    (root / KEEPALIVED_UNIT[1:]).parent.mkdir()
+    (root / KEEPALIVED_UNIT[1:]).write_text("mine")
+    assert write(root) == 0
+    assert remove(as_keepalived=True, root=str(root)) == 0
+    assert f"CAUTION: {KEEPALIVED_UNIT} changes the service of keepalived only" in capsys.readouterr().out
+
+
+def test_rhel_without_chkconfig_gets_no_init_script(root: Path) -> None:
+    (root / "etc/rc.d").mkdir(parents=True)
+    assert write(root, as_keepalived=True) == 0
+    assert not (root / "etc/init.d").exists()
+
+
+@pytest.mark.parametrize("program", ["apt", "dnf"])
+def test_names_the_package_manager_of_the_system(program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / program).touch(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    assert command.keepalived_removal() == f"{program} remove keepalived"
 
 
 @pytest.mark.parametrize("path", [KEEPALIVED, KEEPALIVED_UNIT])
@@ -262,5 +322,5 @@ def test_refuses_the_name_with_a_changed_unit_that_could_not_start(
     write(root)
     (root / UNIT).write_text(f"{(root / UNIT).read_text()}# mine\n")
     assert write(root, as_keepalived=True) == REFUSED
-    assert "Remove keepalived.service from its lines Conflicts= and After=" in capsys.readouterr().err
+    assert f"/{UNIT} was changed, and does not work under the name keepalived" in capsys.readouterr().err
     assert write(root) == 0

@@ -1,0 +1,123 @@
+"""Rename the systemd unit of the daemon from pyvrrp.service to keepalived.service, or back.
+
+The start at boot and a running daemon move to the new name.
+
+At a daemon-reload, systemd saves the state of each unit under its name, and restores it into the unit that has this
+name afterwards. So a unit keeps its processes if its old name becomes an alias. But if both names were separate units
+before, both states are restored in random order, and systemd can forget the daemon. Any unit that mentions
+keepalived.service keeps it loaded, even if it has no file. So that name first goes to a placeholder.
+"""
+
+from __future__ import annotations
+
+import os
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
+from pathlib import Path
+from typing import Final
+
+OWN: Final = "pyvrrp.service"
+KEEPALIVED: Final = "keepalived.service"
+_OVERRIDES: Final = Path("/run/systemd/system.control")
+"""Its files hide those in /etc, and a reboot removes them."""
+_PLACEHOLDER: Final = "pyvrrp-rename.service"
+# In version 0.2.0, keepalived.service is a shell that would forward SIGTERM to the daemon.
+_PLACEHOLDER_TEXT: Final = """\
+[Unit]
+Description=Placeholder while pyvrrp install renames the service
+[Service]
+ExecStart=/bin/true
+KillSignal=SIGKILL
+SuccessExitStatus=SIGKILL
+"""
+
+
+class SystemdError(Exception):
+    """systemctl has failed. The message has the command and its output."""
+
+
+def running_unit(root: str) -> str | None:
+    """Return the real name of the unit that pyvrrp.service stands for. None if it does not run."""
+    if root != "/" or not Path("/run/systemd/system").is_dir():
+        return None
+    shown = _show(OWN)
+    return None if shown.get("ActiveState", "inactive") in ("inactive", "failed") else shown["Id"]
+
+
+def boot_links(root: str, name: str) -> list[Path]:
+    """Return the links that `systemctl enable` and `systemctl add-wants` have made for a unit."""
+    directories = (Path(root, "etc/systemd/system").glob(f"*.{kind}") for kind in ("wants", "requires", "upholds"))
+    return [path / name for paths in directories for path in paths if (path / name).is_symlink()]
+
+
+@contextmanager
+def to_keepalived(root: str, unit: str) -> Iterator[None]:
+    """The body writes keepalived.service to the file `unit`, and makes pyvrrp.service its alias."""
+    with _free_name() if running_unit(root) == OWN else nullcontext():
+        yield
+        _move_boot_links(root, unit)
+
+
+def from_keepalived(root: str, unit: str) -> None:
+    """Go back to pyvrrp.service, which is in the file `unit` again."""
+    _move_boot_links(root, unit)
+    if running_unit(root) == KEEPALIVED:
+        with _alias_of(Path(unit)):
+            pass
+
+
+def _move_boot_links(root: str, unit: str) -> None:
+    for link in (*boot_links(root, OWN), *boot_links(root, KEEPALIVED)):
+        new = link.with_name(Path(unit).name)
+        if not new.is_symlink() or os.readlink(new) != unit:
+            new.unlink(missing_ok=True)
+            new.symlink_to(unit)
+        if link != new:
+            link.unlink()
+
+
+@contextmanager
+def _free_name() -> Iterator[None]:
+    """Let systemd have no unit named keepalived.service until it reads the files that the body writes."""
+    if _show(KEEPALIVED).get("Id") == OWN:  # an alias already, as in version 0.1.0
+        yield
+        _systemctl("daemon-reload")
+        return
+    placeholder = _OVERRIDES / _PLACEHOLDER
+    _OVERRIDES.mkdir(exist_ok=True)
+    placeholder.write_text(_PLACEHOLDER_TEXT)
+    try:
+        with _alias_of(placeholder):
+            yield
+    finally:
+        _systemctl("stop", _PLACEHOLDER)
+        placeholder.unlink()
+
+
+@contextmanager
+def _alias_of(unit: Path) -> Iterator[None]:
+    """Make keepalived.service an alias of another unit for the time of the body."""
+    link = _OVERRIDES / KEEPALIVED
+    _OVERRIDES.mkdir(exist_ok=True)
+    link.unlink(missing_ok=True)
+    link.symlink_to(unit)
+    try:
+        _systemctl("daemon-reload")
+        yield
+    finally:
+        link.unlink()
+        _systemctl("daemon-reload")
+
+
+def _show(unit: str) -> dict[str, str]:
+    """Return the name and the state of a unit; nothing if systemd does not answer, as in a chroot."""
+    command = ["systemctl", "show", "--property=Id,ActiveState", unit]
+    lines = subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
+    return dict(line.split("=", 1) for line in lines if "=" in line)
+
+
+def _systemctl(*arguments: str) -> None:
+    done = subprocess.run(["systemctl", *arguments], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise SystemdError(f"systemctl {' '.join(arguments)} failed: {done.stderr.strip()}")
