@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[1]
-RELEASES = sorted(path.parent.name for path in ROOT.glob("tests/unit/released/*/names.txt"))
+RELEASES = sorted(path.parent.name for path in ROOT.glob("tests/unit/released/*/attributes.json"))
 """Their commits."""
 
 
