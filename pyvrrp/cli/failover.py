@@ -1,15 +1,22 @@
-"""``pyvrrp failover`` and ``pyvrrp resume``: hand over mastership, and take part in elections again."""
+"""``pyvrrp failover`` and ``pyvrrp resume``: hand over mastership or test that, and take part in elections again."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from shlex import quote
 
+from pyvrrp.checkers.ask.answers import Port
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
+from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
-from pyvrrp.observe.control import OVERVIEW
+from pyvrrp.errors import UsageError
+from pyvrrp.observe.codec import JSON, from_json
+from pyvrrp.observe.control import DAEMON, OVERVIEW
+from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
+from pyvrrp.units import Micros, seconds
 
 
 def _status(socket: str | None, netns: str | None) -> Status:
@@ -42,12 +49,12 @@ def failover(
     name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
-    if name is None or not force:
-        status = _status(socket, netns)
-        name = _only_name(status) if name is None else name
-        if not force:
-            _refuse_failing_successor(status, name)
-    result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
+    status = find_daemon(path=socket, netns=netns, part=OVERVIEW if name is None or not force else DAEMON).status
+    name = _only_name(status) if name is None else name
+    if not force:
+        _refuse_failing_successor(status, name)
+    asks = {"ask": True} if _can_ask(status) else {}
+    result = call("failover", {"name": name, "force": force, **asks}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
@@ -61,6 +68,7 @@ def failover(
             )
         case "taken over":
             say(f"{result['master']} is master of {name}. This director stays backup {until}")
+            print_answers(from_json(tuple[PortRow, ...], result.get("answers", []), lenient=True), result["master"])
         case "no master" if refused:
             say(f"{refused} may be master of {name}. This director stays backup {until}")
         case "no master":
@@ -69,6 +77,53 @@ def failover(
             reason = f"see pyvrrp show {quote(name)}"
             say(f"{name} is not running here: {reason}. When it runs again, it stays backup {until}")
     return 0
+
+
+@prints_errors
+def try_failover(
+    name: str | None = None,
+    *,
+    ports: Sequence[str] = (),
+    timeout: Micros | None = None,
+    socket: str | None = None,
+    netns: str | None = None,
+) -> int:
+    """``pyvrrp failover --test``. Returns the exit status. UsageError."""
+    options = _test_options(ports, timeout)
+    daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
+    status = daemon.status
+    if not _can_ask(status):
+        text = f"the running daemon is pyvrrpd {status.daemon.version}, which cannot test a failover"
+        return print_error(text, REFUSED, "Replace it by the installed version, without a failover: pyvrrp restart")
+    name = _only_name(status) if name is None else name
+    try:
+        result = call(COMMAND, {"name": name, **options}, socket=daemon.path, netns=None)
+    except KeyboardInterrupt:
+        print_error("interrupted; the daemon takes the addresses back", 0)
+        if (result := call(COMMAND, {"end": True}, socket=daemon.path, netns=None)) is not None:
+            print_report(from_json(Report, result, lenient=True), name)
+        raise
+    report = from_json(Report, result, lenient=True)
+    print_report(report, name)
+    return 0 if report.ending is Ending.PASSED else REFUSED
+
+
+def _test_options(ports: Sequence[str], timeout: Micros | None) -> dict[str, JSON]:
+    options: dict[str, JSON] = {}
+    if timeout is not None:
+        if timeout > MAX_TIMEOUT:
+            raise UsageError(f"--timeout can be {seconds(MAX_TIMEOUT):g}s at most")
+        options["timeout"] = timeout
+    if named := [word.strip() for text in ports for word in text.split(",")]:
+        try:
+            options["ports"] = [] if named == ["none"] else [str(port) for port in sorted(set(map(Port.parse, named)))]
+        except ValueError as error:
+            raise UsageError(f"--port: {error}") from error
+    return options
+
+
+def _can_ask(status: Status) -> bool:
+    return not status.daemon.version.startswith(("0.1.", "0.2."))
 
 
 @prints_errors

@@ -67,7 +67,7 @@ def find_ports(config: Config, listeners: Collection[Listener], read: Read) -> d
         balanced.setdefault(port.address, []).append(port)
     bound: dict[Address, list[Listener]] = {}
     wildcards: list[Listener] = []
-    for listener in _services(listeners):
+    for listener in services(listeners):
         (wildcards if listener.address.is_unspecified else bound.setdefault(listener.address, [])).append(listener)
     # A program such as ntpd binds all addresses of the machine one by one, and a VIP is only one of them.
     everywhere = {(one.protocol, one.port, program_of(one)) for one in listeners if one.address.is_loopback}
@@ -130,7 +130,7 @@ def virtual_server_ports(config: Config) -> Iterator[Port]:
             yield Port(address=address, protocol=protocol, number=number, origin=Origin.VIRTUAL_SERVER)
 
 
-def _services(listeners: Collection[Listener]) -> Iterator[Listener]:
+def services(listeners: Collection[Listener]) -> Iterator[Listener]:
     """The sockets without those of this daemon, and without those whose port is another one at each start.
 
     Programs have such sockets for their own UDP requests, and for management. A high port counts if it is the only

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -20,10 +21,13 @@ from pyvrrp.kernel.child import CHILD_TIMEOUT_SECONDS, Call
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
+from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import (
     Event,
+    last_lines,
+    read_event,
 )
-from pyvrrp.observe.status import DaemonSnapshot
+from pyvrrp.observe.status import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.units import MINUTE, Micros
 
 if TYPE_CHECKING:
@@ -69,12 +73,26 @@ class History:
         """The notes that it has."""
         self._until = 0.0
         """Its deadline."""
+        self._tests: dict[str, FailoverTestSnapshot] = {}
+        """The last failover tests since the start, by name."""
+
+    @property
+    def failover_tests(self) -> tuple[FailoverTestSnapshot, ...]:
+        """The last failover test of each instance or sync group of the configuration."""
+        tests = {**self._writer.former_tests, **self._tests}
+        config = self._config() if tests else Config()
+        names = {*(one.name for one in config.vrrp_instances), *(group.name for group in config.vrrp_sync_groups)}
+        return tuple(test for name, test in tests.items() if name in names)
 
     def add(self, notes: Iterable[Note]) -> None:
         notes, now = tuple(notes), monotonic()
         self._notes += [(now if note.at is None else note.at, note) for note in notes]
         self._write_in(_DEBOUNCE_SECONDS)
         for note in notes:
+            if note.kind is Kind.TEST:
+                self._tests[note.subject] = FailoverTestSnapshot(
+                    name=note.subject, at=now, result=str(note.state), reason=note.why
+                )
             for listener in self.listeners:
                 listener(note)
 
@@ -166,6 +184,8 @@ class EventWriter:
     def __init__(self, directory: str) -> None:
         self.lines: list[tuple[Level, str]] = []
         """What the daemon has to log."""
+        self.former_tests: dict[str, FailoverTestSnapshot] = {}
+        """The last failover tests of earlier daemons, by name."""
         self._directory = directory
         self._latest: dict[tuple[str, str], tuple[Micros, Event]] = {}
         """The last event of each kind and subject, with its time (CLOCK_MONOTONIC)."""
@@ -202,6 +222,8 @@ class EventWriter:
         files = self._files = EventFiles(self._directory, owner, self._log)
         now, epoch = monotonic(), time.time_ns() // 1000
         former = files.former(_FORMER)
+        with suppress(OSError, ControlError):
+            self.former_tests = _read_tests(self._directory)
         if was_killed(former):
             at = min((at for at, _ in notes), default=now) - 1
             notes += ((at, note) for note in _end_of_killed(former))
@@ -247,6 +269,18 @@ class EventWriter:
         _, before, _, after = cause.text.split()  # "priority 100 to 80"
         is_new = last is None or last[0] <= at
         return is_new and (int(before) < int(after)) is (note.state == State.MASTER.name)
+
+
+def _read_tests(directory: str) -> dict[str, FailoverTestSnapshot]:
+    lines = last_lines(directory, _FORMER, lambda line: f'"{Kind.TEST}"'.encode() in line)
+    to_epoch = time.time_ns() // 1000 - monotonic()
+    return {
+        event.subject: FailoverTestSnapshot(
+            name=event.subject, at=event.at - to_epoch, result=str(event.state), reason="".join(event.causes[:1])
+        )
+        for event in map(read_event, lines)
+        if event is not None and event.kind == Kind.TEST
+    }
 
 
 def was_killed(events: Sequence[Event]) -> bool:

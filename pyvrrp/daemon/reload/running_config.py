@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
-from typing import Final
+from typing import Final, Protocol
 
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -52,6 +52,18 @@ class Result:
     """Why it was refused, or what the kernel or a worker could not do."""
 
 
+class RunningTest(Protocol):
+    """A `pyvrrp failover --test` in progress."""
+
+    name: str
+
+    def apply(self, config: Config) -> Config:
+        """The configuration with what the test has changed."""
+
+    async def end(self, reason: str) -> object:
+        """Interrupt it, and wait until the addresses are back. Returns its report."""
+
+
 _BEGINS: Final = "reload begins"
 """The cause of the changes until the reload is complete."""
 
@@ -91,6 +103,7 @@ class RunningConfig:
         self.overrides = Overrides(directory)
         if self.overrides.problem:
             log(Level.ERROR, self.overrides.problem)
+        self.test: RunningTest | None = None
         self._loaded = loaded
         """The configuration as it was read from the files."""
         self._before_reload: Loaded | None = None
@@ -130,6 +143,10 @@ class RunningConfig:
             self.log(Level.WARNING, f"pyvrrp reload --previous has nothing to return to after this restart: {error}")
 
     def with_overrides(self, loaded: Loaded) -> Loaded:
+        loaded = self._with_saved(loaded)
+        return loaded if self.test is None else replace(loaded, config=self.test.apply(loaded.config))
+
+    def _with_saved(self, loaded: Loaded) -> Loaded:
         if not self.overrides.values:
             return loaded
         from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides

@@ -1,0 +1,74 @@
+"""Prints what answers after ``pyvrrp failover``, and the result of ``pyvrrp failover --test``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from functools import partial
+from shlex import quote
+
+from pyvrrp.cli.output import say
+from pyvrrp.cli.show import print_lines
+from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows, row_lines
+from pyvrrp.sentences import listing
+from pyvrrp.units import seconds
+
+
+def _print_table(rows: Sequence[PortRow], *, with_before: bool) -> None:
+    with suppress(BrokenPipeError):  # the next `say` handles it
+        print_lines(partial(row_lines, rows, with_before=with_before))
+    say("")
+
+
+def print_answers(rows: Sequence[PortRow], master: object) -> None:
+    """Nothing if no port is known, and the addresses answer."""
+    failed = [row for row in rows if row.verdict.is_failure]
+    if not failed and not any(row.port for row in rows):
+        return
+    say("")
+    _print_table(rows, with_before=False)
+    if failed:
+        say(f"This director gets no answer from {describe_rows(failed)}.")
+        say(f"To find the cause, run pyvrrp doctor on {master}.")
+    else:
+        say("The ports were asked from this director.")
+
+
+def print_report(report: Report, name: str) -> None:
+    if report.rows and report.ending is not Ending.INTERRUPTED:
+        _print_table(report.rows, with_before=True)
+        if report.sources:
+            say(f"This director asked from {listing(report.sources)}.")
+    if report.gap is not None:
+        say(f"Nobody had the addresses for {seconds(report.gap):.2f} s, until {report.master} was master.")
+    if report.is_back:
+        say(f"This director is master of {name} again." if report.master else f"This director is master of {name}.")
+    say(f"The test {report.ending.verb}: {report.reason}.")
+    if report.ending is not Ending.INTERRUPTED:
+        for text in _advice(report, name):
+            say(text)
+
+
+def _advice(report: Report, name: str) -> Iterator[str]:
+    failed = [row for row in report.rows if row.verdict.is_failure]
+    command = f"pyvrrp failover {quote(name)} --test"
+    good = dict.fromkeys(row.port for row in report.rows if row.port and row.verdict is Verdict.GOOD)
+    options = "".join(f" --port {port.removesuffix('/tcp')}" for port in good or ["none"])
+    if failed:
+        yield f"To find the cause, run pyvrrp doctor on {report.master}. If a service starts slowly, add --timeout."
+    elif report.ending is Ending.FAILED and report.master is None:
+        yield "Check that the other director runs, and look at pyvrrp show or the log there."
+    if hidden := [row for row in failed if row.verdict is Verdict.HIDDEN]:
+        yield f"A firewall may open {describe_rows(hidden)} only to some clients, and keep this director out."
+    if failed and report.is_guessed:
+        yield "No service is tracked or bound to a VIP, so the ports of all programs were asked."
+    if failed and (report.is_guessed or hidden):
+        yield (
+            f"If so, name the other ports with --port: {command}{options}"
+            if hidden
+            else (f"If clients do not use these ports, name the others with --port: {command}{options}")
+        )
+    elif report.ending is Ending.INCONCLUSIVE and report.rows:
+        yield f"Test them from a client, after pyvrrp failover. To test only the handover: {command} --port none"
+    elif report.ending is Ending.PASSED and not any(row.port for row in report.rows):
+        yield "To test a service too, name its port with --port."

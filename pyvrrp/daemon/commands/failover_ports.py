@@ -1,0 +1,278 @@
+"""Asks the ports of instances before and after a handover, and decides what the answers mean.
+
+Child processes find the ports and ask them, so that the supervisor reads no disk and no packet.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import cache, partial
+from typing import Final, TypeAlias
+
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.vips import ask
+from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
+from pyvrrp.model.config import Config
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.net import Address
+from pyvrrp.observe import ports
+from pyvrrp.observe.failover_report import PortRow, Verdict
+from pyvrrp.observe.script_texts import read_script
+from pyvrrp.observe.vips import VipMaker
+from pyvrrp.wire.dns import RCODES
+
+Place: TypeAlias = tuple[Address, Port]
+
+_ASK_TIMEOUT_SECONDS: Final = 120.0
+"""Thousands of silent ports take a minute."""
+_SSH: Final = 22
+_FIRST_UNPRIVILEGED: Final = 1024
+_DNS_WORKS: Final = (RCODES.index("NOERROR"), RCODES.index("NXDOMAIN"))
+
+
+@dataclass(slots=True)
+class Observed:
+    """All answers of one port."""
+
+    is_named: bool = False
+    """By --port. It must answer in any case."""
+    may_be_client: bool = False
+    """A UDP port that its program may have opened for its own requests."""
+    before: PortAnswer | None = None
+    """This director asked itself."""
+    to_backup: PortAnswer | None = None
+    """The backup asked this director, before the handover."""
+    after: PortAnswer | None = None
+    """This director asked the new master."""
+    to_itself: PortAnswer | None = None
+    """The new master asked itself."""
+
+    def judge(self, *, answers_elsewhere: bool) -> tuple[Verdict, str]:
+        """The verdict and a note. `answers_elsewhere`: before the handover, the port answered on another VIP."""
+        after = self.after
+        assert after is not None
+        if after.result is Result.ANSWERED:
+            return self._judge_answer(after)
+        if after.result is Result.NOT_ASKED:
+            is_open = after.port.protocol == "udp" and not after.port.is_dns and after.port.number != 0
+            return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
+        note = after.detail if after.sender is None else f"the answer comes from {after.sender}, so clients drop it"
+        failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
+        if not self.is_named:
+            if self.may_be_client:
+                return Verdict.IGNORED, "does not count: its program may use it only for its own requests"
+            if failed_before and answers_elsewhere:
+                return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
+            if self.is_filtered and self._is_closed_there:
+                return Verdict.DEAD, "the other director has asked itself: nothing listens there"
+            if self.is_filtered:
+                return Verdict.IGNORED, "does not count: the backup got no answer from this director either"
+        reached = self.to_backup is not None and self.to_backup.result is Result.ANSWERED
+        return Verdict.HIDDEN if after.result is Result.SILENT and not reached else Verdict.DEAD, note
+
+    def _judge_answer(self, after: PortAnswer) -> tuple[Verdict, str]:
+        """A name server can refuse a client and still answer. What the backup got is the best comparison."""
+        codes = (answer.rcode for answer in (self.to_backup, self.before) if answer is not None)
+        before = next((code for code in codes if code is not None), None)
+        if before in _DNS_WORKS and after.rcode is not None and after.rcode not in _DNS_WORKS:
+            name = RCODES[after.rcode] if after.rcode < len(RCODES) else f"error {after.rcode}"
+            return Verdict.DEAD, f"the name server answers with {name}; that of this director does not"
+        return Verdict.GOOD, after.detail
+
+    @property
+    def is_filtered(self) -> bool:
+        """Whether the firewall of each director seems to keep the other one out."""
+        before, seen, after = self.before, self.to_backup, self.after
+        if before is None or seen is None or after is None:
+            return False
+        port = after.port
+        if port.is_dns and before.result not in (Result.ANSWERED, Result.NOT_ASKED):
+            return False  # unlike with TCP, the program itself can be the cause
+        # A socket listens here, so only a firewall refuses. A virtual server refuses if it has no real server.
+        is_blocked = seen.result is Result.SILENT or (seen.result is Result.REFUSED and not port.is_virtual_server)
+        return is_blocked and after.result in (Result.SILENT, seen.result)
+
+    @property
+    def _is_closed_there(self) -> bool:
+        itself, before = self.to_itself, self.before
+        return bool(itself and before and itself.result is Result.REFUSED and before.result is not Result.REFUSED)
+
+
+@dataclass(frozen=True, slots=True)
+class _Found:
+    vips: list[Vip]
+    clients: set[Place]
+    is_guessed: bool = False
+
+
+class Survey:
+    """The ports of some instances, and their answers."""
+
+    def __init__(self, config: Config, instances: Sequence[VrrpInstance], found: _Found, *, is_test: bool) -> None:
+        self.vips = found.vips
+        self.is_guessed = found.is_guessed
+        self.has_marks = _has_marks(config)
+        self.observed: dict[Place, Observed] = {
+            (vip.address.ip, port): Observed(may_be_client=(vip.address.ip, port) in found.clients)
+            for vip in found.vips
+            for port in vip.ports
+        }
+        self._virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+        self._in_cloud = {vip.address for instance in instances if instance.cloud for vip in instance.addresses}
+        self._is_test = is_test
+        self._addresses: dict[Address, VipAnswer] = {}
+        """The last answer of each VIP after the handover."""
+
+    @classmethod
+    async def find(
+        cls, config: Config, instances: Sequence[VrrpInstance], named: Sequence[Port] | None, *, is_test: bool
+    ) -> Survey:
+        """`named`: these ports instead of those that this machine serves. OSError."""
+        found = await in_child(partial(_find, config, instances, named, guess=is_test), 30 if is_test else 2)
+        survey = cls(config, instances, found, is_test=is_test)
+        for observed in survey.observed.values():
+            observed.is_named = named is not None
+        return survey
+
+    def only(self, places: Collection[Place], *, is_here: bool) -> list[Vip]:
+        """The VIPs that have one of these ports, with only those."""
+        vips = (
+            replace(vip, is_here=is_here, ports=tuple(port for port in vip.ports if (vip.address.ip, port) in places))
+            for vip in self.vips
+        )
+        return [vip for vip in vips if vip.ports]
+
+    async def _ask(self, vips: list[Vip]) -> list[VipAnswer]:
+        return await ask_in_child(vips, self._virtual, all_udp=self._is_test)
+
+    async def ask_before(self) -> None:
+        """OSError, KernelError."""
+        for place, answer in by_place(await self._ask(self.only(self.observed, is_here=True))).items():
+            self.observed[place].before = answer
+            if self.is_guessed and answer.result is not Result.ANSWERED:
+                del self.observed[place]
+
+    async def ask_after(self, *, only_failed: bool = False) -> None:
+        """Ask the new master. OSError, KernelError."""
+        verdicts = self.verdicts() if only_failed else {}
+        places = {place for place in self.observed if not only_failed or verdicts[place][0].is_failure}
+        vips = {vip.address.ip: vip for vip in self.only(places, is_here=False)}
+        for vip in self.vips:
+            if not only_failed or self._address_row(vip).verdict.is_failure:
+                vips.setdefault(vip.address.ip, replace(vip, is_here=False, ports=()))
+        answers = await self._ask(list(vips.values()))
+        self._addresses |= {answer.vip.address.ip: answer for answer in answers}
+        for place, answer in by_place(answers).items():
+            self.observed[place].after = answer
+
+    async def ask_again(self, places: Collection[Place]) -> list[Place]:
+        """Those of the ports that this director does not answer as master. OSError, KernelError."""
+        answers = by_place(await self._ask(self.only(places, is_here=True)))
+        return [place for place, answer in answers.items() if answer.result is not Result.ANSWERED]
+
+    @property
+    def served(self) -> list[Place]:
+        """The ports that answered before the handover."""
+        return [place for place, one in self.observed.items() if one.before and one.before.result is Result.ANSWERED]
+
+    @property
+    def sources(self) -> tuple[str, ...]:
+        return tuple(dict.fromkeys(str(answer.source) for answer in self._addresses.values() if answer.source))
+
+    def verdicts(self) -> dict[Place, tuple[Verdict, str]]:
+        served = {port for _, port in self.served}
+        return {place: one.judge(answers_elsewhere=place[1] in served) for place, one in self.observed.items()}
+
+    def rows(self) -> tuple[PortRow, ...]:
+        """Empty until the new master was asked."""
+        if not self._addresses:
+            return ()
+        verdicts, rows = self.verdicts(), []
+        for vip in self.vips:
+            rows.append(self._address_row(vip))
+            for place in ((vip.address.ip, port) for port in vip.ports):
+                if (one := self.observed.get(place)) is not None and one.after is not None:
+                    is_unknown = one.before is None or one.before.result is Result.NOT_ASKED
+                    before = (one.to_backup if is_unknown else None) or one.before
+                    verdict, note = verdicts[place]
+                    rows.append(
+                        PortRow(
+                            address=str(vip.address.ip),
+                            port=str(place[1]),
+                            before="" if before is None else str(before.result),
+                            after=str(one.after.result),
+                            verdict=verdict,
+                            note=note,
+                        )
+                    )
+        return tuple(rows)
+
+    def _address_row(self, vip: Vip) -> PortRow:
+        address = vip.address.ip
+        answer = self._addresses[address]
+        row = partial(PortRow, address=str(address), port="", before="here")
+        if answer.macs:
+            note = f"{len(answer.macs)} MAC addresses answer: {', '.join(answer.macs)}" if answer.macs[1:] else ""
+            return row(after=str(Result.ANSWERED), verdict=Verdict.GOOD, note=note)
+        if answer.macs is None or address in self._in_cloud:
+            return row(after=str(Result.NOT_ASKED), verdict=Verdict.UNKNOWN)
+        afters = (one.after for port in vip.ports if (one := self.observed.get((address, port))) is not None)
+        if any(after is not None and after.result is Result.ANSWERED for after in afters):
+            return row(after=str(Result.SILENT), verdict=Verdict.IGNORED, note="does not count: a route leads to it")
+        note = f"the other director does not have the address, or the network of {answer.device} drops it"
+        return row(after=str(Result.SILENT), verdict=Verdict.DEAD, note=note)
+
+
+async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, all_udp: bool) -> list[VipAnswer]:
+    """OSError, KernelError."""
+    return await in_child(partial(ask, vips, virtual=virtual, all_udp=all_udp), _ASK_TIMEOUT_SECONDS) if vips else []
+
+
+def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:
+    return {(answer.vip.address.ip, one.port): one for answer in answers for one in answer.ports}
+
+
+def _has_marks(config: Config) -> bool:
+    """Whether a virtual server has a firewall mark instead of an address and a port."""
+    return any(key.fwmark for server in config.virtual_servers for key in server.services())
+
+
+def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Port] | None, *, guess: bool) -> _Found:
+    maker = VipMaker(config)
+    if named is not None:
+        return _Found([vip for instance in instances for vip in maker.named(instance, named, is_here=True)], set())
+    listeners = list(read_listeners(read_programs()))
+    known = ports.find_ports(config, listeners, cache(read_script))
+    found = [port for instance in instances for port in known[instance.name]]
+    if found or not guess or _has_marks(config):
+        vips = [vip for instance in instances for vip in maker.found(instance, known[instance.name], is_here=True)]
+        return _Found(vips, _client_ports(found))
+    # Otherwise the test of a pair that does not track its service would ask nothing, and pass.
+    services = [one for one in ports.services(listeners) if _may_be_service(one)]
+    vips = []
+    for instance in instances:
+        addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
+        wanted = (
+            (address, one.port, one.protocol) for address in addresses for one in services if one.accepts(address)
+        )
+        vips += maker.vips(instance, wanted, is_here=True)
+    return _Found(vips, set(), is_guessed=True)
+
+
+def _may_be_service(listener: Listener) -> bool:
+    is_askable = listener.protocol == "tcp" or Port(listener.port, listener.protocol).is_dns
+    return is_askable and listener.port != _SSH and ports.program_of(listener) != "sshd"
+
+
+def _client_ports(found: Sequence[ports.Port]) -> set[Place]:
+    """The unprivileged UDP ports on all addresses, of programs that have other ports too."""
+    doubtful = {
+        (port.address, Port(port.number, port.protocol)): port.program
+        for port in found
+        if port.origin is ports.Origin.TRACKED and port.protocol == "udp" and port.number >= _FIRST_UNPRIVILEGED
+    }
+    certain = Counter(port.program for port in found) - Counter(doubtful.values())
+    return {place for place, program in doubtful.items() if program in certain}
