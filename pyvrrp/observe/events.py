@@ -270,6 +270,7 @@ def find_events(
     netns: str | None = None,
     base: str | None = None,
     sockets: str = SOCKET_DIRECTORY,
+    namespaces: str = NAMESPACES,
 ) -> str:
     """The directory of the daemon with this socket, or in this network namespace. Raises ControlError.
 
@@ -286,7 +287,7 @@ def find_events(
     if socket is not None:
         chosen = {path: owners[path] for pid, path in last.items() if f"{pid}.sock" == os.path.basename(socket)}
     elif netns is not None:
-        inode = namespace_inode(NAMESPACES, netns)
+        inode = namespace_inode(namespaces, netns)
         chosen = {
             path: owner
             for path, owner in owners.items()

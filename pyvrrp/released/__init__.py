@@ -2,7 +2,7 @@
 
 | file | content | is loaded |
 |---|---|---|
-| `names.txt` | old and new names of what has moved | at the first use of an old name, or to read a recording |
+| `names.txt` | new names of what has moved; old constants | at the first use of an old name, or to read a recording |
 | `kernel_packets.py` and so on | what `pyvrrp.kernel.packets` has lost | with that module, only in other programs |
 | `adapters.py` | helpers for those files | with them |
 
@@ -12,6 +12,7 @@ use present names only: mypy checks that. CONTRIBUTING.md has the recipe. This f
 
 from __future__ import annotations
 
+import ast
 import importlib.util
 import sys
 from collections.abc import Mapping
@@ -23,13 +24,13 @@ from typing import Any, Final
 PACKAGE: Final = "pyvrrp."
 
 
-def read_rows(section: str) -> list[list[str]]:
+def read_rows(section: str, splits: int = -1) -> list[list[str]]:
     """The lines of a section of names.txt, as words."""
     # From where this module comes: a daemon has a copy of both, and after an upgrade its package is not on disk.
     loader: Any = sys.modules[__name__].__spec__.loader  # type: ignore[union-attr]
     text = loader.get_data(f"{__file__.rpartition('/')[0]}/names.txt").decode("ascii")
     lines = text.partition(f"[{section}]\n")[2].partition("\n[")[0].splitlines()
-    return [line.split() for line in lines if line and not line.startswith("#")]
+    return [line.split(None, splits) for line in lines if line and not line.startswith("#")]
 
 
 MODULES: Final[dict[str, str]] = dict(read_rows("modules"))
@@ -37,6 +38,9 @@ MODULES: Final[dict[str, str]] = dict(read_rows("modules"))
 
 NAMES: Final[dict[str, str]] = dict(read_rows("names"))
 """Old class, function or constant to new one, each with its present module: `core.vrrp.other_masters.Incumbent`."""
+
+VALUES: Final[dict[str, str]] = dict(read_rows("values", 1))
+"""Constants that nothing uses any more, as Python literals."""
 
 ATTRIBUTES: Final[dict[str, dict[str, str | None]]] = {}
 """Old fields of a class and their new names; None: removed. Subclasses inherit the row.
@@ -80,6 +84,8 @@ def former_attribute(module: str, name: str) -> Any:
     """An attribute of a module of an earlier release. Raises AttributeError if there is none."""
     if name.startswith("__"):
         raise AttributeError(name)
+    if value := VALUES.get(f"{module.removeprefix(PACKAGE)}.{name}"):
+        return ast.literal_eval(value)
     present, attribute = present_name(module.removeprefix(PACKAGE), name)
     if (PACKAGE + present, attribute) != (module, name):
         return getattr(importlib.import_module(PACKAGE + present), attribute)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import Callable
+from dataclasses import is_dataclass
 from functools import reduce, update_wrapper
 from typing import Any, TypeVar
 
@@ -42,23 +43,30 @@ def renamed_members(cls: type, /, **new_names: str) -> None:
     if not methods:
         return
 
-    def give_both_names(subclass: type[object]) -> None:
+    def give_both_names(subclass: type) -> None:
         for names in methods.items():
             nearest = next(vars(base) for base in subclass.__mro__ if not vars(base).keys().isdisjoint(names))
             for name, other in (names, names[::-1]):
                 if name not in nearest:
                     setattr(subclass, name, nearest[other])
-        for child in subclass.__subclasses__():
-            give_both_names(child)
 
+    _for_subclasses(cls, give_both_names)
+
+
+def _for_subclasses(cls: type, adapt: Callable[[type], None]) -> None:
+    """Call `adapt` for a class, and for its present and future subclasses."""
     present = vars(cls).get("__init_subclass__")
 
     def init_subclass(subclass: Any, /, **options: Any) -> None:
-        (present.__get__(None, subclass) if present else super(cls, subclass).__init_subclass__)(**options)  # type: ignore[arg-type]
-        give_both_names(subclass)
+        inherited: Any = super(cls, subclass)
+        (present.__get__(None, subclass) if present else inherited.__init_subclass__)(**options)
+        adapt(subclass)
 
-    give_both_names(cls)
     cls.__init_subclass__ = classmethod(init_subclass)  # type: ignore[assignment]
+    waiting: list[type[object]] = [cls]
+    for subclass in waiting:
+        adapt(subclass)
+        waiting += subclass.__subclasses__()
 
 
 def _attribute(name: str) -> property:
@@ -66,22 +74,40 @@ def _attribute(name: str) -> property:
 
 
 def renamed_parameters(target: Any, /, **new_names: str) -> None:
-    """Let a function, method or constructor accept the old names of parameters too: `old="new"`."""
-    present = _function(target)
+    """Let a function, method or constructor accept the old names of parameters too: `old="new"`.
+
+    An override with the old names also accepts the new ones, because the package calls it with those.
+    """
+    owner, name = _place(target)
+    _rename(owner, name, new_names)
+
+    def adapt_override(subclass: type) -> None:
+        if inspect.isfunction(override := vars(subclass).get(name)):
+            parameters = forms(override)[0].parameters
+            if old_names := {new: old for old, new in new_names.items() if old in parameters and new not in parameters}:
+                _rename(subclass, name, old_names)
+
+    if isinstance(owner, type) and owner is not target:
+        _for_subclasses(owner, adapt_override)
+
+
+def _rename(owner: Any, name: str, own_names: dict[str, str]) -> None:
+    """Let a function accept other keywords. `own_names` has its own name for each."""
+    present = _function(owner, name)
 
     def call(*arguments: Any, **keywords: Any) -> Any:
-        for old in new_names.keys() & keywords.keys():
-            if new_names[old] in keywords:
-                raise TypeError(f"{present.__qualname__}() got both {old!r} and its new name {new_names[old]!r}")
-            keywords[new_names[old]] = keywords.pop(old)
+        for other in own_names.keys() & keywords.keys():
+            if own_names[other] in keywords and not is_dataclass(owner):  # `replace` passes all fields
+                raise TypeError(f"{present.__qualname__}() got both {other!r} and {own_names[other]!r}")
+            keywords[own_names[other]] = keywords.pop(other)
         return present(*arguments, **keywords)
 
-    old_names = {new: old for old, new in new_names.items()}
-    old_forms = [
-        form.replace(parameters=[p.replace(name=old_names.get(p.name, p.name)) for p in form.parameters.values()])
+    other_names = {own: other for other, own in own_names.items()}
+    other_forms = [
+        form.replace(parameters=[p.replace(name=other_names.get(p.name, p.name)) for p in form.parameters.values()])
         for form in forms(present)
     ]
-    _replace(target, call, old_forms)
+    _replace(owner, name, call, other_forms)
 
 
 def old_form_of(target: Any, when: Callable[..., object] | None = None) -> Callable[[_Function], _Function]:
@@ -90,7 +116,8 @@ def old_form_of(target: Any, when: Callable[..., object] | None = None) -> Calla
     It gets the calls that fit only its parameters. If calls fit both, `when` gets their arguments under the old names,
     and returns true for an old call.
     """
-    present = _function(target)
+    owner, name = _place(target)
+    present = _function(owner, name)
     present_forms = forms(present)
 
     def add(old: _Function) -> _Function:
@@ -104,7 +131,7 @@ def old_form_of(target: Any, when: Callable[..., object] | None = None) -> Calla
             )
             return (old if is_old else present)(*arguments, **keywords)
 
-        _replace(target, call, [form])
+        _replace(owner, name, call, [form])
         return old
 
     return add
@@ -130,19 +157,17 @@ def _place(target: Any) -> tuple[Any, str]:
     return reduce(getattr, classes, sys.modules[target.__module__]), name
 
 
-def _function(target: Any) -> Any:
-    """The function that is in the place of `target` now."""
-    found = getattr(*_place(target))
+def _function(owner: Any, name: str) -> Any:
+    found = getattr(owner, name)
     return getattr(found, "__func__", found)
 
 
-def _replace(target: Any, call: Any, old_forms: list[inspect.Signature]) -> None:
-    present = _function(target)
+def _replace(owner: Any, name: str, call: Any, old_forms: list[inspect.Signature]) -> None:
+    present = _function(owner, name)
     wrapper = _coroutine(call) if inspect.iscoroutinefunction(present) else call
     update_wrapper(wrapper, present)
     del wrapper.__wrapped__  # `inspect.signature` would deny the old parameters
     wrapper.__forms__ = [*forms(present), *old_forms]
-    owner, name = _place(target)
     kind = type(vars(owner).get(name))
     setattr(owner, name, kind(wrapper) if kind in (staticmethod, classmethod) else wrapper)
 

@@ -1,5 +1,8 @@
-from pyvrrp.released.adapters import property_of
+from pyvrrp.released.adapters import property_of, renamed_parameters
 from pyvrrp.tools.simulate.address_monitor import AddressMonitor
+
+renamed_parameters(AddressMonitor, world="simulation")
+renamed_parameters(AddressMonitor, story="results")
 
 
 @property_of(AddressMonitor)

@@ -1,0 +1,38 @@
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from pyvrrp.core.lvs.ipvs_table import Destination, Dump, Service
+from pyvrrp.kernel import ipvs_messages as ip_vs
+from pyvrrp.kernel.ipvs import LinuxIpvs, _inner
+from pyvrrp.model.lvs import ServiceKey
+from pyvrrp.released.adapters import old_form_of
+
+_dump = LinuxIpvs.dump
+
+
+@old_form_of(LinuxIpvs.dump, when=lambda keys, **_: not isinstance(keys, Mapping))
+def _dump_keys(self: LinuxIpvs, keys: Iterable[ServiceKey]) -> Dump:
+    nothing_expected: Any = None, {}
+    return _dump(self, dict.fromkeys(keys, nothing_expected))
+
+
+class Decoder:
+    """Decodes the kernel's answers about services and destinations."""
+
+    def __init__(self) -> None:
+        self._seen: set[Service | Destination | None] = set()
+
+    def __len__(self) -> int:
+        return len(self._seen)
+
+    def forget(self) -> None:
+        self._seen.clear()
+
+    def service(self, body: bytes) -> Service | None:
+        state = ip_vs.decode_service(_inner(body, ip_vs.SERVICE))
+        self._seen.add(service := None if state is None else state.service)
+        return service
+
+    def destination(self, body: bytes, service_family: int) -> Destination:
+        self._seen.add(destination := ip_vs.decode_destination(_inner(body, ip_vs.DEST), service_family).destination)
+        return destination
