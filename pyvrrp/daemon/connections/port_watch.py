@@ -18,6 +18,7 @@ from pyvrrp.daemon.connections.other_directors import read_served_ports
 from pyvrrp.daemon.connections.this_director import describe_ports
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.libc import set_scheduler
 from pyvrrp.kernel.listeners import Process, Sockets, read_programs, read_sockets, with_owners
 from pyvrrp.kernel.netns import current_id
 from pyvrrp.kernel.sysctl import LinuxSysctls
@@ -105,7 +106,7 @@ class PortWatch:
 def _examine(config: Config, sockets: Sockets, theirs: Mapping[str, tuple[str, ...]]) -> _Result:
     """Runs in a child process, which must not compete with the workers as a realtime process."""
     with suppress(OSError):
-        os.sched_setscheduler(0, os.SCHED_BATCH, os.sched_param(0))
+        set_scheduler(os.SCHED_BATCH, 0)
     programs, sysctls = list(read_programs()), LinuxSysctls()
     facts = LocalFacts(
         config=config,
