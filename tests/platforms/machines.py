@@ -10,7 +10,7 @@ import shlex
 import shutil
 import subprocess
 import tomllib
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -100,7 +100,7 @@ def run_here(system: System, job: Path, command: str, timeout: float) -> str:
     cpu = ["setarch", "i686"] if system.architecture == "i386" else []
     unshare = ["unshare", "--mount", "--net", "--uts", "--pid", "--fork", "--kill-child"]
     script = f"{BOOT}python -m compileall -q lib/*/site-packages/pyvrrp\n{command}\nexit"
-    return _output([*cpu, *unshare, "sh", "-ec", ENTER, "enter", root, job, script], timeout)
+    return _output([*cpu, *unshare, "sh", "-ec", ENTER, "enter", root, job, script], job, timeout)
 
 
 def run_emulated(system: System, job: Path, command: str, timeout: float) -> str:
@@ -124,15 +124,17 @@ def run_emulated(system: System, job: Path, command: str, timeout: float) -> str
         qemu += ["-drive", f"id={name},file={path},format=raw,if=none,snapshot=on"]
         qemu += ["-device", f"virtio-blk-{board.bus},drive={name}"]
     try:
-        return _output(qemu, timeout)
+        return _output(qemu, job, timeout)
     finally:
         image.unlink()
 
 
-def _output(command: list[str | Path] | list[str], timeout: float) -> str:
-    pipes = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-    try:
-        output = subprocess.run(command, **pipes, timeout=timeout, check=False).stdout
-    except subprocess.TimeoutExpired as late:
-        output = (late.output or b"") + f"\nnot finished within {timeout:g} s".encode()
-    return output.decode(errors="replace")
+def _output(command: Sequence[str | Path], job: Path, timeout: float) -> str:
+    """The output is in a file beside the job, where `tail -f` shows the progress."""
+    log = job.with_suffix(".log")
+    with log.open("wb") as file:
+        try:
+            subprocess.run(command, stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=timeout, check=False)
+        except subprocess.TimeoutExpired:
+            file.write(f"\nnot finished within {timeout:g} s".encode())
+    return log.read_text(errors="replace")
