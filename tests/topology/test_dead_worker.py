@@ -178,8 +178,8 @@ AH = "authentication {\n auth_type AH\n auth_pass secret\n }"
 
 @pytest.mark.parametrize(
     ("vip", "more"),
-    [(VIP, "use_vmac"), (VIP, AH), ("2001:db8::100", "")],
-    ids=["vmac", "ah", "ipv6"],
+    [(VIP, "use_vmac"), (VIP, AH), (VIP, "unicast_peer {\n 192.0.2.1\n 192.0.2.2\n }"), ("2001:db8::100", "")],
+    ids=["vmac", "ah", "unicast", "ipv6"],
 )
 def test_a_hanging_worker_loses_all_when_the_backup_takes_over(lab: Lab, vip: str, more: str) -> None:
     vips = (f"{vip}/24",) if vip == VIP else ("fe80::100/64", f"{vip}/64")
@@ -207,4 +207,15 @@ def test_a_hanging_worker_keeps_the_address_that_no_backup_takes_over(lab: Lab) 
     worker = int((lab.directory / "d1.vrrp.pid").read_text())
     with hanging(worker):
         lab.holds_for(lambda: lab.holders() == ["d1"], seconds=5, what="d1 keeps the address")
+    assert alive(worker)
+
+
+def test_a_hanging_worker_is_not_killed_for_advertisements_that_it_would_refuse(lab: Lab) -> None:
+    lab.start("d1", OURS, instance(priority=150, version=2, interval=1, password="right"))
+    lab.start("d2", OURS, instance(priority=100, version=2, interval=1, password="wrong"))
+    lab.until(lambda: lab.holders() == ["d1", "d2"], what="both are master")
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
+    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    with hanging(worker):
+        lab.holds_for(lambda: "killing it" not in lab.daemons["d1"].log(), seconds=5, what="the worker stays")
     assert alive(worker)

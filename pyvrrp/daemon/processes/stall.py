@@ -1,23 +1,32 @@
 """Decides whether a VRRP worker that does not answer must be killed at once.
 
 Silence alone is no reason: the machine may be busy, and without a backup the addresses must stay, as with keepalived.
-So the supervisor listens for advertisements while the worker is silent, and acts only on a split brain. It does not
-authenticate them: a forged one can only shorten the time until a silent worker is replaced.
+So the supervisor listens for advertisements while the worker is silent, and acts only on a split brain. It counts only
+those that the worker would have accepted: both call `core.vrrp.receiver.validate`.
 """
 
 from __future__ import annotations
 
 import json
 import socket
-from collections.abc import Collection, Iterable
+import time
+from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from pathlib import Path
-from typing import Final
+from dataclasses import dataclass
+from typing import Any, Final, TypeAlias
 
+from pyvrrp.core.vrrp.messages import DatagramReceived
+from pyvrrp.core.vrrp.needed_authenticator import authenticator_for
+from pyvrrp.core.vrrp.receiver import Authenticator, Clock, ReceivedAdvert, validate, virtual_router_id
 from pyvrrp.daemon.processes.snapshot_text import plain
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import bpf
+from pyvrrp.kernel.child import cpu_usage
+from pyvrrp.kernel.raw_sockets import ANCILLARY_BYTES, FAMILIES
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, VrrpInstance
-from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP
+from pyvrrp.net import IPPROTO_VRRP
 from pyvrrp.units import MILLISECOND, Micros
 
 POLL_INTERVAL: Final[Micros] = 100 * MILLISECOND
@@ -27,7 +36,10 @@ _BLOCKED_POLLS: Final = 10
 _BUSY_POLLS: Final = 50
 """It also hangs if it is busy for this many polls, unless it reloads: it is in an endless loop, or gets no CPU."""
 _PACKETS_PER_POLL: Final = 1000
-_AH_LENGTH: Final = 24
+_MAX_PACKET_BYTES: Final = 1 << 13
+
+_Snapshot: TypeAlias = Mapping[str, Any]
+"""An `InstanceSnapshot` as JSON."""
 
 
 class Stall:
@@ -41,11 +53,12 @@ class Stall:
         self._masters = [instance for config in configs for instance in config.vrrp_instances]
         self._listener: AdvertListener | None = None
         """None when another director has taken over. Without a socket or memory, this must be assumed."""
-        with suppress(OSError, MemoryError):
+        with suppress(OSError, KernelError, MemoryError):
+            holding: dict[str, _Snapshot] = {}
             if text := plain(snapshot):
-                names = _holding_instances(text)
-                self._masters = [instance for instance in self._masters if instance.name in names]
-            self._listener = AdvertListener(self._masters)
+                holding = _holding_instances(text)
+                self._masters = [instance for instance in self._masters if instance.name in holding]
+            self._listener = AdvertListener(self._masters, holding)
 
     def poll(self, *, is_reloading: bool) -> bool:
         """Returns whether the worker hangs while another director is MASTER of one of its instances."""
@@ -69,60 +82,98 @@ class Stall:
             self._listener = None
 
 
-def _holding_instances(snapshot: bytes) -> set[str]:
-    """The instances that are MASTER, or that keep the addresses of a crashed worker."""
+def prepare_listener(config: Config) -> None:
+    """Import what verifies signatures. When a worker hangs, the disk may hang too."""
+    for instance in config.vrrp_instances:
+        authenticator_for(instance, Clock())
+
+
+def _holding_instances(snapshot: bytes) -> dict[str, _Snapshot]:
+    """The instances that are MASTER, or that keep the addresses of a crashed worker, by name."""
     return {
-        instance["name"]
+        instance["name"]: instance
         for instance in json.loads(snapshot)["instances"]
         if instance["state"] == State.MASTER.name or any(address["present"] for address in instance["addresses"])
     }
 
 
-def cpu_usage(pid: int) -> tuple[bool, int]:
-    """Whether a process runs or waits for the CPU, and its CPU time in clock ticks (proc_pid_stat(5))."""
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].split()
-    except OSError:
-        return False, 0
-    return fields[0] == b"R", int(fields[11]) + int(fields[12])
+@dataclass(frozen=True, slots=True)
+class _Watched:
+    """What the worker uses to accept an advertisement for an instance."""
+
+    config: VrrpInstance
+    authenticator: Authenticator | None
+    device: str
+    source: str | None
+    """Of its own advertisements."""
+
+    def is_taken_over(self, datagram: DatagramReceived) -> bool:
+        """Whether another director advertises as MASTER. With priority 0, it stops."""
+        config = self.config
+        # Unicast may have no interface, or a VRF, for which the kernel names one of its devices.
+        is_for_us = datagram.interface == self.device or datagram.destination == config.mcast_src_ip
+        if not is_for_us or (config.unicast_peer and str(datagram.source) == self.source):
+            return False
+        advert = validate(config, datagram, self.authenticator)
+        return isinstance(advert, ReceivedAdvert) and advert.priority > 0
+
+
+def _watched(config: VrrpInstance, snapshot: _Snapshot, clock: Clock) -> _Watched:
+    """The snapshot of an earlier release may lack some keys."""
+    authenticator = authenticator_for(config, clock)
+    if authenticator is not None:  # so that old advertisements cannot be replayed
+        authenticator.restore(snapshot.get("auth_number", 0), tuple(map(tuple, snapshot.get("auth_marks", ()))))
+    device = config.advert_dev
+    if device != config.interface and "vmac" in snapshot:  # the worker may have renamed it, or does without it
+        device = snapshot["vmac"] or config.interface
+    return _Watched(config, authenticator, device, snapshot.get("source_address"))
 
 
 class AdvertListener:
     """Receives advertisements for some instances. The sockets of the worker have joined the multicast groups."""
 
-    def __init__(self, instances: Collection[VrrpInstance]) -> None:
-        """OSError if a socket cannot be opened."""
-        self._addresses: dict[tuple[int, int], list[bytes]] = {}
-        """By address family and VRID. Addresses tell apart instances with the same VRID on different interfaces."""
+    def __init__(self, instances: Collection[VrrpInstance], snapshots: Mapping[str, _Snapshot] = {}) -> None:
+        """`snapshots`: the last ones of the instances, by name. OSError or KernelError without a socket."""
+        self._clock = Clock()
+        self._watched: dict[tuple[int, int], dict[int, list[_Watched]]] = {}
+        """By IP version and protocol, and then by VRID."""
         for instance in instances:
-            family = socket.AF_INET if instance.family == 4 else socket.AF_INET6
-            addresses = [vip.address.packed for vip in instance.virtual_ipaddress] or [b""]
-            self._addresses.setdefault((family, instance.virtual_router_id), []).extend(addresses)
-        self._sockets: list[socket.socket] = []
+            watched = _watched(instance, snapshots.get(instance.name, {}), self._clock)
+            protocol = IPPROTO_VRRP if watched.authenticator is None else watched.authenticator.protocol
+            by_id = self._watched.setdefault((instance.family, protocol), {})
+            by_id.setdefault(instance.virtual_router_id, []).append(watched)
+        self._sockets: dict[tuple[int, int], socket.socket] = {}
         try:
-            for socket_family in {key[0] for key in self._addresses}:
-                for protocol in (IPPROTO_VRRP, IPPROTO_AH) if socket_family == socket.AF_INET else (IPPROTO_VRRP,):
-                    self._sockets.append(socket.socket(socket_family, socket.SOCK_RAW | socket.SOCK_NONBLOCK, protocol))
-        except OSError:
+            for (version, protocol), by_id in self._watched.items():
+                sock = self._sockets[version, protocol] = FAMILIES[version].listen_everywhere(protocol, multicast=True)
+                bpf.attach(sock, bpf.vrrp_filter(version, by_id, protocol=protocol))
+        except (OSError, KernelError):
             self.close()
             raise
 
     def has_received(self) -> bool:
         """Read the waiting packets. Returns whether one is from a MASTER of one of the instances."""
-        for source in self._sockets:
+        self._clock.offset = time.time_ns() // 1000 - monotonic()
+        for (version, protocol), sock in self._sockets.items():
+            by_id = self._watched[version, protocol]
             with suppress(OSError):  # no more packets
                 for _ in range(_PACKETS_PER_POLL):
-                    if self._is_from_master(source, source.recv(1 << 13)):
+                    datagram = _receive(sock, version)
+                    if datagram is not None and any(
+                        watched.is_taken_over(datagram) for watched in by_id.get(virtual_router_id(datagram) or 0, ())
+                    ):
                         return True
         return False
 
-    def _is_from_master(self, source: socket.socket, packet: bytes) -> bool:
-        start = (packet[0] & 0x0F) * 4 if source.family == socket.AF_INET else 0  # only IPv4 delivers its header
-        advert = packet[start + (_AH_LENGTH if source.proto == IPPROTO_AH else 0) :]
-        if len(advert) < 8 or advert[2] == 0:  # priority 0: a master stops
-            return False
-        return any(address in advert[8:] for address in self._addresses.get((source.family, advert[1]), ()))
-
     def close(self) -> None:
-        for source in self._sockets:
-            source.close()
+        for sock in self._sockets.values():
+            sock.close()
+
+
+def _receive(sock: socket.socket, version: int) -> DatagramReceived | None:
+    """Read one packet. None if it is damaged. Raises OSError."""
+    family = FAMILIES[version]
+    data, ancillary, _, (sender, *_) = sock.recvmsg(_MAX_PACKET_BYTES, ANCILLARY_BYTES)
+    if (packet := family.interpret(data, ancillary, sender)) is None:
+        return None
+    return DatagramReceived(monotonic(), socket.if_indextoname(family.device_index(ancillary)), *packet)

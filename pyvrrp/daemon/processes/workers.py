@@ -25,6 +25,7 @@ from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
 from pyvrrp.daemon.processes.spawn import WORKER, StartedWorker, kill_worker
+from pyvrrp.daemon.processes.stall import prepare_listener
 from pyvrrp.daemon.processes.succession import FRESH_START, Succession, ask
 from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import Death, State
@@ -403,6 +404,7 @@ class Workers:
         if "vrrp" in self._workers:
             self._cleanup.prepare(self.config)
             self._orphans.prepare()
+            prepare_listener(self.config)
         for role, is_released in self._is_released.items():
             if role in self._workers:
                 self._cleanup.remove_tables(role)
