@@ -6,7 +6,6 @@ import errno
 import subprocess
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from ipaddress import ip_address
 from itertools import chain, repeat
 from sys import byteorder
 from typing import Final
@@ -36,7 +35,6 @@ from pyvrrp.kernel.netlink import NETLINK_GENERIC, Message, Monitor, Netlink, at
 from pyvrrp.kernel.netns import visit
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
-from pyvrrp.net import Address
 
 # ---- Finds the IPVS services that have changed since they were last read.
 #
@@ -335,39 +333,3 @@ def _decode_service(body: bytes) -> Service | None:
 def _inner(body: bytes, kind: int) -> dict[int, bytes]:
     """The attributes of the object in an answer."""
     return attributes(attributes(body, ip_vs.GENL_HEADER.size)[kind])
-
-
-HALF_OPEN: Final = "SYN_RECV"
-"""State of a TCP connection whose client has not confirmed an answer."""
-
-
-def connection_states(virtual: Endpoint) -> list[str]:
-    """The states of all TCP connections to a virtual server, such as ESTABLISHED."""
-    address, port = virtual.address, f"{virtual.port:04X}"
-    spelled = f"{int(address):08X}" if address.version == 4 else address.exploded.upper()
-    return [row[7] for row in _connection_rows() if [row[3].strip("[]").upper(), row[4]] == [spelled, port]]
-
-
-def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
-    """The virtual and real servers between which no TCP connection is complete, and how many clients wait there."""
-    found: dict[tuple[str, str, str], list[str]] = {}
-    for row in _connection_rows():
-        found.setdefault((row[3], row[4], row[5]), []).append(row[7])
-    return {
-        (Endpoint(_address(virtual), int(port, 16)), _address(real)): len(states)
-        for (virtual, port, real), states in found.items()
-        if set(states) == {HALF_OPEN}
-    }
-
-
-def _address(spelled: str) -> Address:
-    return ip_address(spelled.strip("[]") if ":" in spelled else int(spelled, 16))
-
-
-def _connection_rows() -> list[list[str]]:
-    """The columns of all TCP connections in IPVS."""
-    try:
-        with open("/proc/net/ip_vs_conn") as file:
-            return [row for line in file if (row := line.split())[0] == "TCP"]
-    except OSError:
-        return []

@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from pyvrrp.observe.layout import Line, Piece, Style, flow, words
-from pyvrrp.observe.summary import listed
 from pyvrrp.observe.timeline import MASTER, OFF, AddressHistory, Ownership, StateSpan, Timeline
+from pyvrrp.sentences import listing
 from pyvrrp.terminal import text_width
 from pyvrrp.units import SECOND, Micros, format_age, rounded_seconds
 
@@ -95,9 +95,11 @@ def describe(owned: Ownership, title: str, *, is_over: bool) -> tuple[str, Style
     """``192.0.2.2 had 192.0.2.10 for 3m12s``."""
     if not is_over:
         has = "has" if len(owned.owners) < 2 else "have"
-        return f"{listed(owned.owners) or 'nobody'} {has} {title}", Style.GOOD if len(owned.owners) == 1 else Style.BAD
+        return f"{listing(owned.owners, short=True) or 'nobody'} {has} {title}", Style.GOOD if len(
+            owned.owners
+        ) == 1 else Style.BAD
     length = owned.end - owned.begin
     duration = f"{rounded_seconds(length)} s" if length < 60 * SECOND else format_age(length)
     duration = duration if owned.is_end_known else f"at least {duration}"
     style = Style.PLAIN if len(owned.owners) == 1 else Style.BAD
-    return f"{listed(owned.owners) or 'nobody'} had {title} for {duration}", style
+    return f"{listing(owned.owners, short=True) or 'nobody'} had {title} for {duration}", style

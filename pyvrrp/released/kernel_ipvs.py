@@ -4,6 +4,7 @@ from typing import Any
 from pyvrrp.core.lvs.ipvs_table import Destination, Dump, Service
 from pyvrrp.kernel import ipvs_messages as ip_vs
 from pyvrrp.kernel.ipvs import LinuxIpvs, _inner
+from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.released.adapters import old_form_of
 
@@ -36,3 +37,12 @@ class Decoder:
     def destination(self, body: bytes, service_family: int) -> Destination:
         self._seen.add(destination := ip_vs.decode_destination(_inner(body, ip_vs.DEST), service_family).destination)
         return destination
+
+
+def connection_states(virtual: Endpoint) -> list[str]:
+    """The states of all TCP connections to a virtual server, such as ESTABLISHED."""
+    from pyvrrp.kernel.ipvs_clients import connection_rows
+
+    address, port = virtual.address, f"{virtual.port:04X}"
+    spelled = f"{int(address):08X}" if address.version == 4 else address.exploded.upper()
+    return [row[7] for row in connection_rows() if [row[3].strip("[]").upper(), row[4]] == [spelled, port]]

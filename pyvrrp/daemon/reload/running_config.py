@@ -261,12 +261,12 @@ class RunningConfig:
                 self.log(Level.INFO, f"pyvrrp {command} stays in effect for {', '.join(after)}")
 
     def _reload_done(self, result: Result) -> None:
-        reasons = "; ".join(result.problems)
+        reasons, is_complete = "; ".join(result.problems), result.applied and not result.problems
         if not result.applied:
             text = f"refused: {reasons}; the running configuration stays active"
         else:
             text = f"done, but {reasons}" if reasons else "complete"
-        self._report(text, Level.INFO if text == "complete" else Level.ERROR)
+        self._report(text, Level.INFO if is_complete else Level.ERROR)
         self._service_manager.notify("READY=1")
         self._reloads += 1
         self._status.count_reload("refused" if not result.applied else "incomplete" if reasons else "complete")
@@ -276,7 +276,7 @@ class RunningConfig:
             gc.freeze()
         try:
             self.workers.prepare_cleanup()
-            self._configured(text == "complete")
+            self._configured(is_complete)
         finally:  # a lack of memory must not block the client or later reloads
             for waiting in self._served:
                 if not waiting.done():  # the client may have disconnected

@@ -17,7 +17,7 @@ from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.units import SECOND
@@ -40,10 +40,10 @@ def judge_answers(
         if sum(servers.values()) < CONNECTIONS:
             continue
         noun = "real server" if len(servers) == 1 else "real servers"
-        message = f"clients of {virtual} get no answer from the {noun} {listed(servers)}"
+        message = f"clients of {virtual} get no answer from the {noun} {listing(servers, short=True)}"
         hint = f"a real server with {method.name} needs {virtual.address} on its device lo"
         command = f"pyvrrp doctor --real-server {quote(str(virtual))} --lb-kind {method.name}"
-        where = f"the {noun} {listed(servers)}"
+        where = f"the {noun} {listing(servers, short=True)}"
         yield finding("real-server-answers", message, "their requests time out", command, hint=hint, machine=where)
 
 

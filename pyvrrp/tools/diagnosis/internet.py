@@ -9,7 +9,7 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.config import Config
 from pyvrrp.model.dhcp import DhcpAddress
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls, write_file
@@ -38,7 +38,7 @@ def internet(case: Case) -> Iterator[ConfigProblem]:
     host, name = case.host, wanted.interface
     device = host.devices.get(name)
     if device is None:
-        present = listed(sorted(device.name for device in host.devices.values() if not device.loopback))
+        present = listing(sorted(device.name for device in host.devices.values() if not device.loopback), short=True)
         hint = f"this machine has {present}"
         yield finding("dhcp-address", f"there is no interface {name}", _NO_INTERNET, edit(case.file), hint=hint)
     else:

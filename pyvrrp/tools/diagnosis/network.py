@@ -16,7 +16,7 @@ from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
@@ -173,7 +173,7 @@ def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> I
         return
     blocked = [found for sender in others if (found := blocked_director(instance, sender, case.host)) is not None]
     unlisted = [sender for sender in others if instance.unicast_peer and sender not in instance.unicast_peer]
-    names = listed([*(["this machine"] if is_master else []), *map(str, sorted(others))])
+    names = listing([*(["this machine"] if is_master else []), *map(str, sorted(others))], short=True)
     hint = "they do not receive each other's advertisements: run this on the other one too"
     command = f"pyvrrp doctor {quote(case.file)}"
     if unlisted and is_master:
@@ -277,7 +277,7 @@ def _no_common_address(
     if not is_partner and not any(_is_typo(str(vip), str(other)) for vip in own for other in theirs):
         return _other_cluster(case, instance, source)
     message = f"virtual_ipaddress of {instance.name} differs from that of {source}"
-    message += f": {listed(map(str, own))} here, {listed(map(str, theirs))} there"
+    message += f": {listing(map(str, own), short=True)} here, {listing(map(str, theirs), short=True)} there"
     hint = "correct the address on the director where it is wrong, and run pyvrrp reload there"
     if not is_partner:
         hint += (

@@ -14,7 +14,7 @@ from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import AuthType, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Interface, Network
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import finding
@@ -72,7 +72,7 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
             if has_unreadable_rules(host.firewall, [chain]):
                 unreadable.add(chain_name(chain))
     for (name, severity), dropped in found.items():
-        (effect, command), what = next(iter(dropped.values())), listed(dropped)
+        (effect, command), what = next(iter(dropped.values())), listing(dropped, short=True)
         command = " && ".join(dict.fromkeys(command for _, command in dropped.values()))
         message, hint = f"the firewall drops {what} ({name})", zone(command)
         if severity is Severity.NOTICE and name in unreadable:

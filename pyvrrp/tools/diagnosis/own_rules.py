@@ -15,7 +15,7 @@ from pyvrrp.errors import ConfigProblem, KernelError, KernelFault, Severity
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.globals import Firewall
 from pyvrrp.model.vmac import DeviceKind
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import MODULE_HINT, finding
 
@@ -104,7 +104,7 @@ def _of_instances(case: Case) -> Iterator[_Rules]:
         ]
         if guarded:
             yield _Rules(
-                f"no_accept in {listed(guarded)}",
+                f"no_accept in {listing(guarded, short=True)}",
                 "this machine accepts packets to the VIPs",
                 ruleset(replace(table, guarded_families=frozenset({family})), family),
                 f"list set {word} {name} vips",
@@ -118,7 +118,7 @@ def _of_instances(case: Case) -> Iterator[_Rules]:
         ]
         if vmacs:
             yield _Rules(
-                f"the VMAC {vmacs[0]}" if len(vmacs) == 1 else f"the VMACs {listed(vmacs)}",
+                f"the VMAC {vmacs[0]}" if len(vmacs) == 1 else f"the VMACs {listing(vmacs, short=True)}",
                 "switches may learn the virtual MAC address from a BACKUP",
                 ruleset(replace(table, vmacs=frozenset({(vmacs[0], "lo", family)})), family),  # a parent must exist
                 f"list map {word} {name} vmac_map" if any(vmac in case.host.devices for vmac in vmacs) else "",

@@ -13,7 +13,7 @@ from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, SOCKETS, Device, Host, Listener, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
@@ -37,7 +37,9 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         return
     asked = [device.name for device, _ in _holders(host, service.address) if device.is_asked]
     if asked and any(daemon.routers for daemon in host.daemons):  # do not advise to remove the address from the master
-        message = f"this machine is a director: pyvrrpd runs here, and {service.address} is on {listed(asked)}"
+        message = (
+            f"this machine is a director: pyvrrpd runs here, and {service.address} is on {listing(asked, short=True)}"
+        )
         yield finding("director", message, "--real-server is for real servers", "pyvrrp doctor")
         return
     # The ARP settings come first: without them, adding the address takes it away from the director.
@@ -118,11 +120,11 @@ def arp_settings(host: Host, address: IPv4Address) -> Iterator[ConfigProblem]:
     revealing = [name for name in asked if host.effective("arp_announce", name) < BEST_SOURCE]
     if talking:
         command = set_sysctls(*_for_all(host, "arp_ignore", talking, 1))
-        message = f"this machine answers ARP requests for {address} on {listed(talking)} (arp_ignore)"
+        message = f"this machine answers ARP requests for {address} on {listing(talking, short=True)} (arp_ignore)"
         yield finding("arp-ignore", message, "clients bypass the director", command)
     if revealing:
         command = set_sysctls(*_for_all(host, "arp_announce", revealing, BEST_SOURCE))
-        where = listed(revealing)
+        where = listing(revealing, short=True)
         message = f"this machine sends ARP requests that name {address} as their source on {where} (arp_announce)"
         yield finding("arp-announce", message, "neighbors send packets for it to this machine", command)
 

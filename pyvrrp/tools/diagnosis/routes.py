@@ -11,7 +11,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address, Network
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Route
 from pyvrrp.tools.diagnosis.finding import edit, finding
@@ -68,7 +68,9 @@ def routes(case: Case) -> Iterator[ConfigProblem]:
     for problem, some in found.items():
         noun = "the real server" if len(some) == 1 else "the real servers"
         line = real_server(case, places[some[0]][0], some[0]).line
-        yield replace(problem, message=f"{problem.message} {noun} {listed(map(str, some))}", span=case.span(line, 1))
+        yield replace(
+            problem, message=f"{problem.message} {noun} {listing(map(str, some), short=True)}", span=case.span(line, 1)
+        )
 
 
 def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterator[ConfigProblem]:

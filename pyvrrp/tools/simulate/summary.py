@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.tools.simulate.results import Results, Service
 from pyvrrp.units import MILLISECOND, Micros
 
@@ -83,10 +83,10 @@ def length_text(duration: Micros) -> str:
 
 def answer(results: Results) -> Iterator[str]:
     """Say in one sentence or two whether the directors work together."""
-    addresses = listed(address for service in results.services for address in service.addresses)
+    addresses = listing((address for service in results.services for address in service.addresses), short=True)
     if results.violations:
-        faults = listed(dict.fromkeys(violation.fault.value for violation in results.violations))
-        wrong = listed(dict.fromkeys(violation.address for violation in results.violations))
+        faults = listing(dict.fromkeys(violation.fault.value for violation in results.violations), short=True)
+        wrong = listing(dict.fromkeys(violation.address for violation in results.violations), short=True)
         yield f"WRONG: {wrong} had {faults} for too long. The last lines say why."
         return
     figures = [measure(service) for service in results.services]

@@ -39,6 +39,8 @@ async def test_each_state_has_its_own_result(tmp_path: Path) -> None:
     repaired.touch()
     assert await failed_after("MASTER") == []
     assert worker.changes == 2
+    events = [note.text.removeprefix("notify for MASTER: /bin/sh ") for note in worker.history]
+    assert events == ["ended with status 5", "succeeded"]
 
 
 async def test_a_failure_stays_while_the_script_is_configured() -> None:

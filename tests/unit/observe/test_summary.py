@@ -11,7 +11,8 @@ from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherServer
 from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, Status
-from pyvrrp.observe.summary import listed, summarize
+from pyvrrp.observe.summary import summarize
+from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND
 from tests.unit.observe.pictures import DAEMON, DEAD, FAULT, MASTER, NOW, OTHER, PICTURE, SERVER, SERVICE
 
@@ -150,5 +151,10 @@ def test_the_news_of_another_director_need_some_seconds(age: int, news: list[str
 
 
 def test_lists() -> None:
-    assert [listed("abcde"[:n]) for n in (1, 2, 4, 5)] == ["a", "a and b", "a, b, c and d", "a, b, c and 2 more"]
-    assert listed(["a"], 7) == "a and 7 more"
+    assert [listing("abcde"[:n], short=True) for n in (1, 2, 4, 5)] == [
+        "a",
+        "a and b",
+        "a, b, c and d",
+        "a, b, c and 2 more",
+    ]
+    assert listing(["a"], 7, short=True) == "a and 7 more"
