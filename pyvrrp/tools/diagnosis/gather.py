@@ -45,6 +45,7 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
+from pyvrrp.tools.distribution import this_distribution
 from pyvrrp.tools.install import KEEPALIVED, has_name_keepalived, leads_to_pyvrrp
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
@@ -62,7 +63,12 @@ _UNICAST: Final = 1
 _LINK_DOWN: Final = 16
 """The type of an ordinary route (RTN_UNICAST), and the flag of one whose device has no link (RTNH_F_LINKDOWN)."""
 _PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
-_SETTINGS_FOLDERS: Final = {"postgres": "postgresql", "mysqld": "mysql", "mariadbd": "mysql", "redis-server": "redis"}
+_SETTINGS_NAMES: Final = {
+    **dict.fromkeys(("postgres", "postmaster"), ("postgresql",)),
+    **dict.fromkeys(("mysqld", "mariadbd"), ("mysql", "my", "my.cnf")),
+    "redis-server": ("redis",),
+}
+"""The files and folders below /etc of programs that have another name, on Debian and on RHEL."""
 _UNUSED_FILES: Final = r"-available/|~$|\.(bak|old|orig|dpkg-\w+|rpm\w+|disabled|pem|key)$"
 _SETTINGS_MAX: Final = 500
 _SETTINGS_MAX_CHARACTERS: Final = 1 << 20
@@ -187,7 +193,7 @@ def _firewall() -> Firewall:
                     listed |= {(chain.family, chain.table, chain.name) for chain in found}
     rules = _run("nft", "-j", "list", "ruleset")
     if rules is None and not texts:
-        raise UnreadableError("neither nft nor iptables is installed", "apt-get install nftables")
+        raise UnreadableError("neither nft nor iptables is installed", this_distribution().install("nftables"))
     if rules is not None:
         try:
             chains += read_nft(rules, without=listed)
@@ -367,10 +373,10 @@ def _lost_program() -> Literal["replaced", "missing"] | None:
 
 def _settings(program: str) -> dict[str, str]:
     """The configuration files of a program in the usual places, without backups and sites that are not enabled."""
-    name = _SETTINGS_FOLDERS.get(program, program)
-    if not re.fullmatch(r"\w[\w-]*", name):
+    if not re.fullmatch(r"\w[\w-]*", program):
         return {}
-    patterns = (f"{name}.c*", f"{name}.d/*", f"{name}/**/*")
+    names = _SETTINGS_NAMES.get(program, (program,))
+    patterns = [pattern for name in names for pattern in (f"{name}.c*", f"{name}.d/*", f"{name}/**/*")]
     paths = (path for root in ("/etc", "/usr/local/etc") for pattern in patterns for path in Path(root).glob(pattern))
     used = (path for path in paths if not re.search(_UNUSED_FILES, str(path)) and os.path.isfile(path))
     texts = {}

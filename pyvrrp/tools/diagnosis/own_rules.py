@@ -18,6 +18,7 @@ from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import MODULE_HINT, finding
+from pyvrrp.tools.distribution import this_distribution
 
 _OTHER_NAME: Final = (
     "if another program owns the table, or its name is a keyword of nft, choose another name in global_defs"
@@ -67,7 +68,9 @@ def _missing(case: Case, wanted: list[_Rules]) -> Iterator[tuple[_Rules, _Cause]
     try:
         firewall = LinuxFirewall()
     except KernelError:
-        cause = _Cause("cannot be loaded without libnftables", "apt-get install nftables", "then run pyvrrp restart")
+        cause = _Cause(
+            "cannot be loaded without libnftables", this_distribution().install("nftables"), "then run pyvrrp restart"
+        )
         yield from ((rules, cause) for rules in wanted)
         return
     is_in_use = case.plan is not None and case.plan.get("applied") is not False and not case.plan.get("changes")
