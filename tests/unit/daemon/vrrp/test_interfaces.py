@@ -9,7 +9,7 @@ from dataclasses import replace
 from tests.conformance.play import instance, vip
 from tests.fakes.kernel import Segment
 from tests.linear import Life, assert_linear
-from tests.unit.daemon.vrrp.test_role import Hosted
+from tests.unit.daemon.vrrp.hosted import Hosted
 
 
 def life(number: int) -> Life:

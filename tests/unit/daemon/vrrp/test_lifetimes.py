@@ -3,10 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Mapping
 from dataclasses import replace
-from types import SimpleNamespace
-from typing import Any
 from unittest.mock import Mock
 
 import pytest
@@ -15,13 +12,12 @@ from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.daemon.vrrp import lifetimes
 from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
 from pyvrrp.kernel.rtnetlink import FOREVER
-from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, SyncGroup, VirtualAddress
 from pyvrrp.units import MILLISECOND, SECOND
 from tests.conformance.play import vip
 from tests.fakes.kernel import FakeKernel, Segment, Verb
-from tests.unit.daemon.vrrp.test_role import FAST, VIP, Hosted
+from tests.unit.daemon.vrrp.hosted import FAST, VIP, Hosted
 from tests.waiting import eventually
 
 OTHER = vip("192.0.2.101/24")
@@ -47,33 +43,6 @@ def test_a_shared_address_gets_the_longest_lifetime(config: Config, expected: in
     subject.add([VIP])
     kernel.close()
     assert kernel.addresses.lifetimes == {VIP: expected}
-
-
-async def test_renewals_wait_for_a_gap_between_deadlines(monkeypatch: pytest.MonkeyPatch) -> None:
-    now = monotonic()
-    monkeypatch.setattr(lifetimes, "monotonic", lambda: now)
-    many = tuple(vip(f"10.0.0.{number}/32") for number in range(1, 41))
-    config = replace(EXPIRING, virtual_ipaddress=many)
-    left = iter([0, MILLISECOND, SECOND, MILLISECOND, SECOND, SECOND])
-    seen: list[object] = []
-
-    def time_left() -> int:
-        seen.append(value := next(left))
-        return value
-
-    def renew(batch: Mapping[VirtualAddress, int]) -> None:
-        seen.append(f"{len(batch)} addresses")
-
-    kernel: Any = SimpleNamespace(renew=renew, set_lifetimes=lambda _: False)
-    master: Any = SimpleNamespace(config=config, state=State.MASTER, present_resources=many)
-    subject = Lifetimes(kernel, lambda: [master], time_left, lambda: None)
-    subject.configure(Config(vrrp_instances=(config,)))
-    subject.start()
-    subject.stop()
-    subject._begin_round()
-    await eventually(lambda: len(seen) == 9)
-    subject.stop()
-    assert seen == [0, 1000, SECOND, "16 addresses", 1000, SECOND, "16 addresses", SECOND, "8 addresses"]
 
 
 async def test_lifetimes_that_the_previous_worker_sets_late_are_removed() -> None:
@@ -106,21 +75,74 @@ async def test_after_an_expiry_the_whole_sync_group_becomes_master_again() -> No
 class Renewals:
     """A master whose VIP has a lifetime of 60 s. The test sets the clock, and renewals follow each other quickly."""
 
-    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, vips: tuple[VirtualAddress, ...] = (VIP,)) -> None:
         self.now = 0
+        self.time_left = SECOND
+        """Until the next advertisement."""
+        self.attempts = 0
+        config = replace(EXPIRING, virtual_ipaddress=vips)
         monkeypatch.setattr(lifetimes, "monotonic", lambda: self.now)
         monkeypatch.setattr(type(EXPIRING), "renewal_interval", MILLISECOND)
         self.kernel, self.before_renewal = Mock(), Mock()
-        self.master = Mock(config=EXPIRING, state=State.MASTER, present_resources=(VIP,), instance=Mock(since=0))
-        self.lifetimes = Lifetimes(self.kernel, lambda: [self.master], lambda: SECOND, self.before_renewal)
-        self.lifetimes.configure(Config(vrrp_instances=(EXPIRING,)))
+        self.master = Mock(config=config, state=State.MASTER, present_resources=vips, instance=Mock(since=0))
+        self.lifetimes = Lifetimes(self.kernel, lambda: [self.master], self._ask_time_left, self.before_renewal)
+        self.lifetimes.configure(Config(vrrp_instances=(config,)))
         self.lifetimes.start()
+
+    def _ask_time_left(self) -> int:
+        self.attempts += 1
+        return self.time_left
+
+    async def postponed(self) -> set[VirtualAddress]:
+        """Wait for some more attempts. Returns the addresses that were renewed so far."""
+        enough = self.attempts + 3
+        await eventually(lambda: self.attempts >= enough)
+        return self.addresses
+
+    @property
+    def addresses(self) -> set[VirtualAddress]:
+        return {address for call in self.kernel.renew.mock_calls for address in call.args[0]}
 
     async def renewed(self) -> set[VirtualAddress]:
         """Wait for the first renewal, and stop. Returns the renewed addresses."""
         await eventually(lambda: self.before_renewal.called)
         self.lifetimes.stop()
-        return {address for call in self.kernel.renew.mock_calls for address in call.args[0]}
+        return self.addresses
+
+
+async def test_renewals_pause_while_an_advertisement_is_due_soon(monkeypatch: pytest.MonkeyPatch) -> None:
+    many = tuple(vip(f"10.0.0.{number}/32") for number in range(1, 101))
+    renewals = Renewals(monkeypatch, many)
+    renewals.time_left = MILLISECOND
+    assert await renewals.postponed() == set()
+
+    renewals.time_left = SECOND
+    renewals.kernel.renew.side_effect = lambda batch: setattr(renewals, "time_left", MILLISECOND)  # it has blocked
+    assert set() < await renewals.postponed() < set(many)
+
+    renewals.time_left, renewals.kernel.renew.side_effect = SECOND, None
+    await eventually(lambda: renewals.addresses == set(many))
+    renewals.lifetimes.stop()
+
+
+async def test_addresses_are_renewed_although_advertisements_leave_no_gap(monkeypatch: pytest.MonkeyPatch) -> None:
+    renewals = Renewals(monkeypatch)
+    renewals.time_left = 0
+    await renewals.postponed()
+    renewals.now = SECOND
+    assert await renewals.postponed() == set(), "an advertisement that is due comes first"
+    renewals.time_left = MILLISECOND
+    assert await renewals.renewed() == {VIP}
+
+
+async def test_the_lifetime_of_a_new_master_begins_at_its_takeover(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The worker has stalled as a backup for longer than the lifetime, and has added the addresses afterwards."""
+    renewals = Renewals(monkeypatch)
+    renewals.lifetimes.stop()
+    renewals.now = renewals.master.instance.since = 100 * SECOND
+    assert list(renewals.lifetimes.expired()) == []
+    renewals.now += 60 * SECOND
+    assert list(renewals.lifetimes.expired()) == ["V"]
 
 
 @pytest.mark.parametrize(("stall", "expired"), [(59 * SECOND, []), (60 * SECOND - 20 * MILLISECOND, ["V"])])
