@@ -14,7 +14,7 @@ from pyvrrp.observe.script_texts import SHELLS, Read, command_text, texts_of
 _HARMLESS: Final = frozenset(
     {
         *("echo", "printf", "logger", "mail", "mailx", "sendmail", "wall", "date", "hostname", "cat", "tee", "sleep"),
-        *("ip", "arping", "test", "[", "[[", ":", "true", "false", "set", "exit", "return", "shift"),
+        *("touch", "ip", "arping", "test", "[", "[[", ":", "true", "false", "set", "exit", "return", "shift"),
         *("case", "esac", "fi", "for", "done"),
     }
 )
@@ -29,6 +29,8 @@ _COMMAND: Final = re.compile(
 _COMMENT_OR_TEXT: Final = r"""(?<!\S)#.*|('[^'\n]*'|"(?:[^"`$\n]|\$(?!\())*")"""
 """A quoted text counts only if it has no command in it."""
 _CASE_PATTERN: Final = r"(?m)(?:^|;;|\bin )[ \t]*[\w*|]+\)"
+_PREFIX: Final = 5
+"""Number of letters that the names of a program and its unit have in common: mysqld and mysql."""
 _MAX_NESTED: Final = 20
 """Maximum number of other scripts that are read for a script."""
 
@@ -37,11 +39,11 @@ class MasterActions(NamedTuple):
     may_start: bool
     """Whether any of them could start a program. A script that only logs or sends mail cannot."""
     words: frozenset[str]
-    """The words in those that could: the names of units, and the texts of scripts."""
+    """The beginnings of the words in those that could: in the names of units, and in the texts of scripts."""
 
     def names(self, *programs: str) -> bool:
         """Whether they mention one of these programs or units."""
-        return any(words and words <= self.words for words in map(_words, programs))
+        return any(not self.words.isdisjoint(_words(re.split(r"[-@.]", name)[0])) for name in programs)
 
 
 def master_actions(config: Config, read: Read) -> dict[str, MasterActions]:
@@ -96,4 +98,4 @@ def _programs(script: str) -> set[str]:
 
 
 def _words(text: str) -> frozenset[str]:
-    return frozenset(re.findall(r"[a-z0-9]+", text.lower().replace(".service", " ")))
+    return frozenset(word[:_PREFIX] for word in re.findall(r"[a-z0-9]+", text.lower()))

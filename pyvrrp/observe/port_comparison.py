@@ -29,6 +29,8 @@ _BIND_ONCE: Final = frozenset(
     }
 )
 """Programs that open their sockets only when they start or reload."""
+_RELOADS: Final = ("HUP", "SIGHUP", "USR2", "SIGUSR2", "docker", "podman", "pg")
+"""Words with which a script can reload a program without its name. The last one is from pg_ctl."""
 _INTERPRETERS: Final = r"python[\d.]*|perl|ruby|node|java|php[\d.]*|(?:ba|da)?sh"
 """Programs whose name says nothing about the service."""
 
@@ -149,7 +151,7 @@ class Comparison:
         key = port.program, port.script
         process = self._running.get(key)
         if process is not None and (process.name in _BIND_ONCE or "--bind-interfaces" in process.command):
-            return actions.names(port.program, port.unit, process.unit)
+            return actions.names(port.program, port.unit, process.unit, *_RELOADS)
         if actions.may_start or process is None or not port.is_bound:
             return actions.may_start
         if process.name in _FOLLOW_ADDRESSES:

@@ -28,8 +28,10 @@ from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.observe.script_texts import read_script
 
 _MIN_INTERVAL_SECONDS: Final = 1.5
-_THROTTLE_FACTOR: Final = 20
-"""The interval is at least this multiple of the CPU time of the last run."""
+"""`poll` is called each second, so the interval is two seconds."""
+_LIST_THROTTLE: Final = 100
+_CHILD_THROTTLE: Final = 20
+"""The interval is at least this multiple of the CPU time that listing the sockets, or the last child, has taken."""
 _MAX_AGE_SECONDS: Final = 60.0
 """Scripts and programs can change without any change of the sockets."""
 _TIMEOUT_SECONDS: Final = 60.0
@@ -56,7 +58,7 @@ class PortWatch:
         self._inputs: object = None
         """What the last run has examined."""
         self._task: asyncio.Task[None] | None = None
-        self._next = self._expiry = 0.0
+        self._next = self._next_child = self._expiry = 0.0
 
     def configure(self, config: Config | None) -> None:
         self._config, self._expiry = config, 0.0
@@ -74,26 +76,24 @@ class PortWatch:
             self._report([])
 
     async def _run(self, config: Config, theirs: Mapping[str, tuple[str, ...]]) -> None:
-        began, cost = time.process_time(), _MAX_AGE_SECONDS / _THROTTLE_FACTOR
+        began, delay = time.process_time(), _MIN_INTERVAL_SECONDS
         try:
             sockets = read_sockets()
-            inputs, own_cost = (sockets.by_inode.keys(), theirs), time.process_time() - began
-            if inputs == self._inputs and self._found == self.closed and time.monotonic() < self._expiry:
-                cost = own_cost
-                return
-            result = await in_child(partial(_examine, config, sockets, theirs), _TIMEOUT_SECONDS)
-            self._inputs, self._expiry = inputs, time.monotonic() + _MAX_AGE_SECONDS
-            cost = own_cost + result.cpu_seconds
-            self._publish(result.messages)
-            self._report(result.closed)
+            now, inputs = time.monotonic(), (sockets.by_inode.keys(), theirs)
+            delay = max(delay, _LIST_THROTTLE * (time.process_time() - began))
+            if inputs == self._inputs and now < self._expiry:
+                self._report(self._found)
+            elif now >= self._next_child:
+                result = await in_child(partial(_examine, config, sockets, theirs), _TIMEOUT_SECONDS)
+                self._inputs, self._expiry = inputs, now + _MAX_AGE_SECONDS
+                self._next_child = now + _CHILD_THROTTLE * result.cpu_seconds
+                self._publish(result.messages)
+                self._report(result.closed)
         except (OSError, KernelError):  # nothing is known, so nothing is reported
-            self._inputs = None
+            self._inputs, delay = None, _MAX_AGE_SECONDS
             self._report([])
-        except asyncio.CancelledError:
-            cost = 0.0
-            raise
         finally:
-            self._next = time.monotonic() + max(_MIN_INTERVAL_SECONDS, _THROTTLE_FACTOR * cost)
+            self._next = time.monotonic() + delay
 
     def _report(self, found: list[ClosedPort]) -> None:
         before, self._found = set(self._found), found

@@ -80,7 +80,9 @@ def test_virtual_servers() -> None:
         ('case "$3" in\n MASTER) /usr/sbin/haproxy -f /etc/lb ;;\n BACKUP|FAULT) echo no ;;\nesac', True, True),
         ('for one in haproxy web; do systemctl reload "$one"; done', True, True),
         ("/etc/nested", True, True),
-        ("[ $3 = MASTER ] && docker compose up -d", True, False),
+        ("[ $3 = MASTER ] && systemctl start app.target", True, False),
+        ("kill -HUP $(cat /run/lb.pid)", True, True),
+        ("haproxyctl reload", True, True),
         ('STATE=$(activate) ; echo "$STATE"', True, False),
         ('echo "$3: start haproxy; now" > /run/state 2>&1 # systemctl start haproxy', False, False),
         (
