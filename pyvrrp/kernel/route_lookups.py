@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import sys
 from contextlib import closing
-from ipaddress import IPv4Address, IPv6Address, ip_address
+from ipaddress import ip_address
+from typing import Final
 
 from pyvrrp.kernel.netlink import (
     NETLINK_ROUTE,
@@ -16,22 +17,36 @@ from pyvrrp.kernel.route_messages import (
     RTA_DST,
     RTA_GATEWAY,
     RTA_OIF,
+    RTA_SRC,
+    RTA_TABLE,
     RTM_GETROUTE,
     RTM_GETRULE,
     RTMSG,
 )
 from pyvrrp.net import AF_INET, AF_INET6, Address, family
 
+_LOOKUP_TABLE: Final = 0x1000
+"""RTM_F_LOOKUP_TABLE. Without it, the kernel names the main table for each IPv4 route."""
+
 
 def find_route(address: Address) -> tuple[int, Address | None]:
     """The index of the device that leads to an address, and the gateway; None if it is on the link. KernelError."""
+    device, gateway, _ = look_up(address)
+    return device, gateway
+
+
+def look_up(address: Address, source: Address | None = None) -> tuple[int, Address | None, int]:
+    """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
+    length = address.max_prefixlen
+    flags = _LOOKUP_TABLE if address.version == 4 else 0
+    request = RTMSG.pack(family(address), length, 0 if source is None else length, 0, 0, 0, 0, 0, flags)
+    request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        header = RTMSG.pack(family(address), address.max_prefixlen, 0, 0, 0, 0, 0, 0, 0)
-        destination = attribute(RTA_DST, address.packed)
-        (answer, *_) = netlink.get(RTM_GETROUTE, 0, header + destination, f"find the route to {address}")
+        (answer, *_) = netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")
     found = attributes(answer, RTMSG.size)
-    packed, device = found.get(RTA_GATEWAY), int.from_bytes(found.get(RTA_OIF, b""), sys.byteorder)
-    return device, None if packed is None else IPv4Address(packed) if len(packed) == 4 else IPv6Address(packed)
+    device, table = (int.from_bytes(found.get(kind, b""), sys.byteorder) for kind in (RTA_OIF, RTA_TABLE))
+    packed = found.get(RTA_GATEWAY)
+    return device, None if packed is None else ip_address(packed), table
 
 
 def destinations() -> list[tuple[Address, int]]:

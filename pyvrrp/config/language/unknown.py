@@ -7,7 +7,7 @@ import unicodedata
 from collections.abc import Mapping
 from typing import Final
 
-from pyvrrp.config.language.misspellings import did_you_mean, nearest
+from pyvrrp.config.language.misspellings import nearest
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.schema import ROOT, blocks_of, schema
 from pyvrrp.config.language.source import Line
@@ -69,9 +69,10 @@ class UnknownKeywords:
             suggestion = f"delete the {' and the '.join(names)} and use spaces"
             if "\x1b" in invisible:
                 suggestion = "copy the text again, without the colors of the terminal"
+        meant = ""
         if suggestion is None and self.searches < SEARCHES_MAX:
             self.searches += 1
-            suggestion = _suggest(word, path)
+            suggestion, meant = _suggest(word, path)
         return self.problems.add(
             line,
             Severity.NOTICE if word in UNNECESSARY else Severity.ERROR,
@@ -80,6 +81,7 @@ class UnknownKeywords:
             kind=ProblemClass.UNKNOWN_KEYWORD,
             suggestion=suggestion,
             damage=word in MERGE_MARKS or (path == ROOT and not invisible and _is_damage(word)),
+            meant=meant,
         )
 
 
@@ -88,29 +90,30 @@ def _is_damage(word: str) -> bool:
     return re.fullmatch(WORD, word) is None or any(keyword.startswith(word) for keyword in schema()[ROOT])
 
 
-def _suggest(word: str, path: str) -> str | None:
+def _suggest(word: str, path: str) -> tuple[str | None, str]:
+    """What to write instead, and the keyword that was probably meant, if that is another one."""
     known = schema()[path]
     if word in REMOVED:
-        return REMOVED[word]
+        return REMOVED[word], ""
     if (path, word) in MISPLACED:
-        return MISPLACED[path, word]
+        return MISPLACED[path, word], ""
     if SHORTENED.get(word) in known:
-        return f"write `{SHORTENED[word]}`"
+        return f"write `{SHORTENED[word]}`", SHORTENED[word]
     if word.startswith(COMMENTS):
-        return "a comment begins with `#` or `!`"
+        return "a comment begins with `#` or `!`", ""
     if word.startswith(("'", "`")) and word.strip("'`") in known:
-        return "delete the quotes"
+        return "delete the quotes", word.strip("'`")
     before, equals, after = word.partition("=")
     if equals and before in known:
-        return f"write `{before} {after}`"
-    if suggestion := did_you_mean(word, known):
-        return suggestion
+        return f"write `{before} {after}`", before
+    if found := nearest(word, known):
+        return f"did you mean `{found}`?", found
     if place := place_of(word):
-        return f"`{word}` belongs {place}"
+        return f"`{word}` belongs {place}", ""
     if found := nearest(word, {other for table in schema().values() for other in table}):
         block = blocks_of(found)[0].rpartition("/")[2]
-        return f"did you mean `{found}` ({f'in {block}' if block else 'outside of blocks'})?"
-    return None
+        return f"did you mean `{found}` ({f'in {block}' if block else 'outside of blocks'})?", found
+    return None, ""
 
 
 def place_of(word: str) -> str:

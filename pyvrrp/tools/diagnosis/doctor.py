@@ -8,13 +8,14 @@ import shutil
 import sys
 import time
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from ipaddress import ip_address
 from shlex import quote
 from typing import Any, Final, TextIO
 
+from pyvrrp.checkers.ask.answers import Port
 from pyvrrp.config import load
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -36,7 +37,10 @@ from pyvrrp.observe.summary import listed
 from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.tools.diagnosis import load_balancing
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
+from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
+from pyvrrp.tools.diagnosis.client_routes import CLIENT_ROUTE, neighbor_routes
 from pyvrrp.tools.diagnosis.clouds import clouds
 from pyvrrp.tools.diagnosis.compiler_format import UNLIMITED, paint, wrapped
 from pyvrrp.tools.diagnosis.director import (
@@ -52,7 +56,8 @@ from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service,
 from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
-from pyvrrp.tools.diagnosis.local_services import CLIENT_ROUTE, local_services
+from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hear
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
@@ -60,6 +65,7 @@ from pyvrrp.tools.diagnosis.programs import clock, network_services, others, ser
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
+from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.units import SECOND
 
@@ -83,11 +89,18 @@ _COLORS: Final = {PROBLEM: "31", UNCHECKED: "33", NOTICE: "34"}
 
 
 def check_director(
-    path: str, *, listen: float | None, json_output: bool, config_id: str | None, netns: str | None
+    path: str,
+    *,
+    listen: float | None,
+    json_output: bool,
+    config_id: str | None,
+    netns: str | None,
+    ports: Sequence[Port] = (),
 ) -> int:
     """Check this machine against a configuration. Returns the exit status.
 
     `listen`: how long to wait for advertisements, in seconds; None: 2.5 advertisement intervals, at most ten seconds.
+    `ports`: ask these ports of the VIPs, instead of those that are found.
     """
     source = expand_pattern(path, config_id)
     loaded = load(source)
@@ -105,28 +118,50 @@ def check_director(
     place = netns if netns is not None else loaded.config.global_defs.net_namespace
     status, plan = _running(path, place)
 
-    def examine() -> Iterator[ConfigProblem]:
-        case = replace(read_case(path, source, loaded, entered=True), host=gather(), status=status, plan=plan)
-        unread, begin, neighborhood = list(case.host.unread), time.monotonic(), None
-        try:
-            neighborhood = ask(case) if case.instances and listen != 0 else None
-        except KernelError as error:
-            reason = NEEDS_ROOT if os.geteuid() else str(error)
-            unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
-        found = [*diagnose(case, (*DAEMON, *MACHINE, own_rules)), *_of_file(case)]  # meanwhile, the network answers
-        if neighborhood is not None:
-            interval = max(SECOND, *(instance.advert_int for instance in case.instances))
-            wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
-            seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
-            with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
-                heard = hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
-            case.host = replace(case.host, heard=heard)
-        found = [*diagnose(case, NETWORK), *found, *unchecked(unread, f"pyvrrp doctor {quote(path)}")]
-        yield from found
-        if status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
-            yield from unexplained(status)
+    def examine() -> tuple[list[ConfigProblem], Seen]:
+        # The files with sysctls are for the namespace in which the machine boots.
+        host = replace(gather(), saved_sysctls=None if place else Managers().saved_sysctls)
+        case = replace(read_case(path, source, loaded, entered=True), host=host, status=status, plan=plan)
+        return _examine_director(case, listen, ports)
 
-    return _report(examine(), place, goal=_served(loaded.config), successor=successor(status), json_output=json_output)
+    return _report(examine, place, goal=_served(loaded.config), successor=successor(status), json_output=json_output)
+
+
+def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -> tuple[list[ConfigProblem], Seen]:
+    unread, begin, neighborhood = list(case.host.unread), time.monotonic(), None
+    try:
+        neighborhood = ask(case) if case.instances and listen != 0 else None
+    except KernelError as error:
+        reason = NEEDS_ROOT if os.geteuid() else str(error)
+        unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
+    found = with_causes(diagnose(case, DAEMON), stopped_services(case))  # meanwhile, the network answers
+    found += [
+        *diagnose(
+            case,
+            (
+                *MACHINE,
+                own_rules,
+            ),
+        ),
+        *_of_file(case),
+    ]
+    if neighborhood is not None:
+        interval = max(SECOND, *(instance.advert_int for instance in case.instances))
+        wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
+        seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
+        with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
+            heard = hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
+        case.host = replace(case.host, heard=heard)
+    seen = Seen(why_not="--listen 0 skips that")
+    if ports or listen != 0:
+        with _progress("Asking the VIPs …"):
+            seen = ask_vips(case, ports)
+    found = [*diagnose(case, NETWORK), *found]
+    found = [*without_symptoms(failures(case, seen), found), *found]
+    found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
+    if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
+        found += unexplained(case.status)
+    return found, seen
 
 
 def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:
@@ -168,7 +203,9 @@ def running_config(netns: str | None) -> str | None:
 
 def check_real_server(service: Service, *, json_output: bool, netns: str | None = None) -> int:
     """Check whether this machine can answer for the address of a virtual server. Returns the exit status."""
-    return _report(_real_server_findings(service), netns, goal=f"{service}", json_output=json_output)
+    return _report(
+        lambda: (list(_real_server_findings(service)), None), netns, goal=f"{service}", json_output=json_output
+    )
 
 
 def parse_service(text: str, lb_kind: str | None) -> Service:
@@ -198,7 +235,7 @@ def _served(config: Config) -> str:
 
 
 def _report(
-    findings: Iterator[ConfigProblem],
+    examine: Callable[[], tuple[list[ConfigProblem], Seen | None]],
     netns: str | None,
     *,
     goal: str = "",
@@ -208,13 +245,14 @@ def _report(
     """Collect the findings in a network namespace, and print them. Returns the exit status."""
     try:
         with visit(namespace_path(netns)):
+            findings, seen = examine()
             found = list(merged(findings))
             first = in_first_namespace()
     except KernelError as error:
         _complain(f"pyvrrp doctor: {error}")
         return UNUSABLE
     adapted = found if first else [inside(problem, netns) for problem in found]
-    return _print(adapted, goal, successor, json_output=json_output)
+    return _print(adapted, goal, successor, seen, json_output=json_output)
 
 
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
@@ -241,16 +279,18 @@ def _progress(text: str) -> Iterator[None]:
         protect(sys.stderr)
 
 
-def _print(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, *, json_output: bool) -> int:
+def _print(
+    findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, seen: Seen | None, *, json_output: bool
+) -> int:
     order = list(_LABELS.values())
     findings = sorted(findings, key=lambda problem: order.index(_LABELS[problem.severity]))
     status = WRONG if any(_LABELS[problem.severity] != NOTICE for problem in findings) else 0
     if json_output:
-        sys.stdout.write(to_json(findings, status))
+        sys.stdout.write(to_json(findings, status, seen))
         return status
     width, color = _width(sys.stdout), enable_colors(sys.stdout)
     height = None if width is None else shutil.get_terminal_size().lines
-    sys.stdout.write(render(findings, goal, successor, width=width, height=height, color=color))
+    sys.stdout.write(render(findings, goal, successor, width=width, height=height, color=color, seen=seen))
     return status
 
 
@@ -263,7 +303,7 @@ def _width(file: TextIO) -> int | None:
     return shutil.get_terminal_size().columns if file.isatty() else None
 
 
-def to_json(findings: Iterable[ConfigProblem], status: int) -> str:
+def to_json(findings: Iterable[ConfigProblem], status: int, seen: Seen | None = None) -> str:
     rows = [
         {
             "check": problem.check,
@@ -276,7 +316,8 @@ def to_json(findings: Iterable[ConfigProblem], status: int) -> str:
         }
         for problem in findings
     ]
-    return json.dumps({"findings": rows, "status": status}) + "\n"
+    asked = {} if seen is None else {"asked": as_rows(seen.answers), "not_asked": seen.why_not or None}
+    return json.dumps({"findings": rows, "status": status, **asked}) + "\n"
 
 
 def render(
@@ -287,16 +328,18 @@ def render(
     width: int | None = None,
     height: int | None = None,
     color: bool = False,
+    seen: Seen | None = None,
 ) -> str:
     """The findings as text, the answer first. `goal`: what this machine is for, such as virtual addresses. `successor`:
-    who would take them over.
+    who would take them over. `seen`: what they have answered.
 
     The text is a shell script, because people paste it: each line is a `_comment` or a command for this machine.
     Without `width` no line is wrapped; commands never are, so that they can be copied. `height`: lines of the screen.
     Findings that do not fit are only counted, so that the worst stay visible.
     """
     room = UNLIMITED if width is None else width
-    lines = _comment(_answer(findings, goal, successor), room)
+    lines = _comment(_answer(findings, goal, successor, seen), room)
+    lines += (line for text in (describe(seen) if seen else ()) for line in _comment(text, room, indent=4))
     labels = [_LABELS[problem.severity] for problem in findings]
     for number, (label, problem) in enumerate(zip(labels, findings, strict=True)):
         text = f"{problem.message}: {problem.effect}" if problem.effect else problem.message
@@ -333,10 +376,12 @@ def _fix_lines(problem: ConfigProblem, room: int) -> Iterator[str]:
     yield from _comment(f"  {problem.command}", UNLIMITED)
 
 
-def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None) -> str:
-    """Is this machine ready, and would somebody take over?"""
-    answer = _readiness(findings, goal)
-    if successor is not None:
+def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, seen: Seen | None) -> str:
+    """Is this machine ready, and would somebody take over? A takeover is no comfort while clients may not be served."""
+    is_silent = seen is not None and has_failures(seen)
+    answer = _readiness(findings, goal, is_silent=is_silent)
+    is_in_doubt = is_silent or any(_LABELS[found.severity] == PROBLEM for found in findings)
+    if successor is not None and not (successor.address and is_in_doubt):
         answer = f"{answer.removesuffix('.')}{successor.ending}"
     is_ready = all(_LABELS[found.severity] == NOTICE for found in findings)
     if is_ready and any(found.check == CLIENT_ROUTE for found in findings):
@@ -344,11 +389,13 @@ def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor |
     return answer
 
 
-def _readiness(findings: Sequence[ConfigProblem], goal: str) -> str:
+def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool) -> str:
     counts = Counter(_LABELS[problem.severity] for problem in findings)
     number = counts[PROBLEM]
     if number:
         return f"{number} problems must be corrected." if number > 1 else "One problem must be corrected."
+    if is_silent:
+        return "No problem was found here, but a VIP did not answer: test it from a client."
     if counts[UNCHECKED]:
         return "No problem was found, but not everything was checked."
     if any(found.check == "tracker" for found in findings):
@@ -366,8 +413,10 @@ MACHINE: Final[tuple[Examination, ...]] = (
     own_devices,
     firewall,
     local_services,
+    neighbor_routes,
     return_paths,
     load_balancing.forwarding,
+    forwarding_at_boot,
     load_balancing.ipvs,
     load_balancing.kube_proxy,
     routes,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 from typing import TYPE_CHECKING, Final, Literal
@@ -22,6 +22,7 @@ NEEDS_ROOT: Final = "needs root"
 FIREWALL: Final = "the firewall"
 SOCKETS: Final = "the sockets"
 DAEMONS: Final = "the running pyvrrpd"
+MAIN_TABLE: Final = 254
 _OPEN_VSWITCH: Final = "openvswitch"
 _WITH_PORTS: Final = frozenset({"bridge", "bond", "team", _OPEN_VSWITCH})
 """Types of devices that take over the packets of others."""
@@ -59,6 +60,18 @@ class Route:
     device: str
     gateway: Address | None = None
     """None: the address is in a network of the device."""
+    table: int = field(default=MAIN_TABLE, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class SavedSysctl:
+    """A sysctl that is set at boot."""
+
+    pattern: str
+    """Its path below /proc/sys, perhaps with `*`."""
+    value: str | None
+    """None: a script names it."""
+    file: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -206,6 +219,15 @@ class Host:
     unread: tuple[Unread, ...] = ()
     lost_program: Literal["replaced", "missing"] | None = None
     """Under the name keepalived: what has happened to the link that the service starts."""
+    route_from: Callable[[Address, Address], Route | None] = lambda source, address: None
+    """Returns the route of a packet from an address of this machine."""
+    saved_sysctls: Callable[[], Iterable[SavedSysctl]] | None = None
+    """Returns them in the order in which they are set. None: they are not for this network namespace."""
+
+    @property
+    def is_enabled(self) -> bool:
+        """Whether pyvrrpd starts at boot, by a service with any name."""
+        return self.starts_at_boot or any(daemon.starts_at_boot for daemon in self.daemons)
 
     @property
     def own_addresses(self) -> frozenset[Address]:

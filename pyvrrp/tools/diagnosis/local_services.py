@@ -16,15 +16,17 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.summary import listed
+from pyvrrp.observe.ports import program_of
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.client_routes import default_routes
 from pyvrrp.tools.diagnosis.facts import Listener, Process
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Chain, Firewall, Value
 from pyvrrp.tools.diagnosis.openings import UNREADABLE, accept, chain_name, has_unreadable_rules, zone
+from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
 from pyvrrp.tools.diagnosis.tracked_programs import Target, command_text, targets
 
-CLIENT_ROUTE: Final = "client-route"
 _ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953})
 """Ports below 1024 that clients do not use through a VIP."""
 _SERVICE_PORTS: Final = frozenset(
@@ -37,8 +39,7 @@ _FOLLOW_ADDRESSES: Final = frozenset({"named", "ntpd"})
 """Programs that open a socket for each address as soon as the machine gets it."""
 _BINDS: Final = r"(?im)^[^#;\n]*(?:bind|listen|interface|address|virtualhost)[^#\n]*?(?<![\w.]){}(?!\w|\.\d)"
 """A line with an address to listen on, in the configuration of any service."""
-_OUTSIDE: Final = {4: "198.18.0.1", 6: "2001:2::1"}
-"""Stands for a client in another network (RFC 2544, RFC 5180)."""
+_DAEMONS: Final = ("pyvrrp", "keepalived")
 
 
 class LocalService(NamedTuple):
@@ -54,21 +55,39 @@ class LocalService(NamedTuple):
 
 
 def local_services(case: Case) -> Iterator[ConfigProblem]:
-    tracked = [(instance, list(targets(case, instance))) for instance in case.instances]
-    services = list(_find_services(case, tracked))
+    """The services that listen."""
+    services = list(_find_services(case, _targets(case)))
     for service in services:
-        yield from list(_cannot_bind(case, service)) or _wrong_addresses(case, service, services)
+        cannot_bind = list(_cannot_bind(case, service))
+        yield from cannot_bind
+        if not cannot_bind:  # otherwise, that is why it lacks the VIP
+            yield from _wrong_addresses(case, service, services)
         if case.host.firewall is not None:
             yield from _closed_ports(case, case.host.firewall, service)
         yield from _unusable_sockets(case, service)
         yield from _after_a_failure_or_reboot(case, service)
-    served = {instance.name for service in services if service.is_tracked for instance in service.instances}
+        yield from _cannot_bind_after_a_reboot(case, service)
+    served = {instance.name for service in services for instance in service.instances}
+    yield from _on_own_addresses(case, [instance for instance in case.instances if instance.name not in served])
+    yield from default_routes(case, [vip for service in services for vip in service.vips])
+
+
+def stopped_services(case: Case) -> Iterator[ConfigProblem]:
+    """The tracked programs of instances that have no service that listens."""
+    tracked = _targets(case)
+    services = (service for service in _find_services(case, tracked) if service.is_tracked)
+    served = {instance.name for service in services for instance in service.instances}
     for instance, found in tracked:
         for target in (target for target in found if target.name and instance.name not in served):
             service = LocalService(target.name, [], [instance], is_tracked=True)
-            runs = any(map(target.finds, case.host.programs))
-            yield from list(_cannot_bind(case, service)) or ([] if runs else _not_running(case, service))
-    yield from _client_routes(case, [vip for service in services for vip in service.vips])
+            if cannot_bind := list(_cannot_bind(case, service)):
+                yield from cannot_bind
+            elif not any(map(target.finds, case.host.programs)):
+                yield from _not_running(case, service)
+
+
+def _targets(case: Case) -> list[tuple[VrrpInstance, list[Target]]]:
+    return [(instance, list(targets(case, instance))) for instance in case.instances]
 
 
 def _vips(instances: Iterable[VrrpInstance]) -> list[VirtualAddress]:
@@ -187,7 +206,7 @@ def _unusable_sockets(case: Case, service: LocalService) -> Iterator[ConfigProbl
     serving = _accepting(service.sockets, [vip.address for vip in service.vips])
     if serving and all(socket.device and socket.device not in devices for socket in serving):
         message = f"{name} listens on the interface {serving[0].device} only, and the VIP is on {service.vips[0].dev}"
-        hint = f"correct the interface in the configuration of {name}, and reload it"
+        hint = f"correct the interface in the configuration of {name}, and restart it"
         yield finding("service-address", message, "clients of the VIP are refused", "ss -lntup", hint=hint)
     stuck = next((socket for socket in serving if socket.is_stuck), None)
     if stuck is not None:
@@ -200,47 +219,99 @@ def _accepting(sockets: Iterable[Listener], vips: Collection[Address]) -> list[L
     return [socket for socket in sockets if any(map(socket.accepts, vips))]
 
 
+def _not_balanced(case: Case, vips: Iterable[VirtualAddress]) -> Iterator[list[Address]]:
+    """The VIPs without a virtual server: one list for each IP version."""
+    balanced = {key.endpoint.address for s in case.config.virtual_servers for key in s.services() if key.endpoint}
+    addresses = [vip.address for vip in vips if vip.address not in balanced]
+    return filter(None, ([address for address in addresses if address.version == version] for version in (4, 6)))
+
+
+def _lacking(case: Case, sockets: Iterable[Listener], vips: list[Address]) -> list[Listener]:
+    """The sockets on whose port no program listens for these VIPs."""
+    served = {(socket.protocol, socket.port) for socket in _accepting(case.host.listeners, vips)}
+    return [s for s in sockets if (s.protocol, s.port) not in served and not _is_redirected(case, s, vips[0])]
+
+
+def _is_public(socket: Listener) -> bool:
+    return not (socket.address.is_loopback or socket.address.is_link_local)
+
+
 def _wrong_addresses(case: Case, service: LocalService, services: list[LocalService]) -> Iterator[ConfigProblem]:
     """A tracked service that listens on other addresses than the VIPs."""
-    host, name = case.host, service.name
     if not service.is_tracked or _follows_addresses(case, service):
         return
-    balanced = {key.endpoint.address for s in case.config.virtual_servers for key in s.services() if key.endpoint}
-    for version in (4, 6):
-        vips = [vip.address for vip in service.vips if vip.address.version == version and vip.address not in balanced]
-        if not vips or (host.own_addresses.isdisjoint(vips) and _is_started_by_master(case, service)):
+    for vips in _not_balanced(case, service.vips):
+        if case.host.own_addresses.isdisjoint(vips) and _is_started_by_master(case, service):
             continue
-        serving, reachable = _accepting(service.sockets, vips), _accepting(host.listeners, vips)
-        if not serving and any(_accepting(other.sockets, vips) for other in services):
-            continue  # it works behind that one
-        ports = {(socket.protocol, socket.port) for socket in reachable}
-        stray = [
-            s for s in service.sockets if (s.protocol, s.port) not in ports and not _is_redirected(case, s, vips[0])
-        ]
-        public = [socket for socket in stray if not (socket.address.is_loopback or socket.address.is_link_local)]
-        severity = Severity.WARNING
-        if important := [socket for socket in public if _is_for_clients(socket)]:
-            stray = important
-        elif serving:
-            stray, severity = [] if any(map(_is_for_clients, serving)) else public, Severity.NOTICE
-        elif any(map(_is_for_clients, reachable)) or (
-            _is_router(case, version) and not any(map(_is_for_clients, stray))
-        ):
-            severity = Severity.NOTICE  # it may only help the real service
-        if _ADMIN_PORTS.issuperset(socket.port for socket in stray):
-            severity = Severity.NOTICE
-        if stray:
-            message = f"{name} listens on {listed(dict.fromkeys(map(str, stray)))} only, not on the VIP {vips[0]}"
-            anywhere = "0.0.0.0" if version == 4 else "[::]"
-            hint = (
-                f"let {name} listen on {anywhere}:{stray[0].port}, or on the VIP with ip_nonlocal_bind, and reload it"
+        if serving := _accepting(service.sockets, vips):
+            yield from _partly_served(case, service, serving, vips)
+        elif not any(_accepting(other.sockets, vips) for other in services):  # otherwise it works behind that one
+            yield from _not_served(case, service, vips)
+
+
+def _partly_served(
+    case: Case, service: LocalService, serving: list[Listener], vips: list[Address]
+) -> Iterator[ConfigProblem]:
+    """The service accepts clients of a VIP, but not on all its ports, or not for all VIPs."""
+    lacking = [socket for socket in _lacking(case, service.sockets, vips) if _is_public(socket)]
+    if usual := [socket for socket in lacking if _is_for_clients(socket)]:
+        yield _not_on_vip(service.name, usual, vips[0], Severity.WARNING)
+    elif lacking and not any(map(_is_for_clients, serving)):
+        yield _not_on_vip(service.name, lacking, vips[0], Severity.NOTICE)
+    elif unused := [vip for vip in vips if not _accepting(case.host.listeners, [vip])]:
+        message = f"{service.name} listens on {listing(serving, short=True)}, but not on the VIP {unused[0]}"
+        hint = f"if clients use this VIP, add it to the configuration of {service.name}"
+        yield finding("service-address", message, "its clients are refused", "ss -lntup", Severity.NOTICE, hint)
+
+
+def _not_served(case: Case, service: LocalService, vips: list[Address]) -> Iterator[ConfigProblem]:
+    """The service accepts no clients of the VIPs."""
+    lacking = _lacking(case, service.sockets, vips)
+    if usual := [socket for socket in lacking if _is_public(socket) and _is_for_clients(socket)]:
+        yield _not_on_vip(service.name, usual, vips[0], Severity.WARNING)
+    elif lacking:
+        may_be_a_helper = (
+            any(map(_is_for_clients, _accepting(case.host.listeners, vips)))
+            or (_is_router(case, vips[0].version) and not any(map(_is_for_clients, lacking)))
+            or _ADMIN_PORTS.issuperset(socket.port for socket in lacking)
+        )
+        yield _not_on_vip(service.name, lacking, vips[0], Severity.NOTICE if may_be_a_helper else Severity.WARNING)
+
+
+def _on_own_addresses(case: Case, instances: list[VrrpInstance]) -> Iterator[ConfigProblem]:
+    """For instances without a known service: programs on this machine's own address, but not on the VIPs."""
+    host = case.host
+    held = host.addresses_by_device
+    own = {address for instance in instances for address in held.get(instance.interface, ())}
+    own |= {address for vip in _vips(instances) for address in held.get(vip.dev, ())}
+    own -= {vip.address for instance in case.instances for vip in instance.addresses}
+    near = [s for s in host.listeners if _is_public(s) and (s.address in own or s.address.is_unspecified)]
+    for vips in _not_balanced(case, _vips(instances)):
+        lacking = _lacking(case, near, vips)
+        if any(map(_is_for_clients, (*lacking, *_accepting(host.listeners, vips)))):
+            lacking = [socket for socket in lacking if _is_for_clients(socket)]
+        by_name: dict[str, list[Listener]] = {}
+        for socket in (socket for socket in lacking if socket.port not in _ADMIN_PORTS and socket.port < _EPHEMERAL):
+            by_name.setdefault(program_of(socket) or "a program", []).append(socket)
+        for name, sockets in by_name.items():
+            service = LocalService(name, sockets, instances, is_tracked=False)
+            is_gateway = _is_router(case, vips[0].version) and name != "docker-proxy"  # Docker switches forwarding on
+            comes_later = host.own_addresses.isdisjoint(vips) and (
+                _follows_addresses(case, service) or _is_started_by_master(case, service)
             )
-            command = f"ss -lntup 'sport = :{stray[0].port}'"
-            yield finding("service-address", message, "clients of the VIP are refused", command, severity, hint)
-        elif serving and (unused := [vip for vip in vips if not _accepting(reachable, [vip])]):
-            message = f"{name} listens on {listed(dict.fromkeys(map(str, serving)))}, but not on the VIP {unused[0]}"
-            hint = f"if clients use this VIP, add it to the configuration of {name}"
-            yield finding("service-address", message, "its clients are refused", "ss -lntup", Severity.NOTICE, hint)
+            if not (is_gateway or comes_later or name.startswith(_DAEMONS)):
+                yield _not_on_vip(name, sockets, vips[0], Severity.NOTICE)
+
+
+def _not_on_vip(name: str, sockets: list[Listener], vip: Address, severity: Severity) -> ConfigProblem:
+    message, port = f"{name} listens on {listing(sockets, short=True)} only, not on the VIP {vip}", sockets[0].port
+    places = f"the VIP with ip_nonlocal_bind, or on {'0.0.0.0' if vip.version == 4 else '[::]'}:{port}"
+    if any(socket.protocol == "udp" for socket in sockets):  # with all addresses, answers may have another source
+        places = "the VIP, with ip_nonlocal_bind"
+    # PostgreSQL, MySQL and dnsmasq do not open other sockets at a reload.
+    hint = f"{'if clients need it, ' * (severity is Severity.NOTICE)}let {name} listen on {places}, and restart it"
+    command = f"ss -lntup 'sport = :{port}'"
+    return finding("service-address", message, "clients of the VIP are refused", command, severity, hint)
 
 
 def _is_router(case: Case, version: int) -> bool:
@@ -277,7 +348,9 @@ def _closed_ports(case: Case, firewall: Firewall, service: LocalService) -> Iter
         command = " && ".join(dict.fromkeys(commands.values()))
         effect = f"clients do not reach {'the service' if service.name == 'a program' else service.name} there"
         hint = zone(command) if severity is Severity.WARNING else "run this only if clients need the port"
-        yield finding("firewall", f"the firewall drops {listed(commands)} {place}", effect, command, severity, hint)
+        yield finding(
+            "firewall", f"the firewall drops {listing(commands, short=True)} {place}", effect, command, severity, hint
+        )
 
 
 def _dropping(
@@ -303,40 +376,22 @@ def _after_a_failure_or_reboot(case: Case, service: LocalService) -> Iterator[Co
         return
     if not service.is_tracked:
         idle = [i for i in service.instances if not (i.track_script or i.track_process or i.track_unit or i.track_file)]
-        for instance in idle if _owners(service) and not name.startswith(("pyvrrp", "keepalived")) else ():
+        for instance in idle if _owners(service) and not name.startswith(_DAEMONS) else ():
             message, effect = f"{instance.name} does not track {name}", "if it dies, the VIP stays on this director"
             command, hint = edit(case.file, case.line(instance).number), "`pyvrrp explain track_process` shows how"
             yield finding("service-untracked", message, effect, command, Severity.NOTICE, hint)
         return
-    is_enabled = host.starts_at_boot or any(daemon.starts_at_boot for daemon in host.daemons)
     for unit in sorted({owner.unit for owner in _owners(service)} & host.unit_files):
         if unit.replace(".service", ".socket") not in host.boot_units and host.is_disabled(unit):
             message, effect = f"{unit} does not start at the next boot", "this director then cannot take over"
-            severity = Severity.WARNING if is_enabled else Severity.NOTICE
+            severity = Severity.WARNING if host.is_enabled else Severity.NOTICE
             yield finding("service", message, effect, f"systemctl enable {quote(unit)}", severity)
 
 
-def _client_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigProblem]:
-    """The answers need a route. Only the operator knows where the clients are, unless the kernel has dropped some."""
-    host, config = case.host, case.config
-    added = (*config.static_routes, *(route for instance in case.instances for route in instance.virtual_routes))
-    for version, vip in {vip.address.version: vip for vip in reversed(vips)}.items():
-        if any(route.destination.version == version and not route.destination.network.prefixlen for route in added):
-            continue
-        route = host.routes.get(type(vip.address)(_OUTSIDE[version]))
-        is_loop = route is not None and route.gateway in [other.address for other in _vips(case.instances)]
-        if version not in host.default_routes or is_loop:
-            cause = "the default gateway is a VIP" if is_loop else f"there is no default route for IPv{version}"
-            message = f"{cause}, so this director has no route to clients of {vip.address} in other networks"
-            is_sure = vip.address.is_global or (host.drops_unroutable_clients and version not in host.gateways)
-            command = f"ip {'-6 ' * (version == 6)}route replace default via GATEWAY dev {quote(vip.dev)}"
-            hint = "write the router of this network for GATEWAY"
-            severity = Severity.WARNING if is_sure else Severity.NOTICE
-            yield finding(CLIENT_ROUTE, message, "they get no answers from it", command, severity, hint)
-        elif (
-            version == 4 and route is not None and route.device != vip.dev and host.effective("rp_filter", vip.dev) == 1
-        ):
-            message = f"rp_filter drops clients of {vip.address} from other networks"
-            effect = f"they arrive on {vip.dev}, but the default route uses {route.device}"
-            command = set_sysctls((f"net/ipv4/conf/{vip.dev}/rp_filter", 2))
-            yield finding(CLIENT_ROUTE, message, effect, command, Severity.NOTICE)
+def _cannot_bind_after_a_reboot(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+    vips = {vip.address for vip in service.vips}
+    bound = {socket.address.version for socket in service.sockets if socket.address in vips and not socket.free_bind}
+    if bound and not (_is_started_by_master(case, service) or _follows_addresses(case, service)):
+        effect = f"after a reboot, {service.name} cannot bind the VIP, and does not start"
+        for version in sorted(bound):
+            yield from lost_at_boot(case, f"net/ipv{version}/ip_nonlocal_bind", effect, is_sure=service.is_tracked)

@@ -1,9 +1,9 @@
-"""Find out which network devices systemd-networkd and NetworkManager configure, and with which settings."""
+"""Reads what configures the network at boot: systemd-networkd, NetworkManager, and the files with sysctls."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from configparser import ConfigParser, ParsingError
 from contextlib import suppress
 from fnmatch import fnmatchcase
@@ -12,16 +12,29 @@ from typing import Final
 
 from pyvrrp.tools.diagnosis.facts import (
     ManagedDevice,
+    SavedSysctl,
 )
 
 _CONFIGURED: Final = frozenset({"configured", "configuring", "degraded", "pending", "initialized"})
 _DIRECTORIES: Final = ("etc", "run", "usr/local/lib", "usr/lib")
 """Directories in which both programs read settings. A file in an earlier directory replaces those of the same name."""
+_LASTING_DIRECTORIES: Final = ("etc", "usr/local/lib", "usr/lib", "lib")
+_BOOT_SCRIPTS: Final = (
+    *(
+        "etc/rc.local",
+        "etc/rc.d/rc.local",
+        "etc/local.d/*.start",
+        "etc/network/interfaces",
+        "etc/network/interfaces.d/*",
+    ),
+    *("etc/systemd/system/*.service", "etc/systemd/system/*.d/*.conf", "etc/tuned/**/tuned.conf", "proc/cmdline"),
+)
+"""Other files in which people set sysctls."""
 _TRUE: Final = ("yes", "true", "on", "1")
 
 
 class Managers:
-    """Reads the files of both programs below `root`."""
+    """Reads their files below `root`."""
 
     def __init__(self, root: str = "/") -> None:
         self._root = Path(root)
@@ -52,6 +65,22 @@ class Managers:
         managed = ((name, _variables(directory / index).get("managed")) for name, index in self._devices())
         return frozenset(name for name, state in managed if state == "true" and not self._ignores_carrier(name))
 
+    def saved_sysctls(self) -> Iterator[SavedSysctl]:
+        """The sysctls that are set at boot, in this order."""
+        files = self._named("sysctl.d", _LASTING_DIRECTORIES)
+        if not (self._root / "run/systemd/system").is_dir():  # systemd reads it only through a link in sysctl.d
+            files.append("/etc/sysctl.conf")
+        if _variables(self._root / "etc/ufw/ufw.conf").get("ENABLED") == "yes":
+            files.append("/etc/ufw/sysctl.conf")
+        for file in files:
+            for line in read_lines(self._root / file.removeprefix("/")):
+                if found := re.match(r"-?/?(net[./][^\s=]+)\s*=\s*(\S+)", line):
+                    yield SavedSysctl(found[1].replace(".", "/"), found[2], file)
+        for path in (path for pattern in _BOOT_SCRIPTS for path in self._root.glob(pattern)):
+            for line in (line for line in read_lines(path) if not line.startswith("#")):
+                for name in re.findall(r"\bnet[./]ipv[46][./][\w./]+", line):
+                    yield SavedSysctl(name.replace(".", "/"), None, f"/{path.relative_to(self._root)}")
+
     def _ignores_carrier(self, device: str) -> bool:
         """NetworkManager does this without a setting for devices that consist of others."""
         if any((self._root / "sys/class/net" / device / kind).exists() for kind in ("bonding", "bridge")):
@@ -73,10 +102,10 @@ class Managers:
             except OSError:  # it was removed
                 continue
 
-    def _named(self, directory: str) -> list[str]:
+    def _named(self, directory: str, places: Sequence[str] = _DIRECTORIES) -> list[str]:
         """The *.conf files of a directory that exists at several places, in the order of precedence, lowest first."""
         found: dict[str, str] = {}
-        for place in reversed(_DIRECTORIES):
+        for place in reversed(places):
             for path in (self._root / place / directory).glob("*.conf"):
                 found[path.name] = "/" + str(path.relative_to(self._root))
         return [found[key] for key in sorted(found)]

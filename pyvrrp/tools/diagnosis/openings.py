@@ -175,7 +175,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     )
     if version == 4:
         yield membership
-        report = _packet(version, IGMP, **there)
+        report = _packet(version, IGMP, state="new", oifname=instance.interface)  # never from a VMAC device
         yield replace(membership, what="IGMP reports of this machine", direction="output", packet=report)
         return
     mld = _packet(version, ICMPV6, type=MLD_QUERY, state="untracked", **here)

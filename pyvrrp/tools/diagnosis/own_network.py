@@ -105,18 +105,19 @@ def read_network() -> Host:
         devices=devices,
         sysctls=Asked(_sysctl),
         routes=_Routes(),
+        route_from=lambda source, address: find_route(address, source),
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
 
 
-def find_route(address: Address) -> Route | None:
+def find_route(address: Address, source: Address | None = None) -> Route | None:
     """The route from this machine to an address; None if there is none."""
     from pyvrrp.kernel import route_lookups
 
     try:
-        device, gateway = route_lookups.find_route(address)
-        return Route(device=if_indextoname(device), gateway=gateway)
+        device, gateway, table = route_lookups.look_up(address, source)
+        return Route(device=if_indextoname(device), gateway=gateway, table=table)
     except (KernelError, OSError):
         return None
 

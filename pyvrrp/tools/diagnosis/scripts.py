@@ -13,7 +13,7 @@ from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succ
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.observe.script_texts import SHELLS, texts_of, without_comments
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.statuses import never_ends, why_it_says_nothing
+from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, why_it_says_nothing
 
 _NAME: Final = r"(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
 _BY_NAME: Final = {
@@ -109,8 +109,11 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
         if found is not None:
             reason, fix = found
             message = f"{use.user}: {'this command cannot fail: ' if always else ''}{reason}"
+            is_minor = not always and (sends_a_request(text) or sends_a_request(content))
             effect = "the check succeeds even if the service is down"
-            yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
+            if is_minor:
+                effect = "the check notices a service that is down, but not one that answers with errors"
+            yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
         elif (problem := _finds_own_file(use, case.programs.read)) is not None:
             yield problem
 

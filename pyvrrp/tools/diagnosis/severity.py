@@ -43,6 +43,5 @@ def is_minor(problem: ConfigProblem) -> bool:
     if problem.kind is ProblemClass.UNKNOWN_KEYWORD and not problem.damage:
         if problem.suggestion is None:  # it resembles no keyword
             return re.fullmatch(r"[a-z_]+", keyword) is not None and "{" not in problem.span.text
-        meant = re.search(r"`(\w+)", problem.suggestion)
-        keyword = keyword if meant is None else meant[1]
+        keyword = problem.meant or keyword
     return not problem.damage and any(re.fullmatch(pattern, keyword) for pattern in _MINOR_KEYWORDS)

@@ -86,6 +86,15 @@ def why_it_says_nothing(script: str) -> tuple[str, str] | None:
 
 
 @cache
+def sends_a_request(script: str) -> bool:
+    """Whether a command or a shell script asks a web server. That fails without one, whatever the page is."""
+    try:
+        return any(re.match(r"(?:curl|wget) ", command.text) for command in _commands(script))
+    except ValueError:
+        return False
+
+
+@cache
 def never_ends(script: str) -> bool:
     """Whether a command or a shell script waits for a `ping` that never exits."""
     try:

@@ -431,3 +431,13 @@ def test_a_rule_that_is_not_understood_is_mentioned() -> None:
     case = Case("k.conf", load(source(web())), Host(firewall=ruleset([match(meta("cpu"), 7), ACCEPT])))
     (found,) = judge(case)
     assert (found.severity, "does not understand" in found.message) == (Severity.NOTICE, True)
+
+
+def test_the_daemon_drops_igmp_reports_of_its_vmac_device_on_purpose() -> None:
+    def messages(device: str) -> list[str]:
+        rules = read_iptables(f"*filter\n:OUTPUT ACCEPT [0:0]\n-A OUTPUT -o {device} -p igmp -j DROP\nCOMMIT\n", "ip")
+        case = Case("k.conf", load(source(web(more="use_vmac"))), Host(firewall=Firewall(tuple(rules))))
+        return [problem.message.partition(" (")[0] for problem in judge(case)]
+
+    assert messages("vrrp.60") == []
+    assert messages("eth0") == ["the firewall drops IGMP reports of this machine"]

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import socket
+import subprocess
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -13,12 +15,14 @@ import pytest
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.listeners import read_listeners
 from pyvrrp.tools.diagnosis.doctor import render
-from pyvrrp.tools.diagnosis.facts import Listener, Process, Route
+from pyvrrp.tools.diagnosis.facts import Listener, Process, Route, SavedSysctl
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
-from pyvrrp.tools.diagnosis.local_services import local_services
+from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.managers import Managers
+from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from tests.unit.cli.examined import examine
-from tests.unit.cli.test_doctor import ETH0, HOST, web
+from tests.unit.cli.test_doctor import ETH0, HOST, pool, web
 
 HAPROXY = Process(name="haproxy", pid=7, unit="haproxy.service", command="/usr/sbin/haproxy\0-f\0/etc/lb.cfg\0")
 OTHER = Process(name="exporter", pid=8, command="exporter\0")
@@ -48,7 +52,7 @@ def found(conf: str, *sockets: Listener | str, script: str = "", **facts: Any) -
     listeners = tuple(listener(item) if isinstance(item, str) else item for item in sockets)
     programs = tuple({owner for item in listeners for owner in item.owners})
     host = replace(HOST, listeners=listeners, programs=programs, **facts)
-    problems = examine(conf, host, (local_services,), {"/check": script}.get)
+    problems = examine(conf, host, (local_services, stopped_services), {"/check": script}.get)
     return [problem.check + "?" * (problem.severity is Severity.NOTICE) for problem in problems]
 
 
@@ -157,6 +161,105 @@ def test_a_service_that_is_missing_after_a_reboot_or_not_tracked() -> None:
     assert found(TRACKED, "0.0.0.0:80", **units) == []
     assert found(TRACKED, "0.0.0.0:80", is_disabled=lambda unit: True, **units) == ["service"]
     assert found(web(), "192.0.2.10:80") == ["service-untracked?"]
+
+
+def test_answers_that_the_firewall_drops() -> None:
+    rules = "*filter\n:OUTPUT DROP [0:0]\n%s\nCOMMIT\n"
+    dropping = Firewall(tuple(read_iptables(rules % "", "ip")))
+    host = replace(HOST, listeners=(listener("0.0.0.0:80"),), firewall=dropping)
+    (problem,) = examine(TRACKED, host, (local_services,))
+    assert problem.message.startswith("the firewall drops the answers from TCP port 80 of 192.0.2.10")
+    repaired = Firewall(tuple(read_iptables(rules % problem.command.replace("iptables -I", "-A"), "ip")))
+    assert found(TRACKED, "0.0.0.0:80", firewall=repaired) == []
+
+
+@pytest.mark.parametrize(("mode", "expected"), [(0, []), (1, ["client-route?"]), (2, [])])
+def test_rp_filter_and_a_default_route_on_another_interface(mode: int, expected: list[str]) -> None:
+    routes = {ip_address("198.18.0.1"): Route(device="eth1", gateway=ip_address("10.0.0.254"))}
+    assert found(TRACKED, "0.0.0.0:80", routes=routes, sysctls={"net/ipv4/conf/eth0/rp_filter": mode}) == expected
+
+
+def test_a_default_route_of_a_vpn() -> None:
+    routes = {ip_address("198.18.0.1"): Route(device="wg0", table=51820)}
+    assert found(TRACKED, "0.0.0.0:80", routes=routes) == ["neighbor-route?"]
+    assert found(TRACKED, "0.0.0.0:80", routes=routes, route_from=lambda *_: Route(device="eth0")) == []
+
+
+def test_a_database_needs_a_restart_for_another_address() -> None:
+    postgres = Process(name="postgres", pid=9, command="postgres\0")
+    host = replace(HOST, listeners=(listener("127.0.0.1:5432", postgres),), programs=(postgres,))
+    (problem,) = examine(by_script("/bin/pidof postgres"), host, (local_services,))
+    assert str(problem.suggestion).endswith("0.0.0.0:5432, and restart it")
+
+
+@pytest.mark.parametrize(
+    ("conf", "sockets", "facts", "is_named"),
+    [
+        (web(), [listener("192.0.2.1:53", protocol="udp")], {}, True),
+        (web(), ["192.0.2.1:53", listener("0.0.0.0:80", OTHER)], {}, True),
+        (web(), ["192.0.2.1:8081", listener("0.0.0.0:22", OTHER)], {}, True),
+        (web("fd00::10/64", "version 3"), ["0.0.0.0:443"], {}, True),
+        (web(), ["192.0.2.1:9100", listener("0.0.0.0:80", OTHER)], {}, False),
+        (web(), ["192.0.2.1:22", "127.0.0.1:25", "10.0.0.1:443"], {}, False),
+        (web(), ["192.0.2.1:53"], {"sysctls": {"net/ipv4/conf/all/forwarding": 1}}, False),
+        (web(), [listener("192.0.2.1:53", Process(name="named", pid=9))], {}, False),
+        (web(more='notify_master "/bin/systemctl restart haproxy"'), ["192.0.2.1:80"], {}, False),
+        (web() + pool(), ["192.0.2.1:443"], {}, False),
+    ],
+)
+def test_an_untracked_program_on_the_own_address(
+    conf: str, sockets: list[Listener | str], facts: dict[str, Any], *, is_named: bool
+) -> None:
+    assert found(conf, *sockets, **facts) == ["service-address?"] * is_named
+
+
+BIND = "net.ipv4.ip_nonlocal_bind"
+
+
+@pytest.mark.parametrize(
+    ("files", "message"),
+    [
+        ({}, "no file sets it at boot"),
+        ({"etc/sysctl.d/a.conf": f"# {BIND}=1", "etc/sysctl.d/b": f"{BIND}=1"}, "no file"),
+        ({"run/sysctl.d/a.conf": f"{BIND}=1", "etc/sysctl.d/b.conf": "net.ipv6.ip_nonlocal_bind=1"}, "no file"),
+        ({"etc/sysctl.conf": f"{BIND}=1", "run/systemd/system/x": ""}, "no file"),
+        ({"usr/lib/sysctl.d/a.conf": f"{BIND}=1", "etc/sysctl.d/a.conf": ""}, "no file"),
+        (
+            {"etc/sysctl.d/60-a.conf": f"{BIND}=1", "usr/lib/sysctl.d/99-b.conf": f"{BIND} = 0"},
+            "99-b.conf sets it to 0",
+        ),
+        ({"etc/sysctl.d/60-pyvrrp.conf": f"{BIND} = 0\n{BIND} = 1"}, None),
+        ({"etc/sysctl.conf": "-net/ipv4/ip_nonlocal_bind=1"}, None),
+        ({"etc/sysctl.d/a.conf": "net.*.ip_nonlocal_bind=1"}, None),
+        ({"etc/rc.local": "echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind"}, None),
+        ({"etc/systemd/system/haproxy.service.d/a.conf": f"ExecStartPre=sysctl -w {BIND}=1"}, None),
+    ],
+)
+def test_a_setting_that_a_reboot_loses(files: dict[str, str], message: str | None, tmp_path: Path) -> None:
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    facts = {"sysctls": {"net/ipv4/ip_nonlocal_bind": 1}, "saved_sysctls": Managers(str(tmp_path)).saved_sysctls}
+    host = replace(HOST, listeners=(listener("192.0.2.10:80"),), starts_at_boot=True, **facts)
+    problems = examine(TRACKED, host, (local_services,))
+    assert [(p.severity, message in p.message) for p in problems if message] == [(Severity.WARNING, True)] * bool(
+        message
+    )
+    assert len(problems) == bool(message)
+    assert found(TRACKED, "0.0.0.0:80", **facts) == []
+    if not files:
+        (tmp_path / "etc/sysctl.d").mkdir(parents=True)
+        subprocess.run(["sh", "-c", problems[0].command.replace(" /etc", f" {tmp_path}/etc")], check=True)
+        assert examine(TRACKED, host, (local_services,)) == ()
+
+
+def test_other_settings_that_a_reboot_loses() -> None:
+    conf, facts = by_script("/bin/pidof haproxy", "fd00::10/64", "version 3"), {"saved_sysctls": tuple}
+    assert found(conf, "fd00::10:80", sysctls={"net/ipv6/ip_nonlocal_bind": 1}, **facts) == ["sysctl-not-saved?"]
+    host = replace(HOST, sysctls={"net/ipv4/conf/all/forwarding": 1}, **facts)
+    assert [problem.check for problem in examine(pool(), host, (forwarding_at_boot,))] == ["sysctl-not-saved"]
+    host = replace(host, saved_sysctls=lambda: [SavedSysctl("net/ipv4/ip_forward", "1", "/etc/sysctl.conf")])
+    assert examine(pool(), host, (forwarding_at_boot,)) == ()
 
 
 def test_real_sockets() -> None:

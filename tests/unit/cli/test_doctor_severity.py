@@ -9,11 +9,12 @@ from ipaddress import ip_address, ip_interface
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel import ipvs
+from pyvrrp.kernel import ipvs_clients
 from pyvrrp.terminal import protect, unprotect
-from pyvrrp.tools.diagnosis import addresses, doctor
+from pyvrrp.tools.diagnosis import addresses, doctor, severity
 from pyvrrp.tools.diagnosis.answers import judge_return_path
 from pyvrrp.tools.diagnosis.facts import Route
+from pyvrrp.tools.diagnosis.scripts import useless_scripts
 from tests.unit.cli.examined import case_of, examine
 from tests.unit.cli.test_doctor import ETH0, ETH1, HOST, pool, web
 
@@ -91,14 +92,35 @@ def test_each_link_can_have_the_same_link_local_address(address: str, device: st
 
 @pytest.mark.parametrize("state", ["SYN_RECV", "ESTABLISHED"])
 def test_the_gateway_of_a_nat_server_in_the_directors_network(state: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "C0000215", "0050", state]
-    monkeypatch.setattr(ipvs, "_connection_rows", lambda: [row] * 3)
+    row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "C0000215", "0050", state, "50"]
+    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: [row] * 3)
     master = replace(ETH0, addresses=(*ETH0.addresses, ip_interface("192.0.2.10/24")))
     host = replace(HOST, devices={"eth0": master}, routes={ip_address("192.0.2.21"): Route(device="eth0")})
     case = case_of(web() + pool(server="192.0.2.21"), host)
     commands = [found.command for found in judge_return_path(case)]
     assert commands == ["ip route replace default via 192.0.2.10"] * (state == "SYN_RECV")
     assert {found.severity for found in doctor._of_file(case)} == {Severity.NOTICE}
+
+
+@pytest.mark.parametrize(
+    ("command", "is_minor"),
+    [
+        ("/usr/bin/curl http://localhost/health", True),
+        ("/bin/sh -c 'wget -qO- http://localhost/ | grep -q healthy'", True),
+        ("/bin/sh -c 'curl http://localhost/ || true'", False),
+        ("/usr/bin/docker inspect web", False),
+    ],
+)
+def test_a_check_that_notices_only_a_dead_service_is_a_notice(command: str, *, is_minor: bool) -> None:
+    conf = f'vrrp_script chk {{\nscript "{command}"\n}}\n' + web(more=TRACK % "chk")
+    (found,) = examine(conf, HOST, (useless_scripts,))
+    assert found.minor is is_minor
+
+
+@pytest.mark.parametrize(("word", "is_minor"), [("advert_itn 1", True), ("advert_int=1", True), ("interfcae a", False)])
+def test_a_misspelled_keyword_counts_as_the_meant_one(word: str, *, is_minor: bool) -> None:
+    (problem,) = case_of(web(more=word)).loaded.problems
+    assert severity.is_minor(replace(problem, suggestion="other words")) is is_minor
 
 
 def test_the_progress_line_is_erased(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

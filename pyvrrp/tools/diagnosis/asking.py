@@ -1,0 +1,292 @@
+"""Asks the VIPs as a client does, and says what came back. Other examinations explain the causes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Any, Final
+
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.vips import ask
+from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.net import Address
+from pyvrrp.observe.others import master_timeout
+from pyvrrp.observe.ports import find_ports, program_of
+from pyvrrp.observe.vips import VipMaker
+from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Listener
+from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
+
+REFUSED: Final = "port-refused"
+SILENT: Final = "port-silent"
+"""The checks for ports that do not answer."""
+_FAILURES: Final = (Result.REFUSED, Result.OTHER_ADDRESS, Result.SILENT)
+_MAX_LINES: Final = 4
+"""Of the lines about VIPs. The JSON has all."""
+_MAX_PORTS: Final = 8
+"""Of the ports with the same result that such a line names."""
+_DNS_SOURCES: Final = {"unbound": "or write `interface-automatic: yes`"}
+
+
+@dataclass(frozen=True, slots=True)
+class Seen:
+    answers: tuple[VipAnswer, ...] = ()
+    why_not: str = ""
+    """Why nothing was asked."""
+
+
+def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
+    """Ask the VIPs that a master has. `named`: ask these ports instead, also if no master is known."""
+    maker = VipMaker(case.config)
+    ports = {} if named else find_ports(case.written or case.config, case.host.listeners, case.programs.read)
+    held, vips = {name: set(own) for name, own in case.host.addresses_by_device.items()}, list[Vip]()
+    states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
+    for instance in case.instances:
+        here = {vip.address for vip in instance.addresses if vip.address in held.get(vip.dev, ())}
+        is_here = bool(here) and states.get(instance.name, "MASTER") == "MASTER"
+        if named:
+            found = maker.named(instance, named, is_here=is_here)
+        else:
+            found = maker.found(instance, ports.get(instance.name, ()), is_here=is_here)
+        taken = here if is_here else _addresses_of_master(case, instance)
+        vips += (vip for vip in found if (vip.address.ip in taken or (named and not taken)) and _has_link(case, vip))
+    if not vips:
+        return Seen(why_not="no director is known to have a VIP" if case.instances else "there is no vrrp_instance")
+    try:
+        return Seen(tuple(ask(vips, virtual=maker.virtual)))
+    except KernelError as error:
+        return Seen(why_not=str(error))
+
+
+def _has_link(case: Case, vip: Vip) -> bool:
+    """Other examinations report a device without link."""
+    devices = (case.host.devices.get(name) for name in (vip.device, vip.interface))
+    return vip.is_here or all(device is None or device.carrier or device.kind == "macvlan" for device in devices)
+
+
+def _master(case: Case, instance: VrrpInstance) -> str | None:
+    """The address of another director that is master now."""
+    own = {vip.address for vip in instance.virtual_ipaddress}
+    for source, sender in case.host.heard.senders.get(instance.name, {}).items():
+        if not (own and sender.addresses) or not own.isdisjoint(sender.addresses):  # not another cluster
+            return str(source)
+    if case.status is None or case.host.heard.has_listened:
+        return None
+    for backup in case.status.instances:
+        if backup.name == instance.name and backup.state == "BACKUP" and backup.last_advert is not None:
+            is_recent = case.status.taken - backup.last_advert <= master_timeout(backup.master_advert_int)
+            return backup.master_address if is_recent else None
+    return None
+
+
+def _addresses_of_master(case: Case, instance: VrrpInstance) -> set[Address]:
+    """The VIPs that another director has. One that it does not advertise is a difference of the configurations."""
+    if _master(case, instance) is None:
+        return set()
+    senders = case.host.heard.senders.get(instance.name, {}).values()
+    advertised = {address for sender in senders for address in sender.addresses}
+    lacking = {vip.address for vip in instance.virtual_ipaddress} - advertised if advertised else set()
+    return {vip.address for vip in instance.addresses} - lacking
+
+
+# ---- What is wrong.
+
+
+def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
+    """One finding for all ports that fail in the same way."""
+    instances = {vip.address: instance for instance in case.instances for vip in instance.addresses}
+    masters = {instance.name: _master(case, instance) or "the master" for instance in case.instances}
+    groups: dict[tuple[object, ...], tuple[VipAnswer, PortAnswer | None, str, list[str]]] = {}
+    for answer in seen.answers:
+        address = answer.vip.address.ip
+        if not (answer.is_unreachable or any(port.result in _FAILURES for port in answer.ports)):
+            continue
+        master = "" if answer.vip.is_here else masters[instances[address].name]
+        if answer.is_unreachable:
+            key = (answer.device, master, _must_answer_arp(case, instances[address], answer))
+            groups.setdefault(key, (answer, None, master, []))[-1].append(str(address))
+            continue
+        for port in (port for port in answer.ports if port.result in _FAILURES):
+            names = groups.setdefault((port.result, port.sender, master), (answer, port, master, []))[-1]
+            names.append(f"{port.port} of {address}")
+    for answer, failed, master, names in groups.values():
+        what = listing(names, short=True)
+        if failed is None:
+            yield _unreachable(answer, what, master, _must_answer_arp(case, instances[answer.vip.address.ip], answer))
+        elif failed.result is Result.OTHER_ADDRESS:
+            yield _wrong_source(case, answer, failed, what, master)
+        elif master:
+            yield _fails_there(answer, failed, what, master)
+        else:
+            yield _fails_here(case, answer, failed, what)
+
+
+def _must_answer_arp(case: Case, instance: VrrpInstance, answer: VipAnswer) -> bool:
+    """Whether the master is a neighbor on this device. Otherwise a cloud or a provider may route the VIP to it."""
+    device, address = case.host.devices.get(answer.device), answer.vip.address.ip
+    if instance.cloud is not None or device is None:
+        return False
+    if not instance.unicast_peer and answer.device == instance.interface:
+        return True
+    return any(near in own.network for own in device.addresses for near in (address, *instance.unicast_peer))
+
+
+def _unreachable(answer: VipAnswer, what: str, master: str, is_sure: bool) -> ConfigProblem:
+    message = f"nobody answers {_neighbor_protocol(answer)} for {what} on {answer.device}"
+    effect = "clients in this network cannot reach it"
+    hint = "if the master has the address, a switch or hypervisor drops its packets: allow the VIP for both directors"
+    hint += " (OpenStack: allowed address pairs; Proxmox: ipfilter; with use_vmac, the virtual MAC address too)"
+    if not is_sure:
+        hint = "this is right if a router or a cloud delivers the VIP to the master. Test it from a client"
+    severity = Severity.WARNING if is_sure else Severity.NOTICE
+    return finding("vip-unreachable", message, effect, "pyvrrp doctor", severity, hint, machine=master)
+
+
+def _neighbor_protocol(answer: VipAnswer) -> str:
+    return "ARP" if answer.vip.address.version == 4 else "neighbor discovery"
+
+
+def _listener(case: Case, answer: VipAnswer, port: Port) -> Listener | None:
+    """The socket of this machine for the port. A backup probably runs the same program as the master."""
+    same = (one for one in case.host.listeners if (one.port, one.protocol) == (port.number, port.protocol))
+    return next((one for one in same if one.accepts(answer.vip.address.ip)), None)
+
+
+def _program(case: Case, answer: VipAnswer, port: Port) -> str:
+    listener = _listener(case, answer, port)
+    return (listener and program_of(listener)) or "the service"
+
+
+def _sockets(port: Port) -> str:
+    return f"ss -lntup 'sport = :{port.number}'"
+
+
+def _wrong_source(case: Case, answer: VipAnswer, failed: PortAnswer, what: str, master: str) -> ConfigProblem:
+    name = _program(case, answer, failed.port)
+    hint = f"{name} listens on all addresses, so the kernel chooses the source. On both directors, let it listen on"
+    hint += f" the VIP, with ip_nonlocal_bind{', ' * (name in _DNS_SOURCES)}{_DNS_SOURCES.get(name, '')}"
+    command = _sockets(failed.port)
+    if failed.port.is_virtual_server:
+        hint, command = "the real server must answer from the VIP, or through the master with NAT", "pyvrrp doctor"
+    message = f"the answer of {what} comes from {failed.sender}"
+    return finding("answer-source", message, "clients drop it", command, hint=hint, machine=master)
+
+
+def _fails_there(answer: VipAnswer, failed: PortAnswer, what: str, master: str) -> ConfigProblem:
+    """Only the master can find the cause."""
+    command, asker = f"pyvrrp doctor --port {failed.port}", f"this machine ({answer.source})"
+    if failed.result is Result.REFUSED:
+        message = f"the master refuses {asker} on {what}"
+        hint = (
+            "nothing listens there, or its firewall rejects the port. If clients do not use it, name others with --port"
+        )
+        return finding(REFUSED, message, "clients are refused", command, hint=hint, machine=master)
+    message, effect = f"{asker} gets no answer from {what}", "clients may get none either"
+    hint = "this is right if the firewall of the master opens the port to some clients only"
+    return finding(SILENT, message, effect, command, Severity.NOTICE, hint, machine=master)
+
+
+def _fails_here(case: Case, answer: VipAnswer, failed: PortAnswer, what: str) -> ConfigProblem:
+    name, device = _program(case, answer, failed.port), answer.vip.device
+    has_socket = _listener(case, answer, failed.port) is not None
+    check, verb = (REFUSED, "refuses requests") if failed.result is Result.REFUSED else (SILENT, "does not answer")
+    message, command = f"{name} {verb} on {what}", _sockets(failed.port)
+    if has_socket and _firewall_drops_own_request(case, answer, failed.port):
+        hint = "the firewall does not let this machine ask itself: run pyvrrp doctor on the backup"
+        return finding(check, message, "clients may get no answer either", command, Severity.NOTICE, hint)
+    hint = "no program listens there: start the service, or add the VIP to its addresses"
+    if has_socket:
+        hint = f"it listens, but hangs, or ignores requests that arrive on {device}"
+    if name in ("dnsmasq", "pihole-FTL"):
+        hint += f". If its configuration has `interface=`, add `interface={device}` on both directors, and restart it"
+    return finding(check, message, "clients are not served", command, hint=hint)
+
+
+def _firewall_drops_own_request(case: Case, answer: VipAnswer, port: Port) -> bool:
+    """A firewall may keep this machine's own address out, and admit clients. True if its rules are unknown."""
+    rules, address = case.host.firewall, answer.vip.address.ip
+    packet: dict[str, Value] = {"family": f"ipv{address.version}", "protocol": PROTOCOLS[port.protocol], "state": "new"}
+    packet |= {"saddr": answer.source or address, "daddr": address, "dport": port.number}
+    ways = (("output", "oifname"), ("input", "iifname"))
+    return rules is None or any(rules.dropped_by(way, {**packet, key: "lo"}, everybody=True) for way, key in ways)
+
+
+# ---- What was seen.
+
+
+def describe(seen: Seen) -> Iterator[str]:
+    """Sentences about each VIP, the worst first. VIPs with the same results share one."""
+    if not seen.answers:
+        yield f"Nothing was asked: {seen.why_not}."
+        return
+    groups: dict[str, list[Address]] = {}
+    for answer in sorted(seen.answers, key=lambda answer: (not _has_failed(answer), not answer.ports)):
+        if results := "; ".join(_results(answer)):
+            place = "the master itself" if answer.vip.is_here else f"{answer.source or 'here'} on {answer.device}"
+            groups.setdefault(f"asked from {place}: {results}", []).append(answer.vip.address.ip)
+    lines = [f"{listing(addresses, short=True)}, {text}." for text, addresses in groups.items()]
+    yield from lines[:_MAX_LINES]
+    if lines[_MAX_LINES:]:
+        yield "--json has the results of the other VIPs."
+    without = (answer.vip.address.ip for answer in seen.answers if not answer.ports)
+    if shown := [address for address in without if not address.is_link_local]:
+        yield f"No port of {listing(shown, short=True)} was asked: no service is known. To name one, use --port."
+    if any(answer.vip.is_here and answer.ports for answer in seen.answers):
+        yield "To test the firewall and the network too, run pyvrrp doctor on the backup."
+
+
+def _has_failed(answer: VipAnswer) -> bool:
+    return answer.is_unreachable or any(port.result in _FAILURES for port in answer.ports)
+
+
+def has_failures(seen: Seen) -> bool:
+    return any(map(_has_failed, seen.answers))
+
+
+def _results(answer: VipAnswer) -> Iterator[str]:
+    if answer.is_unreachable:
+        yield f"nobody answers {_neighbor_protocol(answer)}"
+        return
+    if answer.macs and not any(port.result is Result.ANSWERED for port in answer.ports):
+        yield f"{_neighbor_protocol(answer)} is answered"
+    groups: dict[str, list[PortAnswer]] = {}
+    for port in answer.ports:
+        groups.setdefault(port.text, []).append(port)
+    for first, *others in groups.values():
+        ports = [port.port for port in (first, *others)]
+        names = listing(ports[:_MAX_PORTS], len(ports[_MAX_PORTS:])) if first.port.number else "its ports"
+        s, does, are = ("", "do", "are") if others else ("s", "does", "is")
+        yield {
+            Result.ANSWERED: f"{names} answer{s}",
+            Result.REFUSED: f"{names} {are} refused",
+            Result.OTHER_ADDRESS: f"{names} answer{s} from {first.sender}",
+            Result.SILENT: f"{names} {does} not answer",
+            Result.NOT_ASKED: f"{names} cannot be asked",
+        }[first.result] + f" ({first.detail})" * bool(first.detail)
+
+
+def as_rows(answers: Iterable[VipAnswer]) -> list[dict[str, Any]]:
+    """For the JSON."""
+    return [
+        {
+            "address": str(answer.vip.address.ip),
+            "is_master": answer.vip.is_here,
+            "source": answer.source and str(answer.source),
+            "interface": answer.device,
+            "mac_addresses": answer.macs,
+            "ports": [
+                {
+                    "port": port.port.number,
+                    "protocol": port.port.protocol,
+                    "result": port.result.value,
+                    "detail": port.detail or None,
+                    "sender": port.sender and str(port.sender),
+                }
+                for port in answer.ports
+            ],
+        }
+        for answer in answers
+    ]

@@ -1,0 +1,44 @@
+"""Finds sysctls that are on now, but that nothing sets at the next boot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+from shlex import quote
+from typing import Final
+
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.real_server import Forwarding
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.finding import SYSCTL_FILE, edit, finding
+
+_OTHER_NAMES: Final = {"net/ipv4/conf/all/forwarding": "net/ipv4/ip_forward"}
+
+
+def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Iterator[ConfigProblem]:
+    """`setting`: a path below /proc/sys. `is_sure`: clients depend on it, and no other program is known to set it.
+
+    If pyvrrpd does not start at boot either, something else may prepare this machine, as in a container.
+    """
+    host = case.host
+    if host.saved_sysctls is None or not host.sysctls.get(setting):
+        return
+    names, name = (setting, _OTHER_NAMES.get(setting, setting)), setting.replace("/", ".")
+    saved = [one for one in host.saved_sysctls() if any(fnmatchcase(path, one.pattern) for path in names)]
+    severity = Severity.WARNING if is_sure and host.is_enabled else Severity.NOTICE
+    if not saved:
+        command = f"echo {quote(f'{name}=1')} >> {SYSCTL_FILE}"
+        message = f"{name} is 1 now, but no file sets it at boot"
+        yield finding("sysctl-not-saved", message, effect, command, severity, "run this on both directors")
+    elif saved[-1].value == "0":
+        message = f"{name} is 1 now, but {saved[-1].file} sets it to 0 at boot"
+        yield finding("sysctl-not-saved", message, effect, edit(saved[-1].file), severity, "write 1 there")
+
+
+def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
+    """Only a notice, because Docker, firewalld and network managers switch forwarding on, too."""
+    versions = {real.endpoint.address.version for real in case.real_servers if real.forwarding is Forwarding.NAT}
+    versions |= {4 for instance in case.instances if instance.options and instance.options.dhcp_address}
+    for version in sorted(versions):
+        effect = "after a reboot, this machine forwards nothing, unless another program sets it"
+        yield from lost_at_boot(case, f"net/ipv{version}/conf/all/forwarding", effect, is_sure=False)
