@@ -283,8 +283,8 @@ class Client:
         grant = self.grant
         if self._state in (State.RENEWING, State.REBINDING) and grant is not None:
             end = grant.at + grant.lease.rebinding if self._state is State.RENEWING else grant.end
-            least = min(_RENEW_RETRY_SECONDS, _RENEW_RETRY_FRACTION * (end - self._began))
-            return min(end, now + (least if self._state is State.REBINDING else max(least, (end - now) / 2)))
+            minimum = min(_RENEW_RETRY_SECONDS, _RENEW_RETRY_FRACTION * (end - self._began))
+            return min(end, now + (minimum if self._state is State.REBINDING else max(minimum, (end - now) / 2)))
         if grant is None:
             return now + self._wait()
         return min(grant.end, now + min(self._wait(), max(_START_DELAY_SECONDS, (grant.end - now) / 2)))

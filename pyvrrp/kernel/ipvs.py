@@ -190,8 +190,8 @@ class LinuxIpvs:
         """Kernels before 5.2 accept each type of tunnel, and use ipip."""
         if self._has_tunnel_types:
             return []
-        changes = (one for one in operations if isinstance(one, AddDestination | SetDestination))
-        tunnels = [one for one in changes if ip_vs.needs_tunnel_type(one.destination)]
+        changes = (operation for operation in operations if isinstance(operation, AddDestination | SetDestination))
+        tunnels = [change for change in changes if ip_vs.needs_tunnel_type(change.destination)]
         bodies: list[bytes] = []
         with suppress(KernelError):  # the kernel has refused the service
             bodies = self._destinations(tunnels[0].key) if tunnels else []

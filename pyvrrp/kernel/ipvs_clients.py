@@ -43,8 +43,8 @@ class _Connection(NamedTuple):
 def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
     """How many clients wait for an answer, by virtual and real server. None of them, if a later one was served."""
     groups: dict[tuple[str, str, str], list[_Connection]] = {}
-    for one in _connections():
-        groups.setdefault((one.virtual, one.port, one.real), []).append(one)
+    for connection in _connections():
+        groups.setdefault((connection.virtual, connection.port, connection.real), []).append(connection)
     own, timeouts = cache(_own_addresses), cache(_timeouts)
     return {
         (Endpoint(_address(virtual), int(port, 16)), _address(real)): count
@@ -57,7 +57,11 @@ def latest_states(virtual: Endpoint) -> list[str]:
     """The states of the connections to a virtual server that came after the last packet of a complete one."""
     address = virtual.address
     wanted = f"{int(address):08X}" if address.version == 4 else address.exploded.upper(), f"{virtual.port:04X}"
-    connections = [one for one in _connections() if (one.virtual.strip("[]").upper(), one.port) == wanted]
+    connections = [
+        connection
+        for connection in _connections()
+        if (connection.virtual.strip("[]").upper(), connection.port) == wanted
+    ]
     return [HALF_OPEN] * _waiting(connections, _own_addresses, _timeouts)
 
 
@@ -71,7 +75,7 @@ def _waiting(
     A complete one stays in the table for 15 minutes, so it shows only that clients were served until its last packet.
     The director itself is no client: it gets no answer through DR or TUN.
     """
-    waiting = [one for one in connections if one.state == HALF_OPEN]
+    waiting = [connection for connection in connections if connection.state == HALF_OPEN]
     if waiting and len(waiting) < len(connections):
         timeouts = read_timeouts()
 
@@ -79,7 +83,7 @@ def _waiting(
             """Seconds since its last packet; 0 if that is not known."""
             return timeouts[one.state] - int(one.expires) if one.state in timeouts else 0
 
-        served = min(idle(one) for one in connections if one.state != HALF_OPEN)
+        served = min(idle(connection) for connection in connections if connection.state != HALF_OPEN)
         waiting = [one for one in waiting if _IN_FLIGHT < idle(one) < served]
     own = read_own() if waiting else ()
     return sum(_address(one.client) not in own for one in waiting)

@@ -52,25 +52,25 @@ def find_obstacle(path: str, search: Search = which) -> Obstacle | None:
         reason = "its first line ends with a carriage return (\\r), as in files from Windows"
         return Obstacle(reason, f"sed -i 's/\\r$//' {shlex.quote(path)}", starts=len(words) > 1)
     if _forbids_programs(path):
-        cure = "copy it to another disk" + f", or run it with `{words[0]} {path}`" * bool(words)
-        return Obstacle(f"the disk {_mount_point(path)} is mounted with noexec", cure)
+        fix = "copy it to another disk" + f", or run it with `{words[0]} {path}`" * bool(words)
+        return Obstacle(f"the disk {_mount_point(path)} is mounted with noexec", fix)
     return _interpreter_problem(path, search, *words) if words else None
 
 
 def _interpreter_problem(path: str, search: Search, interpreter: str, argument: str = "") -> Obstacle | None:
-    cure = f"install it, or correct the first line of {path}"
+    fix = f"install it, or correct the first line of {path}"
     if not os.path.exists(interpreter):
-        return Obstacle(f"there is no {interpreter}, which its first line names", cure)
+        return Obstacle(f"there is no {interpreter}, which its first line names", fix)
     if not os.access(interpreter, os.X_OK) or os.path.isdir(interpreter):
-        return Obstacle(f"{interpreter}, which its first line names, is not a program", cure)
+        return Obstacle(f"{interpreter}, which its first line names, is not a program", fix)
     if os.path.basename(interpreter) == "env":
         if not argument:
-            return Obstacle("its first line names env, but no interpreter", cure, starts=True)
+            return Obstacle("its first line names env, but no interpreter", fix, starts=True)
         options = re.match(r"(?:-[uC]\s+\S+\s+|-\S+\s+|\w+=\S*\s+)*", argument)
         program = argument[options.end() if options else 0 :]
         program = program.split()[0] if argument.startswith("-") and program else program
         if program and search(program) is None:
-            return Obstacle(f"there is no {program} in PATH, which its first line names", cure, starts=True)
+            return Obstacle(f"there is no {program} in PATH, which its first line names", fix, starts=True)
     return None
 
 

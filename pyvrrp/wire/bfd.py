@@ -118,8 +118,8 @@ def decode(data: bytes) -> ControlPacket:
     first, flags, multiplier, length, mine, yours, desired_min_tx, required_min_rx, echo = _PACKET.unpack_from(data)
     if first >> 5 != VERSION:
         raise WireError(WireReason.VERSION, f"{first >> 5}, not {VERSION}")
-    least = _LENGTH_WITH_AUTHENTICATION if flags & _AUTHENTICATION else LENGTH
-    if not least <= length <= len(data):
+    minimum = _LENGTH_WITH_AUTHENTICATION if flags & _AUTHENTICATION else LENGTH
+    if not minimum <= length <= len(data):
         raise WireError(WireReason.LENGTH, f"the length field says {length}, the packet has {len(data)} bytes")
     if not multiplier:
         raise WireError(WireReason.MULTIPLIER, "0")

@@ -244,7 +244,9 @@ def compare(kinds: list[str], targets: int, loop: int, seconds: float, runs: int
             for program, results in several.items():
                 results.append(measure(program, kind, targets, loop, seconds))
         # Other programs on this machine only increase a value.
-        found = {p: {name: min(one[name] for one in results) for name in results[0]} for p, results in several.items()}
+        found = {
+            p: {name: min(result[name] for result in results) for name in results[0]} for p, results in several.items()
+        }
         print(f"\n{kind}, {targets} targets, delay_loop {loop} s{'':20}{'keepalived':>12}{'pyvrrp':>12}{'ratio':>8}")
         for name in found[OURS]:
             theirs, ours = found[KEEPALIVED][name], found[OURS][name]

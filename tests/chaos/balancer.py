@@ -157,7 +157,9 @@ class Machine(Director):
 
     def text(self) -> str:
         services = self.cluster.services.values()
-        return "".join(("global_defs {\nrouter_id one\n}\n", *(one.text() for one in services if one.weights)))
+        return "".join(
+            ("global_defs {\nrouter_id one\n}\n", *(service.text() for service in services if service.weights))
+        )
 
 
 class Balancer:

@@ -310,7 +310,7 @@ class Model:
         if vrrp is None:
             yield f"{director}: show has no instances"
             return
-        found = {one["name"]: one for one in vrrp["instances"]}
+        found = {instance["name"]: instance for instance in vrrp["instances"]}
         wanted = {here.names[name]: name for name in self.routers if name not in here.removed}
         if found.keys() != wanted.keys():
             yield f"{director}: show has the instances {sorted(found)}, and the file {sorted(wanted)}"

@@ -12,7 +12,7 @@ ADDRESS, SERVER = IPv4Address("203.0.113.57"), IPv4Address("203.0.113.1")
 
 
 def packed(*addresses: str) -> bytes:
-    return b"".join(IPv4Address(one).packed for one in addresses)
+    return b"".join(IPv4Address(address).packed for address in addresses)
 
 
 def answer(

@@ -231,7 +231,7 @@ def figures(samples: list[Sample]) -> list[str]:
 
 def plot(samples: list[Sample]) -> str:
     def line(name: str) -> list[float]:
-        return [getattr(one, name) for one in samples]
+        return [getattr(sample, name) for sample in samples]
 
     title = f"{INSTANCES} instances, {SERVERS:,} checked servers, {samples[-1].reloads} reloads"
     panels = [

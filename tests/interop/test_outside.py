@@ -252,7 +252,7 @@ def test_master_backup_and_stop_look_the_same(directors: tuple[Director, Directo
     for one in directors:
         one.until_state("d1", "MASTER")
         one.lab.stop("d1")
-    stopped = ({f"stopped, {line}" for line in one.state()} for one in directors)
+    stopped = ({f"stopped, {line}" for line in director.state()} for director in directors)
     assert differences(*stopped) == []
 
 

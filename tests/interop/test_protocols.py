@@ -38,7 +38,7 @@ def test_ah(peaceful: Lab, pair: Pair) -> None:
     lab.until_master("d1")
     lab.until(lambda: len(lab.adverts("d1", since=again)) >= 2, what="d1 advertises again")
     first = lab.adverts("d1", since=again)[0]
-    *learned, _ = before = [one.sequence for one in lab.tap.adverts() if one.at < first.at]
+    *learned, _ = before = [advert.sequence for advert in lab.tap.adverts() if advert.at < first.at]
     assert before == sorted(set(before)), "each number once, upwards"
     assert first.sequence > learned[-1], "it may not have read the very last one yet"
     assert before[0] == 1

@@ -50,7 +50,7 @@ def weights_of(bed: TrafficBed) -> list[int]:
 def test_a_drained_server_keeps_its_connections(bed: TrafficBed, run: Run) -> None:
     configure(bed, virtual(pool()), [1, 1, 1])
     connections = [bed.connect() for _ in range(3)]
-    first = next(one for one in connections if one.ask() == "rs1")
+    first = next(connection for connection in connections if connection.ask() == "rs1")
     status, output, errors = run(drain, RS1, virtual_server=None, wait=None)
     assert (status, errors) == (0, "")
     assert output == (

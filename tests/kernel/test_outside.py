@@ -164,7 +164,7 @@ def switch_servers(directors: list[Director], *, up: bool) -> list[list[float]]:
 
 def test_the_pool_looks_the_same(directors: list[Director]) -> None:
     theirs, ours = directors
-    until(lambda: all((one.probes / "check").exists() for one in directors), "both check their servers")
+    until(lambda: all((director.probes / "check").exists() for director in directors), "both check their servers")
     until_same(theirs.state, ours.state, "kernel with all servers")
 
     delays = []
@@ -182,5 +182,5 @@ def test_the_pool_looks_the_same(directors: list[Director]) -> None:
 
     assert differences(scripts(theirs.probes, PROBES), scripts(ours.probes, PROBES)) == []
 
-    assert [one.daemon.stop() for one in directors] == [0, 0]
+    assert [director.daemon.stop() for director in directors] == [0, 0]
     assert differences(theirs.state(), ours.state()) == []

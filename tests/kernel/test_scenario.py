@@ -75,9 +75,9 @@ def test_show_agrees_with_the_kernel(bed: Bed) -> None:
         pytest.skip("keepalived has no such command")
     master = bed.master()
     before = counters(bed, master)
-    picture = bed.daemons[master].show()
+    status = bed.daemons[master].show()
     after = counters(bed, master)
-    (service,) = picture["lvs"]["virtual_servers"]
+    (service,) = status["lvs"]["virtual_servers"]
     assert (service["address"], service["scheduler"], service["quorum_up"]) == (f"{VIP}:{PORT}", "rr", True)
     shown = {server["address"].partition(":")[0]: server for server in service["real_servers"]}
     assert {address: server["weight"] for address, server in shown.items()} == FULL

@@ -275,7 +275,7 @@ def test_clients_do_not_notice_a_killed_checkers_worker(nat: TrafficBed, monkeyp
     nat.answers.die("rs1", "inet")
     nat.until(lambda: not has(private("rs1")), what="rs1 is out")
     last = "the main process knows it, and so will the next worker"
-    nat.until(lambda: [one["state"] for one in events(daemon, private("rs1"))][-1:] == ["DOWN"], what=last)
+    nat.until(lambda: [event["state"] for event in events(daemon, private("rs1"))][-1:] == ["DOWN"], what=last)
     with contextlib.closing(nat.connect()) as connection, contextlib.closing(Watch(nat)) as watch:
         who = connection.ask()
         before, worker = nat.table(), pid_file.read_text()

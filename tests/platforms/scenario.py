@@ -287,7 +287,7 @@ def start(d1: Director, d2: Director) -> None:
     step("metrics", lambda: "vrrp_state" in d1.metrics())
     assert "MASTER" in d1.command("show")
     findings = json.loads(d1.command("doctor", "--json", "--listen", "0", statuses=(0, 1)))["findings"]
-    assert not [one for one in findings if one["check"] == "nftables"], findings
+    assert not [finding for finding in findings if finding["check"] == "nftables"], findings
 
 
 def fail_checks(d1: Director, d2: Director, server: network.Server) -> None:

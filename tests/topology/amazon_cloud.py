@@ -35,11 +35,11 @@ def _assign(self: Any) -> Any:
         self.ec2_backend.raise_error("UnknownParameter", "The parameter DryRun is not recognized")
     own, wanted = parameters["NetworkInterfaceId"], parameters["PrivateIpAddresses"]
     for eni in self.ec2_backend.enis.values():
-        taken = [one for one in eni.private_ip_addresses if one["PrivateIpAddress"] in wanted]
+        taken = [address for address in eni.private_ip_addresses if address["PrivateIpAddress"] in wanted]
         if taken and eni.id != own:
             if any(one["Primary"] for one in taken) or str(parameters.get("AllowReassignment")).lower() != "true":
                 self.ec2_backend.raise_error("InvalidParameterValue", f"{wanted} is already assigned")
-            eni.private_ip_addresses[:] = [one for one in eni.private_ip_addresses if one not in taken]
+            eni.private_ip_addresses[:] = [address for address in eni.private_ip_addresses if address not in taken]
     return _assign_by_moto(self)
 
 

@@ -23,7 +23,7 @@ def report(host: Host, *arguments: str) -> dict[str, Any]:
         app(["doctor", "--json", "--netns", host.namespace, *arguments])
     whole: dict[str, Any] = json.loads(output.getvalue())
     assert whole["status"] == end.value.code
-    assert whole["status"] == any(one["severity"] != "notice" for one in whole["findings"])
+    assert whole["status"] == any(finding["severity"] != "notice" for finding in whole["findings"])
     return whole
 
 
@@ -33,14 +33,14 @@ def doctor(host: Host, *arguments: str) -> list[Finding]:
 
 
 def of(findings: list[Finding], *checks: str) -> list[Finding]:
-    return [one for one in findings if one["check"] in checks]
+    return [finding for finding in findings if finding["check"] in checks]
 
 
 def repair(host: Host, findings: list[Finding]) -> None:
     """Run the printed commands."""
-    for one in findings:
+    for finding in findings:
         # Settings that last a restart must not get into this machine's own directory.
-        host.run("sh", "-c", f"mount -t tmpfs tmpfs /etc/sysctl.d; {one['command']}")
+        host.run("sh", "-c", f"mount -t tmpfs tmpfs /etc/sysctl.d; {finding['command']}")
 
 
 def conf(directory: Path, *blocks: str) -> str:

@@ -209,7 +209,7 @@ class GoogleCloud(Cloud):
             case "routes.list":
                 wanted = re.fullmatch(r'destRange = "(.+)"', query["filter"])
                 assert wanted, query["filter"]
-                found = [one for one in self.routes.values() if one["destRange"] == wanted[1]]
+                found = [route for route in self.routes.values() if route["destRange"] == wanted[1]]
                 return {"items": found} if found else {}
             case "routes.insert":
                 if body["name"] in self.routes:

@@ -19,7 +19,7 @@ RULES = "the nftables rules for no_accept in VI_1 and the VMAC vrrp.51 and no_ac
 
 def findings(lab: Lab, conf: Path) -> list[dict[str, Any]]:
     said = lab.hosts["d1"].run(str(BIN / "pyvrrp"), "doctor", "--json", "--listen", "0", str(conf), check=False)
-    return [one for one in json.loads(said)["findings"] if one["check"] == "nftables"]
+    return [finding for finding in json.loads(said)["findings"] if finding["check"] == "nftables"]
 
 
 def test_rules_that_nftables_refuses(lab: Lab) -> None:
@@ -36,7 +36,7 @@ def test_rules_that_nftables_refuses(lab: Lab) -> None:
     assert "syntax error" in found["message"]
     lab.hosts["d1"].run("sh", "-c", found["command"])
     conf.write_text("global_defs {\n nftables_ipvs chain\n}\n" + GUARDED + group)
-    assert [one["severity"] for one in findings(lab, conf)] == ["notice"]
+    assert [finding["severity"] for finding in findings(lab, conf)] == ["notice"]
 
 
 def test_a_library_that_is_installed_after_the_start(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -46,7 +46,7 @@ def test_a_library_that_is_installed_after_the_start(lab: Lab, monkeypatch: pyte
     lab.start("d1", OURS, GUARDED)
     lab.until_master("d1")
     conf = lab.daemons["d1"].conf
-    assert [one["message"] for one in findings(lab, conf)] == [f"{RULES} cannot be loaded without libnftables"]
+    assert [finding["message"] for finding in findings(lab, conf)] == [f"{RULES} cannot be loaded without libnftables"]
     broken.unlink()
     (found,) = findings(lab, conf)
     assert found["message"] == f"{RULES} are not loaded"

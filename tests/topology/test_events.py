@@ -105,7 +105,7 @@ def test_changes_by_a_reload_stand_between_its_beginning_and_its_end(lab: Lab) -
     lab.until_master("d1")
     daemon = lab.daemons["d1"]
     lab.reload("d1", instance(priority=120))
-    lab.until(lambda: "reload complete" in [one["text"] for one in events(daemon)], what="events")
+    lab.until(lambda: "reload complete" in [event["text"] for event in events(daemon)], what="events")
     found = events(daemon)
     assert [one["at"] for one in found] == sorted(one["at"] for one in found)
     texts = [one["text"] for one in found]

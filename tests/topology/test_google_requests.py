@@ -61,7 +61,7 @@ def cloud(monkeypatch: pytest.MonkeyPatch) -> Local:
 
 def give(cloud: Local, name: str, *addresses: Address) -> dict[str, Any]:
     interface: dict[str, Any] = cloud.instances[name]["networkInterfaces"][0]
-    interface["aliasIpRanges"] = [{"ipCidrRange": f"{one}/32"} for one in addresses]
+    interface["aliasIpRanges"] = [{"ipCidrRange": f"{address}/32"} for address in addresses]
     return interface
 
 

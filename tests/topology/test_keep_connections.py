@@ -258,7 +258,7 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
     def seen(name: str) -> str | None:
         """The state of the other director, as this one knows it; None if they are not connected."""
         found = lab.daemons[name].show()["other_directors"] or [{"instances": []}]
-        return next((one["state"] for one in found[0]["instances"]), None)
+        return next((instance["state"] for instance in found[0]["instances"]), None)
 
     for name in ("d1", "d2"):
         gateways.start(name)

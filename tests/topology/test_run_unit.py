@@ -132,7 +132,7 @@ def test_the_unit_starts_when_all_addresses_are_there(lab: Lab, units: Units) ->
     lab.start("d1", OURS, instance(more=f"run_unit {UNIT}\n    {late}"))
     daemon = lab.daemons["d1"]
     waits = "waits until all virtual addresses are there"
-    lab.until(lambda: [one["text"] for one in daemon.show()["units"]] == [waits], what="the status says why")
+    lab.until(lambda: [unit["text"] for unit in daemon.show()["units"]] == [waits], what="the status says why")
     lab.hosts["d1"].set_sysctls("net.ipv6.conf.eth0.disable_ipv6=0")
     lab.until(lambda: units.state == "active", what="the unit runs")
 

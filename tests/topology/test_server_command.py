@@ -84,7 +84,10 @@ def test_a_machine_is_drained_on_all_ports_and_the_other_director_is_named(
     def drained() -> list[tuple[str, str]]:
         services = lab.daemons["d1"].part("lvs")["virtual_servers"]
         return [
-            (one["address"], each["address"]) for one in services for each in one["real_servers"] if each["drained"]
+            (service["address"], each["address"])
+            for service in services
+            for each in service["real_servers"]
+            if each["drained"]
         ]
 
     assert drain("192.0.2.21", virtual_server=None, wait=None, **wishes) == 0

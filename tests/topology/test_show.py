@@ -86,9 +86,9 @@ def test_several_daemons_on_one_machine(lab: Lab) -> None:
         host = lab.hosts[name]
         by_name = show("--json", "--netns", host.namespace)
         assert by_name.returncode == 0, by_name.stderr
-        picture = json.loads(by_name.stdout)
-        assert picture["daemon"]["pid"] == lab.daemons[name].pid
-        assert [each["name"] for each in picture["vrrp"]["instances"]] == [name.upper()]
+        status = json.loads(by_name.stdout)
+        assert status["daemon"]["pid"] == lab.daemons[name].pid
+        assert [each["name"] for each in status["vrrp"]["instances"]] == [name.upper()]
 
     # Run it in a namespace without a daemon, so that it does not choose one that runs beside this test.
     with inside(lab.net.switch.namespace):

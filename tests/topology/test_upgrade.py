@@ -150,7 +150,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
         daemon = lab.daemons["d1"]
 
     lab.until(lambda: is_present(lab), what="the present version runs")
-    states = [one["state"] for one in daemon.part("vrrp")["instances"]]
+    states = [instance["state"] for instance in daemon.part("vrrp")["instances"]]
     assert states == (["MASTER", "BACKUP"] if has_commands else ["MASTER", "MASTER"])
     with recording.open("rb") as file:
         assert [decision.difference for decision in replay(Recording(file)) if decision.difference] == []

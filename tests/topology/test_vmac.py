@@ -29,7 +29,7 @@ def index(lab: Lab, device: str = NAME) -> int:
 
 
 def transitions(lab: Lab) -> list[str]:
-    return [one["new"] for one in lab.daemons["d1"].instance("VI_1")["transitions"]]
+    return [transition["new"] for transition in lab.daemons["d1"].instance("VI_1")["transitions"]]
 
 
 def until_holds(lab: Lab, device: str = NAME) -> None:

@@ -134,18 +134,18 @@ def build_pattern(url: Statement, values: Values, problems: Problems) -> Pattern
     except RegexError as error:
         problems.add(line.line, Severity.ERROR, f"the regex cannot be used: {error}", NOT_COMPARED, word=1)
         return None
-    least, most = integer(values, "regex_min_offset", 0), values.get("regex_max_offset")
-    most = most if isinstance(most, int) else None
-    if most is not None and most < least:
-        message = f"regex_min_offset {least} is more than regex_max_offset {most}"
+    minimum, maximum = integer(values, "regex_min_offset", 0), values.get("regex_max_offset")
+    maximum = maximum if isinstance(maximum, int) else None
+    if maximum is not None and maximum < minimum:
+        message = f"regex_min_offset {minimum} is more than regex_max_offset {maximum}"
         problems.add(line.line, Severity.ERROR, message, "both are ignored")
-        least, most = 0, None
+        minimum, maximum = 0, None
     return Pattern(
         regex=regex,
         options=options,
         wanted=not flag(values, "regex_no_match"),
-        min_offset=least,
-        max_offset=most,
+        min_offset=minimum,
+        max_offset=maximum,
         stack=_stack(lines.get("regex_stack"), problems),
     )
 

@@ -150,8 +150,8 @@ def _short_end(line: Statement, first: Address, tail: str, problems: Problems) -
     end = int(text or "0", base) if len(text) < 20 else top + 1
     start = int(first) & top
     if end > top:
-        most = top if base == 10 else f"{top:x}"
-        problems.error(line.line, f"the range ends at {text}, but the maximum is {most}", SKIPPED, word=0)
+        maximum = top if base == 10 else f"{top:x}"
+        problems.error(line.line, f"the range ends at {text}, but the maximum is {maximum}", SKIPPED, word=0)
         return None
     if len(text) < len(tail):
         effect = "the range is used without it" if end > start else SKIPPED

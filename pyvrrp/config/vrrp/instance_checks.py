@@ -77,13 +77,13 @@ def limit_lifetimes(
     renewal = 1 + sum(len(instance.addresses) for instance in expiring) // _RENEWALS_PER_SECOND
     changed = {}
     for instance in expiring:
-        least = max(_LIFETIME_MIN_SECONDS, renewal + math.ceil(instance.longest_takeover / SECOND))
-        if (instance.vip_lifetime or 0) < least:
+        minimum = max(_LIFETIME_MIN_SECONDS, renewal + math.ceil(instance.longest_takeover / SECOND))
+        if (instance.vip_lifetime or 0) < minimum:
             children = blocks[instance.name][1].children
             line = [child.line for child in children if child.word == "vip_lifetime" and child.value is not None][-1]
-            message = f"vip_lifetime must be at least {least}, or the addresses can expire in normal operation"
-            problems.error(line, message, f"{least} is used", word=1)
-            changed[instance.name] = replace(instance, vip_lifetime=least)
+            message = f"vip_lifetime must be at least {minimum}, or the addresses can expire in normal operation"
+            problems.error(line, message, f"{minimum} is used", word=1)
+            changed[instance.name] = replace(instance, vip_lifetime=minimum)
     return changed
 
 

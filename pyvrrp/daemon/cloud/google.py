@@ -335,8 +335,8 @@ class Google(Provider):
             if permission is not None:
                 raise await self._missing_permission(permission)
             if "scope" in message:
-                cure = f"gcloud compute instances set-service-account {self._place()} --scopes=cloud-platform"
-                raise CloudError(f"the access scopes of this machine are too small: {message}", cure)
+                fix = f"gcloud compute instances set-service-account {self._place()} --scopes=cloud-platform"
+                raise CloudError(f"the access scopes of this machine are too small: {message}", fix)
         raise CloudError(f"{question}: {message} (status {status})")
 
     async def _missing_permission(self, permission: str) -> CloudError:
@@ -344,8 +344,8 @@ class Google(Provider):
         account = await self._ask("instance/service-accounts/default/email")
         create = f"gcloud iam roles create pyvrrp --project={shlex.quote(project)} --permissions={','.join(RIGHTS)}"
         member = shlex.join((f"--member=serviceAccount:{account}", f"--role=projects/{project}/roles/pyvrrp"))
-        cure = f"{create} && gcloud projects add-iam-policy-binding {shlex.quote(project)} {member}"
-        return CloudError(f"the service account of this machine lacks the permission {permission}", cure)
+        fix = f"{create} && gcloud projects add-iam-policy-binding {shlex.quote(project)} {member}"
+        return CloudError(f"the service account of this machine lacks the permission {permission}", fix)
 
     def _place(self) -> str:
         _, _, project, _, zone, _, name = self._own.split("/")

@@ -195,11 +195,11 @@ _PATTERN: Final = "kernel/core_pattern"
 def core_dumps(pattern: str | None, log: Log) -> Iterator[None]:
     """Enable core files for this process and its workers. `pattern`: their name, for the whole system while the daemon
     runs."""
-    _, most = resource.getrlimit(resource.RLIMIT_CORE)
+    _, maximum = resource.getrlimit(resource.RLIMIT_CORE)
     try:
         resource.setrlimit(resource.RLIMIT_CORE, (resource.RLIM_INFINITY, resource.RLIM_INFINITY))
     except (OSError, ValueError):  # without CAP_SYS_RESOURCE
-        resource.setrlimit(resource.RLIMIT_CORE, (most, most))
+        resource.setrlimit(resource.RLIMIT_CORE, (maximum, maximum))
     settings = LinuxSysctls()
     before = settings.read(_PATTERN) if pattern is not None else None
     if pattern is None or before is None:

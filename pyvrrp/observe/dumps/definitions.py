@@ -151,8 +151,8 @@ def _firewall(defs: GlobalDefs) -> Iterator[str]:
 
 def _scheduling(defs: GlobalDefs) -> Iterator[str]:
     scheduling = defs.scheduling or Scheduling()
-    most = scheduling.max_auto_priority
-    yield f"Max auto priority = {'Disabled' if most == -1 else most}"
+    maximum = scheduling.max_auto_priority
+    yield f"Max auto priority = {'Disabled' if maximum == -1 else maximum}"
     yield f"Min auto priority delay = {scheduling.min_auto_priority_delay} usecs"
     for title, word in (("VRRP", "vrrp"), ("Checker", "checker"), ("BFD", "bfd")):
         yield f"{title} process priority = {getattr(scheduling, f'{word}_priority')}"

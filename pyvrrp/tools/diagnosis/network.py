@@ -88,7 +88,9 @@ def _is_from_clone(case: Case, name: str, device: str, advert: Advert) -> bool:
 
     A copy of a virtual machine can also have the same MAC address, and then answers no probe in a way that counts.
     """
-    ours = next((one for one in case.status.instances if one.name == name), None) if case.status else None
+    ours = (
+        next((instance for instance in case.status.instances if instance.name == name), None) if case.status else None
+    )
     if ours is None or device != ours.interface:
         return False
     return ours.state != "MASTER" or advert.priority != ours.effective_priority

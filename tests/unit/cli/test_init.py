@@ -95,7 +95,11 @@ def test_doctor_accepts_what_init_writes(tmp_path: Path, service: str) -> None:
         {COMMAND} doctor a.conf --json --listen 0"""
     done = in_namespace(script, tmp_path)
     findings = json.loads(done.stdout)["findings"]
-    problems = [one["message"] for one in findings if one["severity"] == "problem" and "a.conf" in one["command"]]
+    problems = [
+        finding["message"]
+        for finding in findings
+        if finding["severity"] == "problem" and "a.conf" in finding["command"]
+    ]
     assert problems == []
 
 
@@ -116,7 +120,7 @@ def test_the_port_of_a_bridge(tmp_path: Path) -> None:
     assert re.findall("status .", done.stdout) == ["status 2", "status 0"]
     assert "eth0 is a port of vmbr0: write `interface vmbr0`" in re.sub(r"[\s│]+", " ", done.stderr)
     findings = json.loads((tmp_path / "findings.json").read_text())["findings"]
-    (port,) = (one for one in findings if "eth0" in one["message"])
+    (port,) = (finding for finding in findings if "eth0" in finding["message"])
     assert port["message"] == "eth0 is a port of vmbr0: write `interface vmbr0`"
     subprocess.run(port["command"], shell=True, cwd=tmp_path, check=True)
     assert written(tmp_path / "a.conf").interface == "vmbr0"
@@ -172,7 +176,7 @@ def test_a_balanced_service(tmp_path: Path, arguments: str, expected: str, comma
     assert done.exit_code == 0, done.stderr
     loaded = load(source(path.read_text()))
     assert loaded.problems == ()
-    (options,) = (one.options for one in loaded.config.vrrp_instances)
+    (options,) = (instance.options for instance in loaded.config.vrrp_instances)
     assert options is not None
     assert options.keep_connections
     (virtual,) = loaded.config.virtual_servers

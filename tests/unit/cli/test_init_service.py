@@ -45,7 +45,7 @@ def config_of(path: Path) -> Config:
 def tracked(path: Path) -> list[str]:
     config = config_of(path)
     (instance,) = config.vrrp_instances
-    names = [one.process[0] for one in config.track_processes] + [one.unit for one in config.track_units]
+    names = [process.process[0] for process in config.track_processes] + [unit.unit for unit in config.track_units]
     assert len(instance.track_process) + len(instance.track_unit) == len(names)
     return names
 

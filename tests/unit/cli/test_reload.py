@@ -86,7 +86,7 @@ def test_a_reload_of_which_nobody_reads_the_plan(daemon: Reloading, monkeypatch:
 
 def test_a_backup_that_may_preempt_now_takes_over() -> None:
     assert WORST.vrrp is not None
-    (backup,) = (one for one in WORST.vrrp.instances if one.name == "VI_6")
+    (backup,) = (instance for instance in WORST.vrrp.instances if instance.name == "VI_6")
     backup = replace(backup, effective_priority=220, preempt=False)
     status = replace(WORST, vrrp=replace(WORST.vrrp, instances=(backup,)))
     (seen,) = with_effects((instance_change("VI_6", "preempt", "off", "on"),), status)

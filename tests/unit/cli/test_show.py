@@ -111,8 +111,8 @@ def test_json_keys_stay_as_they_are() -> None:
         else:
             keys.add(path)
 
-    for picture in (WORST, PAIR):
-        collect(status_with_times(picture), "")
+    for status in (WORST, PAIR):
+        collect(status_with_times(status), "")
     listing = Path(__file__).parents[2] / "golden" / "show" / "json-keys"
     if os.environ.get("UPDATE_GOLDEN"):
         listing.write_text("".join(f"{key}\n" for key in sorted(keys)))
@@ -272,8 +272,8 @@ def test_closed_pipe(sockets: Path) -> None:
     service = PICTURE.lvs.virtual_servers[0]
     # More than the 64 KiB that a pipe holds.
     many = replace(service, real_servers=service.real_servers * 1_000)
-    picture = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
-    with serving(sockets / "1.sock", picture):
+    status = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
+    with serving(sockets / "1.sock", status):
         arguments = [*PYVRRP, "show", "--socket", str(sockets / "1.sock")]
         with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
             assert process.stdout is not None

@@ -19,8 +19,8 @@ SHARED = [
 
 def settings(block: str, word: str, inside: str) -> dict[str, str]:
     found = config(block, word, inside)
-    models = [settings_of_server(one) for one in found.virtual_servers]
-    models += [settings_of_instance(one) for one in found.vrrp_instances]
+    models = [settings_of_server(server) for server in found.virtual_servers]
+    models += [settings_of_instance(instance) for instance in found.vrrp_instances]
     return dict(models[0])
 
 

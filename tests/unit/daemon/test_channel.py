@@ -247,7 +247,7 @@ def test_only_changed_virtual_servers_are_sent() -> None:
     old = Config(virtual_servers=(virtual(1, 1), virtual(2, 1), virtual(3, 1)))
     new = Config(virtual_servers=(virtual(3, 1), virtual(4, 1), virtual(2, 1, 2), virtual(1, 1)))
     order = sent(make_reload(old, new))
-    assert [str(one.key) for one in order.config.virtual_servers] == ["[192.0.2.4]:tcp:80", "[192.0.2.2]:tcp:80"]
+    assert [str(server.key) for server in order.config.virtual_servers] == ["[192.0.2.4]:tcp:80", "[192.0.2.2]:tcp:80"]
     meant = apply_reload(order, old)
     assert meant == new
     assert meant.virtual_servers[0] is old.virtual_servers[2]

@@ -83,8 +83,8 @@ async def answers(group: str, user: str = "nobody") -> list[str]:
 
 
 async def test_members_of_the_group_can_only_read() -> None:
-    picture, recording, command = await answers(grp.getgrgid(pwd.getpwnam("nobody").pw_gid).gr_name)
-    assert picture == "Status"
+    status, recording, command = await answers(grp.getgrgid(pwd.getpwnam("nobody").pw_gid).gr_name)
+    assert status == "Status"
     assert recording.startswith("RefusedError")
     assert "only root may start a recording" in recording
     assert command == "NotAllowedError permission denied"

@@ -122,10 +122,11 @@ def with_names(name: str, state: str) -> Status:
     vrrp = replace(
         WORST.vrrp,
         instances=tuple(
-            replace(one, name=name, state=state, detail=name, last_reject=name) for one in WORST.vrrp.instances
+            replace(instance, name=name, state=state, detail=name, last_reject=name)
+            for instance in WORST.vrrp.instances
         ),
-        sync_groups=tuple(replace(one, name=name, members=(name,)) for one in WORST.vrrp.sync_groups),
-        trackers=tuple(replace(one, name=name, detail=name) for one in WORST.vrrp.trackers),
+        sync_groups=tuple(replace(group, name=name, members=(name,)) for group in WORST.vrrp.sync_groups),
+        trackers=tuple(replace(tracker, name=name, detail=name) for tracker in WORST.vrrp.trackers),
     )
     instances = (replace(READY, name=name, state=name, problem=name, addresses=(name,)),)
     other = replace(OTHER, name=name, address=name, instances=instances, differences=(name,))

@@ -389,7 +389,9 @@ def test_a_new_worker_does_not_report_the_lost_quorum_again() -> None:
     successor = Driver(pair, previous=reported)
     successor_shown = successor.balancer.snapshot(None)
     assert successor.weights == {str(SORRY.endpoint): 1}
-    since = [[one.since for one in shown.virtual_servers[0].real_servers] for shown in (reported, successor_shown)]
+    since = [
+        [server.since for server in shown.virtual_servers[0].real_servers] for shown in (reported, successor_shown)
+    ]
     assert since[0] == since[1]
     assert not any(isinstance(action, ReportVirtualServer) for action in successor.actions)
     assert not any("quorum" in text or "sorry" in text for text in successor.logs)

@@ -34,7 +34,7 @@ def destination(at: Endpoint, weight: int = 1) -> Destination:
 
 
 def table(*destinations: Destination, service: Service = SERVICE) -> Table:
-    return {service.key: (service, {one.endpoint: one for one in destinations})}
+    return {service.key: (service, {destination.endpoint: destination for destination in destinations})}
 
 
 def test_a_new_service_is_added_before_its_destinations() -> None:

@@ -53,9 +53,9 @@ def announced(number: int) -> Config:
     return replace(
         before,
         virtual_servers=tuple(
-            replace(one, announce=(AnnouncedAddress(ip_interface(f"{one.key.endpoint.address}/32"), "lo"),))
-            for one in before.virtual_servers
-            if one.key.endpoint is not None
+            replace(server, announce=(AnnouncedAddress(ip_interface(f"{server.key.endpoint.address}/32"), "lo"),))
+            for server in before.virtual_servers
+            if server.key.endpoint is not None
         ),
     )
 

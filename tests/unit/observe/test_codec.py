@@ -157,8 +157,8 @@ def test_a_large_status_is_converted_quickly() -> None:
     service = PICTURE.lvs.virtual_servers[0]
     server = replace(service.real_servers[0], traffic=Traffic(connections=1))
     many = replace(service, real_servers=(server,) * 10_000)
-    picture = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
-    assert from_json(Status, to_json(picture)) == picture
+    status = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
+    assert from_json(Status, to_json(status)) == status
 
 
 def test_a_missing_object_of_another_release_has_empty_members() -> None:

@@ -81,17 +81,17 @@ def test_each_view_knows_whether_somebody_would_take_over(
 
 def test_a_master_that_is_connected_but_not_heard() -> None:
     """Such as after a broken switch, if the connection between the directors uses another network."""
-    picture = of(ALONE, other_directors=(replace(OTHER, instances=(replace(READY, state="MASTER"),)),))
+    status = of(ALONE, other_directors=(replace(OTHER, instances=(replace(READY, state="MASTER"),)),))
     text = "Two masters: this machine and 10.9.0.3 both have 192.0.2.10 (split brain)"
     text += ", because they do not hear each other on bond1."
-    assert [one[:2] for one in summarize(picture)] == [(text, Style.BAD)]
-    (line,) = re.findall("pyvrrp_vrrp_two_masters{.*", metrics_text(picture, openmetrics=False).decode())
+    assert [one[:2] for one in summarize(status)] == [(text, Style.BAD)]
+    (line,) = re.findall("pyvrrp_vrrp_two_masters{.*", metrics_text(status, openmetrics=False).decode())
     assert line.endswith('other_master="10.9.0.3",reason="they do not hear each other"} 1')
-    page = status_page(picture, (), 2).decode()
+    page = status_page(status, (), 2).decode()
     assert 'class="line bad">they do not hear each other' in page
     assert "1 MASTER, 1 with two masters" in page
     new = replace(ALONE, since=NOW - SECOND)
-    assert summarize(replace(picture, vrrp=VrrpSnapshot(instances=(new,))))[0].style is Style.GOOD
+    assert summarize(replace(status, vrrp=VrrpSnapshot(instances=(new,))))[0].style is Style.GOOD
 
 
 def test_a_director_that_lacks_an_address_is_no_full_successor() -> None:
@@ -101,7 +101,7 @@ def test_a_director_that_lacks_an_address_is_no_full_successor() -> None:
 
 def test_a_backup_names_another_one_that_would_take_over_first() -> None:
     backup = replace(ALONE, state="BACKUP", master_address="10.9.0.1", last_advert=NOW, addresses=ALONE.addresses[:1])
-    backup = replace(backup, addresses=tuple(replace(one, present=False) for one in backup.addresses))
+    backup = replace(backup, addresses=tuple(replace(address, present=False) for address in backup.addresses))
     for priority, who in ((backup.effective_priority - 1, "this machine"), (backup.effective_priority + 1, "10.9.0.3")):
         other = replace(OTHER, instances=(replace(READY, priority=priority),))
         (sentence,) = summarize(of(backup, other_directors=(other,)))

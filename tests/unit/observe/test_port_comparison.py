@@ -26,7 +26,7 @@ def director(
     *sockets: str | Listener, idle: Sequence[Process] = (), script: str = "", nonlocal_bind: bool = True, **config: Any
 ) -> LocalFacts:
     """`idle`: processes without a socket."""
-    listeners = [listener(one) if isinstance(one, str) else one for one in sockets]
+    listeners = [listener(socket) if isinstance(socket, str) else socket for socket in sockets]
     return LocalFacts(
         config=configuration(**{"check": CHECK, **config}),
         listeners=listeners,

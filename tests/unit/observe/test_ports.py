@@ -15,7 +15,7 @@ HAPROXY = "/usr/bin/killall -0 haproxy"
 
 
 def found(*sockets: str | Listener, **config: Any) -> list[str]:
-    listeners = [listener(one) if isinstance(one, str) else one for one in sockets]
+    listeners = [listener(socket) if isinstance(socket, str) else socket for socket in sockets]
     ports = find_ports(configuration(**config), listeners, {}.get)["main"]
     return [f"{port.number}/{port.protocol} {port.origin.name} {port.program}".strip() for port in ports]
 

@@ -64,9 +64,11 @@ def change(instance: str, at: int, old: str, new: str, cause: Cause = Cause.STAR
 
 
 def source(*instances: InstanceSnapshot, services: tuple[VirtualServer, ...] = ()) -> Source:
-    group = GroupSnapshot(name="G", state="MASTER", since=30, members=tuple(one.name for one in instances))
+    group = GroupSnapshot(name="G", state="MASTER", since=30, members=tuple(instance.name for instance in instances))
     status = replace(PICTURE, vrrp=VrrpSnapshot(instances=instances, sync_groups=(group,)), lvs=None)
-    configured = tuple(VrrpInstance(name=one.name, interface="eth0", virtual_router_id=1) for one in instances)
+    configured = tuple(
+        VrrpInstance(name=instance.name, interface="eth0", virtual_router_id=1) for instance in instances
+    )
     config = Config(vrrp_instances=configured, virtual_servers=services)
     return Source(config, status, {}, Observers(enable_snmp_vrrp=True, enable_traps=True))
 

@@ -53,10 +53,10 @@ def test_a_recording_replays_with_the_same_decisions(path):
         recording = Recording(lines)
         decisions = list(replay(recording))
     name = path.name.partition(".")[0]
-    different = [one for one in decisions if one.difference and (name, one.number) not in CHANGED]
+    different = [decision for decision in decisions if decision.difference and (name, decision.number) not in CHANGED]
     assert [f"event {one.number}, {one.event}: {one.difference}" for one in different] == []
     assert recording.end
-    assert any(one.matters for one in decisions)
+    assert any(decision.matters for decision in decisions)
 
 
 @pytest.mark.parametrize(("name", "old"), RELEASED, ids=[name for name, _ in RELEASED])
@@ -74,5 +74,7 @@ def test_each_attribute_of_a_recording_has_a_place(name, old):
     lost = [one for one in here if one is not None and one not in now]
     assert lost == [], f"add {lost} to the attributes of {cls}: the new name, or nothing"
     if is_dataclass(cls):
-        new = {one.name for one in fields(cls) if (one.default, one.default_factory) == (MISSING, MISSING)} - set(here)
+        new = {
+            field.name for field in fields(cls) if (field.default, field.default_factory) == (MISSING, MISSING)
+        } - set(here)
         assert not new, f"give {sorted(new)} of {cls} default values"

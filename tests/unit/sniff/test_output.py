@@ -45,7 +45,7 @@ def test_a_master_that_stops() -> None:
     adverts = [one for one in seen if isinstance(one, Advert)]
     (line,) = packet_lines(0, "", adverts[0], None, None)
     assert line == "    0.000000 v2     58  150     1s      192.0.2.1: 192.0.2.100"
-    goodbye = next(one for one in adverts if one.priority == 0)
+    goodbye = next(advert for advert in adverts if advert.priority == 0)
     assert "192.0.2.1 (stops)" in next(iter(packet_lines(0, "", goodbye, None, None)))
 
 

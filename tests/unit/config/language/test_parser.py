@@ -77,7 +77,7 @@ def test_the_cause_is_named(inside: str, message: str, suggestion: str) -> None:
 
 def test_the_words_of_a_placeholder_are_one_value() -> None:
     problems = loaded("vrrp_instance V {\ninterface <%= @device %>\nvirtual_router_id 5\n}\n").problems
-    assert not [one for one in problems if "takes one argument" in one.message]
+    assert not [problem for problem in problems if "takes one argument" in problem.message]
 
 
 def test_the_brace_of_an_unknown_block_ends_the_enclosing_block() -> None:

@@ -81,7 +81,9 @@ def test_addresses_of_servers(address: str) -> None:
     service, other = ("2001:db8::1", "2001:db8::2") if ":" in address else ("10.1.0.1", "10.0.0.2")
     for text in (SERVER % (service, "", address, ""), SERVER % (service, f"sorry_server {address} 80", other, "")):
         problems = loaded(text).problems
-        assert [(one.severity, one.kind) for one in problems] == [(Severity.ERROR, ProblemClass.OK)] * (not good)
+        assert [(problem.severity, problem.kind) for problem in problems] == [(Severity.ERROR, ProblemClass.OK)] * (
+            not good
+        )
 
 
 @pytest.mark.parametrize("thresholds", THRESHOLDS)

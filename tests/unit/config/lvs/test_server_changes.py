@@ -36,7 +36,7 @@ def test_weights_removals_and_new_servers() -> None:
         "10.0.0.3:81",
         "10.0.0.3:8080",
     ]
-    assert [parse_change(format_change(one).split()) for one in loaded.config.server_changes] == list(
+    assert [parse_change(format_change(change).split()) for change in loaded.config.server_changes] == list(
         loaded.config.server_changes
     )
 

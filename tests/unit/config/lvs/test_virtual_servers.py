@@ -239,7 +239,7 @@ def test_the_same_service_twice() -> None:
     again = RS + RS.replace("10.0.0.2", "10.0.0.3")
     found = loaded("".join(f"virtual_server 10.0.0.1 80 {{\n{HEAD}{servers}}}\n" for servers in (RS, again)))
     (made,) = found.config.virtual_servers
-    assert [str(one.endpoint) for one in made.real_servers] == ["10.0.0.2:80", "10.0.0.3:80"]
+    assert [str(server.endpoint) for server in made.real_servers] == ["10.0.0.2:80", "10.0.0.3:80"]
     assert reported(found.problems) == [(8, Severity.ERROR, "virtual server [10.0.0.1]:tcp:80 is already configured")]
 
 

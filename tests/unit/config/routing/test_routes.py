@@ -179,8 +179,8 @@ def test_invalid_rules(line: str) -> None:
 def test_rules_without_preference_keep_their_order_over_the_whole_file() -> None:
     rules = "{\nfrom 10.0.0.0/8 table 1\nfrom fe80::/10 table 2\nfrom 10.1.0.0/16 table 3\n}\n"
     found = loaded(f"static_rules {rules}" + INSTANCE % f"virtual_rules {rules}")
-    assert [one.priority for one in found.config.static_rules] == [16384, 16384, 16383]
-    assert [one.priority for one in found.config.instance("V").virtual_rules] == [16382, 16383, 16381]
+    assert [rule.priority for rule in found.config.static_rules] == [16384, 16384, 16383]
+    assert [rule.priority for rule in found.config.instance("V").virtual_rules] == [16382, 16383, 16381]
 
 
 def test_static_lines_and_track_groups() -> None:

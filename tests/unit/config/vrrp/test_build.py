@@ -80,7 +80,7 @@ def test_a_group_of_one_can_be_useful(more: str, severity: Severity) -> None:
 
 def test_a_member_belongs_to_the_first_group_only() -> None:
     found = loaded(TWO + "vrrp_sync_group G {\ngroup {\nV W\n}\n}\nvrrp_sync_group H {\ngroup {\nV\n}\n}\n")
-    assert [one.name for one in found.config.vrrp_sync_groups] == ["G"]
+    assert [group.name for group in found.config.vrrp_sync_groups] == ["G"]
     assert [text for _, _, text in reported(found.problems)] == [
         "sync group H has no members",
         "instance V is already in sync group G",
@@ -217,7 +217,9 @@ def test_id_and_password_of_a_well_known_example() -> None:
 
 def test_an_equals_sign_before_the_name() -> None:
     text = (V % ("V", "eth0", "x", 1)).replace("vrrp_instance V", "vrrp_instance = V")
-    assert [one.suggestion for one in loaded(text).problems if "one name" in one.message] == ["delete the `=`"]
+    assert [problem.suggestion for problem in loaded(text).problems if "one name" in problem.message] == [
+        "delete the `=`"
+    ]
 
 
 @pytest.mark.parametrize("keyword", ["mcast_src_ip 10.0.0.1", "unicast_src_ip 10.0.0.1\nunicast_peer {\n10.0.0.3\n}"])

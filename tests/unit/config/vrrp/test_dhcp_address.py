@@ -22,7 +22,7 @@ def text(name: str, *lines: str, interface: str = "eth0", vrid: int = 5, last: i
 
 
 def problems(*instances: str) -> list[tuple[Severity, str]]:
-    return [(one.severity, one.message) for one in load(source("".join(instances))).problems]
+    return [(problem.severity, problem.message) for problem in load(source("".join(instances))).problems]
 
 
 def test_it_needs_keep_connections() -> None:

@@ -120,7 +120,10 @@ async def test_notify_down_after_the_first_failure_of_an_alpha_server(world: Wor
     """It runs once and without a mail, although the server was down before."""
     service = pool(world)
     servers = tuple(
-        replace(server, checkers=tuple(replace(one, timing=replace(one.timing, alpha=True)) for one in server.checkers))
+        replace(
+            server,
+            checkers=tuple(replace(checker, timing=replace(checker.timing, alpha=True)) for checker in server.checkers),
+        )
         for server in service.real_servers
     )
     driver = world.begin(world.config(replace(service, real_servers=servers), mail=MAIL))

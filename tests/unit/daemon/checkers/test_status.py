@@ -138,7 +138,7 @@ def test_differences_are_those_of_the_complete_status(driver: Driver) -> None:
     complete = driver.balancer.snapshot(kernel.ipvs.dump(driver.balancer.wanted()))
     found = read_part(driver, kernel, DIFFERENCES).virtual_servers
     assert [(one.name, one.drift) for one in found] == [
-        (one.name, one.drift) for one in complete.virtual_servers if one.drift
+        (server.name, server.drift) for server in complete.virtual_servers if server.drift
     ]
     assert [one.drift[0].destination for one in found] == [str(changed), None]
 
@@ -165,7 +165,7 @@ def test_a_part_has_only_the_servers_that_are_needed() -> None:
     for name in ("192.0.2.8", "192.0.2.8:80", "[192.0.2.8]:tcp:80", "10.0.8.5", "10.0.8.5:80"):
         assert parts_of(driver, named(name)).virtual_servers == (complete.virtual_servers[7],), name
     assert parts_of(driver, named("10.0.8.5:81")).virtual_servers == ()
-    assert [one.real_servers for one in parts_of(driver, SERVICES).virtual_servers] == [()] * 30
+    assert [server.real_servers for server in parts_of(driver, SERVICES).virtual_servers] == [()] * 30
     assert parts_of(driver, "of a later release") == replace(complete, ipvs_services=())
     sparse = parts_of(driver, METRICS)
     assert (len(sparse.metrics), sparse.virtual_servers) == (30, ())

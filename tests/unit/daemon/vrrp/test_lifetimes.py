@@ -66,7 +66,9 @@ async def test_after_an_expiry_the_whole_sync_group_becomes_master_again() -> No
     for machine in alone.role.machine.machines:
         machine.instance.since -= 60 * SECOND
     await eventually(lambda: len(alone.kernel.done(Verb.ADD)) == 4)
-    first, second = ([(one.new, one.cause) for one in it.transitions[-2:]] for it in alone.picture().instances)
+    first, second = (
+        [(transition.new, transition.cause) for transition in it.transitions[-2:]] for it in alone.picture().instances
+    )
     assert (first[0], second[0]) == (("BACKUP", Cause.STALLED), ("BACKUP", Cause.GROUP))
     assert first[1][0] == second[1][0] == "MASTER"
     await alone.leave()
