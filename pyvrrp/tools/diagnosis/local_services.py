@@ -17,6 +17,8 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.ports import program_of
+from pyvrrp.observe.script_texts import command_text
+from pyvrrp.observe.tracked_programs import Target, TrackedPrograms
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
@@ -25,7 +27,6 @@ from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Chain, Firewall, Value
 from pyvrrp.tools.diagnosis.openings import UNREADABLE, accept, chain_name, has_unreadable_rules, zone
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
-from pyvrrp.tools.diagnosis.tracked_programs import Target, command_text, targets
 
 _ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953})
 """Ports below 1024 that clients do not use through a VIP."""
@@ -87,7 +88,10 @@ def stopped_services(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _targets(case: Case) -> list[tuple[VrrpInstance, list[Target]]]:
-    return [(instance, list(targets(case, instance))) for instance in case.instances]
+    tracked = TrackedPrograms(
+        case.written or case.config, case.programs.read, case.host.listeners, case.host.own_addresses
+    )
+    return [(instance, list(tracked.targets(instance))) for instance in case.instances]
 
 
 def _vips(instances: Iterable[VrrpInstance]) -> list[VirtualAddress]:
@@ -134,7 +138,7 @@ def _is_started_by_master(case: Case, service: LocalService) -> bool:
     for block in blocks:
         texts += block.options.run_unit if block.options else ()
         commands = (block.notify.notify_master, block.notify.notify) if block.notify else ()
-        for text in (command_text(case, command) for command in commands if command):
+        for text in (command_text(command, case.programs.read) for command in commands if command):
             texts += [line for line in text.splitlines() if re.search(r"start|reload|HUP|\bs?bin/", line)]
     return any(name in text for name in names for text in texts)
 

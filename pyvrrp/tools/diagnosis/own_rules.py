@@ -17,8 +17,8 @@ from pyvrrp.model.globals import Firewall
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.finding import MODULE_HINT, finding
-from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.distribution import MODULE_HINT, this_distribution
 
 _OTHER_NAME: Final = (
     "if another program owns the table, or its name is a keyword of nft, choose another name in global_defs"
