@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Sequence
 from shlex import quote
 
@@ -12,7 +13,7 @@ from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import DAEMON, OVERVIEW
+from pyvrrp.observe.control import OVERVIEW, SilentError
 from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
@@ -49,12 +50,12 @@ def failover(
     name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
-    status = find_daemon(path=socket, netns=netns, part=OVERVIEW if name is None or not force else DAEMON).status
-    name = _only_name(status) if name is None else name
-    if not force:
-        _refuse_failing_successor(status, name)
-    asks = {"ask": True} if _can_ask(status) else {}
-    result = call("failover", {"name": name, "force": force, **asks}, socket=socket, netns=netns)
+    if name is None or not force:
+        status = _status(socket, netns)
+        name = _only_name(status) if name is None else name
+        if not force:
+            _refuse_failing_successor(status, name)
+    result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
@@ -92,16 +93,23 @@ def try_failover(
     options = _test_options(ports, timeout)
     daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
-    if not _can_ask(status):
+    if status.daemon.version.startswith(("0.1.", "0.2.")):
         text = f"the running daemon is pyvrrpd {status.daemon.version}, which cannot test a failover"
         return print_error(text, REFUSED, "Replace it by the installed version, without a failover: pyvrrp restart")
     name = _only_name(status) if name is None else name
+    if sys.stdout.isatty() and any(
+        name == (one.sync_group or one.name) for one in status.instances if one.state == "MASTER"
+    ):
+        say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:
         result = call(COMMAND, {"name": name, **options}, socket=daemon.path, netns=None)
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (result := call(COMMAND, {"end": True}, socket=daemon.path, netns=None)) is not None:
             print_report(from_json(Report, result, lenient=True), name)
+        raise
+    except SilentError as error:
+        error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
     report = from_json(Report, result, lenient=True)
     print_report(report, name)
@@ -120,10 +128,6 @@ def _test_options(ports: Sequence[str], timeout: Micros | None) -> dict[str, JSO
         except ValueError as error:
             raise UsageError(f"--port: {error}") from error
     return options
-
-
-def _can_ask(status: Status) -> bool:
-    return not status.daemon.version.startswith(("0.1.", "0.2."))
 
 
 @prints_errors

@@ -84,10 +84,15 @@ class Report:
 
 
 def describe_rows(rows: Iterable[PortRow]) -> str:
-    """``192.0.2.100 80/tcp and 443/tcp``."""
+    """``192.0.2.100 80/tcp and 443/tcp``. The row of an address stands for its ports too."""
     names, last = [], ""
+    whole = set()
     for row in rows:
-        names.append(row.label if row.address == last else f"{row.address} {row.label}")
+        if not row.port:
+            whole.add(row.address)
+            names.append(row.address)
+        elif row.address not in whole:
+            names.append(row.port if row.address == last else f"{row.address} {row.port}")
         last = row.address
     if len(names) > _MAX_LISTED:
         names[_MAX_LISTED - 1 :] = [f"{len(names) - _MAX_LISTED + 1} more"]

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+import socket
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from ipaddress import ip_interface
 
 import pytest
 
 from pyvrrp.checkers.ask import vips
-from pyvrrp.checkers.ask.answers import Port, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import Port, Reaction, Result, Vip, VipAnswer
 from tests.topology.lab import VIP, Lab
 from tests.topology.listeners import Listeners
 from tests.topology.net import inside
@@ -57,7 +59,7 @@ def test_each_result(lab: Lab, listeners: Listeners, vip: str, on_lo: bool) -> N
         give(lab, address, "d1", "lo")
         listeners.tcp(lab.hosts["d1"], 81, 82)
     ports = [Port(80), Port(81), Port(82), Port(83), DNS, Port(123, "udp"), Port(124, "udp"), Port(9, "sctp")]
-    answer = ask(lab, vip, *ports, all_udp=True)
+    answer = ask(lab, vip, *ports, thorough=True)
     assert (answer.macs, str(answer.source)) == ((lab.mac("d2"),), "2001:db8::1" if ":" in vip else "192.0.2.1")
     assert [port.result.name for port in answer.ports] == [
         *("ANSWERED", "REFUSED", "SILENT", "SILENT"),
@@ -96,6 +98,26 @@ def test_vip_in_another_subnet(lab: Lab, listeners: Listeners, vip: str) -> None
     listeners.tcp(lab.hosts["d2"], 80)
     for name in ("d1", "d2"):
         assert results(ask(lab, vip, Port(80), Port(81), name=name)) == ["answers", "refused"]
+
+
+def test_reactions(lab: Lab, listeners: Listeners) -> None:
+    def serve(listener: socket.socket, act: Callable[[socket.socket], object]) -> None:
+        listener.settimeout(30)
+        with listener.accept()[0] as connection:
+            act(connection)
+
+    give(lab, f"{VIP}/24")
+    acts: list[Callable[[socket.socket], object]] = [lambda c: c.send(b"220"), lambda c: c.recv(1), lambda c: None]
+    *opened, _ = listeners.tcp(lab.hosts["d2"], 80, 81, 82, 83)
+    with ThreadPoolExecutor() as threads:
+        threads.map(serve, opened, acts)
+        answer = ask(lab, f"{VIP}/24", *map(Port, range(80, 84)), thorough=True)
+    assert [port.reaction for port in answer.ports] == [
+        Reaction.NORMAL,
+        Reaction.NORMAL,
+        Reaction.CLOSES,
+        Reaction.NONE,
+    ]
 
 
 def test_vmac_devices(lab: Lab, listeners: Listeners) -> None:

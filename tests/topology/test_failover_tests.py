@@ -194,6 +194,15 @@ def test_nobody_takes_over(lab: Lab, run: Run) -> None:
     until_unchanged(lab, 150)
 
 
+def test_no_split_brain_if_the_advertisements_of_the_other_director_are_dropped(lab: Lab, run: Run) -> None:
+    start(lab, calm(90, "nopreempt"), calm(100, "nopreempt"))
+    block(lab, "d1", "ip protocol 112 drop")
+    status, output = run()
+    assert (status, "no other director took over" in output) == (1, True)
+    assert lab.adverts("d2")
+    until_unchanged(lab, 90)
+
+
 def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     """A router passes, but not a service that nothing tracks, or an address that the other director lacks."""
     vips = (f"{VIP}/24", f"{VIP_2}/32")

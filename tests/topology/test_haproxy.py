@@ -69,7 +69,8 @@ def page_for(service: str) -> str:
 @pytest.mark.parametrize("service", ["haproxy", "nginx"])
 def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     page = page_for(service)
-    *steps, (_, request) = commands(page, {"the first": [FIRST], "each": [FIRST, SECOND], "a client": [CLIENT]})
+    places = {"the first": [FIRST], "each": [FIRST, SECOND], "the master": [FIRST], "a client": [CLIENT]}
+    *steps, (_, test), (_, request) = commands(page, places)
     reload, stop, start, failover, resume = re.findall(r"^\| `(.*?)`", page, re.MULTILINE)
 
     def show(name: str) -> str:
@@ -94,6 +95,16 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
 
     for where, block in steps:
         machines.play(where, block)
+    until_standby(FIRST)
+    until_served_by(FIRST)
+    assert "The test passed: 192.0.2.2 took over, and answered on 192.0.2.10 80/tcp." in machines.run(FIRST, test)
+    until_standby(FIRST)
+
+    # The process runs and the kernel accepts connections, but no client would be served.
+    processes = f"$(pid=$(cat /run/{service}.pid); echo $pid; cat /proc/$pid/task/$pid/children)"
+    machines.run(SECOND, f"kill -STOP {processes}")
+    assert "the program does not react" in machines.run(FIRST, f"! {test.strip()} --timeout 0")
+    machines.run(SECOND, f"kill -CONT {processes}")
     until_standby(FIRST)
     until_served_by(FIRST)
 

@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.topology.daemons import BIN, KEEPALIVED, OURS
+from tests.topology.lab import CALM, Lab, instance
 from tests.topology.machines import Machines, commands
 from tests.waiting import until
 
@@ -31,17 +33,16 @@ def until_master(machines: Machines, name: str) -> None:
 
 
 def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machines, tmp_path: Path) -> None:
-    *steps, stop = commands(README, {"the first": [FIRST], "each": [FIRST, SECOND]})
+    *steps, (_, test) = commands(README, {"the first": [FIRST], "each": [FIRST, SECOND]})
     for where, block in steps:
         machines.play(where, block)
     until_master(machines, FIRST)
     assert "192.0.2.1 has 192.0.2.10; this machine can take over." in machines.run(SECOND, "pyvrrp show")
-    machines.play(*stop)
-    until_master(machines, SECOND)
+    assert "The test passed: 192.0.2.2 took over" in machines.run(FIRST, test)
 
     block = re.search(r" +auth_hmac \{.*?\}\n", SECURITY, re.DOTALL)
     assert block is not None
-    # director1 is the backup now. The page copies the key to the other director, which is always the second one here.
+    # The page copies the key to the other director, which is always the second one here.
     machines.play([SECOND], "systemctl stop pyvrrp")
     until_master(machines, FIRST)
     for name in (FIRST, SECOND):
@@ -52,6 +53,17 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
             machines.play(where, commands_there)
     said = "192.0.2.1 has 192.0.2.10; this machine can take over."
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures")
+
+
+@pytest.mark.keepalived
+def test_the_failover_test_while_the_backup_runs_keepalived(lab: Lab) -> None:
+    (command,) = re.findall(r"^pyvrrp (failover.*)", (ROOT / "docs/replace-keepalived.md").read_text(), re.MULTILINE)
+    lab.start("d1", OURS, instance(priority=150, interval=CALM))
+    lab.until_master("d1")
+    lab.start("d2", KEEPALIVED, instance(priority=100, interval=CALM))
+    lab.until_backup("d2")
+    assert "The test passed: 192.0.2.2 took over" in lab.hosts["d1"].run(str(BIN / "pyvrrp"), *command.split())
+    assert lab.holders() == ["d1"]
 
 
 def test_two_directors_by_hand(machines: Machines) -> None:

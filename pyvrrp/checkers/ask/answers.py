@@ -62,6 +62,17 @@ class Result(StrEnum):
     NOT_ASKED = "cannot be asked"
 
 
+class Reaction(StrEnum):
+    """What a program does with a connection on which it gets nothing. The kernel accepts connections without it."""
+
+    NORMAL = "normal"
+    """It sends a greeting, or closes the connection after the client."""
+    CLOSES = "closes the connection at once"
+    """As a proxy without a working server does."""
+    NONE = "does not react to the connection"
+    """As a program that hangs does."""
+
+
 @dataclass(frozen=True, slots=True)
 class PortAnswer:
     port: Port
@@ -72,6 +83,8 @@ class PortAnswer:
     """With OTHER_ADDRESS: where the answer came from."""
     rcode: int | None = None
     """The response code of a name server for the name localhost (`wire.dns.RCODES`)."""
+    reaction: Reaction | None = None
+    """None if it was not watched. Some working programs do not react normally, so only a comparison means something."""
 
     @property
     def text(self) -> str:

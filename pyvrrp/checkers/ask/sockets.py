@@ -9,24 +9,27 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.checkers import tcp
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
-from pyvrrp.checkers.connection import connection_error, open_socket, target_address
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
+from pyvrrp.checkers.connection import connect, connection_error, open_socket, target_address
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
-from pyvrrp.model.checkers import CheckTiming, ConnectOptions, TcpCheck
+from pyvrrp.checkers.waiting import Socket
+from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.net import Address
 from pyvrrp.units import seconds
 from pyvrrp.wire import dns
 
 NO_QUESTION: Final = "its protocol is unknown"
 """Why a UDP port other than that of DNS cannot be asked."""
+_WATCH_SECONDS: Final = 0.3
 
 
-async def ask_port(port: Port, options: ConnectOptions) -> PortAnswer:
+async def ask_port(port: Port, options: ConnectOptions, *, watch: bool) -> PortAnswer:
+    """`watch`: the reaction to a TCP connection."""
     try:
         if port.protocol == "udp":
             return await _ask_udp(port, options)
-        await tcp.check(TcpCheck(timing=CheckTiming(), connect=options))
+        with await connect(options) as connected:  # as TCP_CHECK
+            reaction = await _watch(connected, seconds(options.connect_timeout)) if watch else None
     except CannotCheck as error:
         return PortAnswer(port, Result.NOT_ASKED, str(error))
     except CheckFailed as error:
@@ -34,7 +37,24 @@ async def ask_port(port: Port, options: ConnectOptions) -> PortAnswer:
         if number == errno.ECONNREFUSED:
             return PortAnswer(port, Result.REFUSED)
         return PortAnswer(port, Result.SILENT, str(error) if number else "")
-    return PortAnswer(port, Result.ANSWERED)
+    return PortAnswer(port, Result.ANSWERED, reaction=reaction)
+
+
+async def _watch(connected: Socket, limit: float) -> Reaction:
+    try:
+        connected.limit(_WATCH_SECONDS)
+        return Reaction.NORMAL if await connected.receive(1) else Reaction.CLOSES
+    except TimeoutError:
+        pass
+    except OSError:
+        return Reaction.CLOSES
+    try:
+        connected.shutdown(socket.SHUT_WR)
+        connected.limit(limit)
+        await connected.receive(1)
+    except OSError as error:
+        return Reaction.NONE if isinstance(error, TimeoutError) else Reaction.NORMAL
+    return Reaction.NORMAL
 
 
 async def _ask_udp(port: Port, options: ConnectOptions) -> PortAnswer:

@@ -35,10 +35,10 @@ _BEST_FIRST: Final = (Result.ANSWERED, Result.NOT_ASKED, Result.SILENT, Result.O
 
 
 def ask(
-    vips: Sequence[Vip], *, virtual: Collection[Address] = (), timeout: float = TIMEOUT_SECONDS, all_udp: bool = False
+    vips: Sequence[Vip], *, virtual: Collection[Address] = (), timeout: float = TIMEOUT_SECONDS, thorough: bool = False
 ) -> list[VipAnswer]:
     """`ask_async` for a program without an event loop."""
-    return asyncio.run(ask_async(vips, virtual=virtual, timeout=timeout, all_udp=all_udp))
+    return asyncio.run(ask_async(vips, virtual=virtual, timeout=timeout, thorough=thorough))
 
 
 async def ask_async(
@@ -46,12 +46,13 @@ async def ask_async(
     *,
     virtual: Collection[Address] = (),
     timeout: float = TIMEOUT_SECONDS,  # noqa: ASYNC109 - not for the whole call
-    all_udp: bool = False,
+    thorough: bool = False,
 ) -> list[VipAnswer]:
     """Ask in the network namespace of this thread. Returns one answer for each VIP, in order. KernelError.
 
     `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
-    three steps (ARP, socket, frames). `all_udp`: send other UDP ports than 53 an empty datagram, to find closed ones.
+    three steps (ARP, socket, frames). `thorough`: send other UDP ports than 53 an empty datagram, to find closed ones,
+    and watch the `Reaction` to TCP connections.
     """
     machine = _Machine({*virtual, *(vip.address.ip for vip in vips)})
     ways = [machine.way_to(vip) for vip in vips]
@@ -60,7 +61,7 @@ async def ask_async(
         with suppress(OSError):  # no root
             direct = Direct(list({way.source.ip for way in ways if way.source is not None}))
     try:
-        asker = _Asker(direct, timeout, all_udp)
+        asker = _Asker(direct, timeout, thorough)
         return await asyncio.gather(*map(asker.ask_vip, vips, ways))
     finally:
         if direct is not None:
@@ -147,8 +148,8 @@ def _has_virtual_servers() -> bool:
 
 
 class _Asker:
-    def __init__(self, direct: Direct | None, timeout: float, all_udp: bool) -> None:
-        self._direct, self._timeout, self._all_udp = direct, timeout, all_udp
+    def __init__(self, direct: Direct | None, timeout: float, thorough: bool) -> None:
+        self._direct, self._timeout, self._thorough = direct, timeout, thorough
         self._slots = asyncio.Semaphore(_AT_ONCE)
         self._left = MAX_PORTS
 
@@ -176,7 +177,7 @@ class _Asker:
         answer = PortAnswer(port, Result.NOT_ASKED, obstacle)
         async with self._slots:
             if not obstacle and len(paths) < 2:
-                answer = await sockets.ask_port(port, self._options(vip, way, port))
+                answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
             if answer.result is not Result.ANSWERED and self._direct is not None and paths:
                 asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
                 # A client can get any of the MAC addresses.
@@ -189,7 +190,7 @@ class _Asker:
     def _why_not(self, vip: Vip, way: _Way, port: Port) -> str:
         if port.number == 0:
             return "the virtual server is for all ports"
-        if port.protocol != "tcp" and not port.is_dns and not (self._all_udp and port.protocol == "udp"):
+        if port.protocol != "tcp" and not port.is_dns and not (self._thorough and port.protocol == "udp"):
             return sockets.NO_QUESTION
         if vip.is_here and port.is_virtual_server:
             return "a virtual server must be asked from another machine"

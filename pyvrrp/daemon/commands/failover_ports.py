@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from functools import cache, partial
 from typing import Final, TypeAlias
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
@@ -74,12 +74,19 @@ class Observed:
         return Verdict.HIDDEN if after.result is Result.SILENT and not reached else Verdict.DEAD, note
 
     def _judge_answer(self, after: PortAnswer) -> tuple[Verdict, str]:
-        """A name server can refuse a client and still answer. What the backup got is the best comparison."""
+        """An answer does not show that the service works. What the backup got before is the best comparison."""
+        seen = self.to_backup if self.to_backup is not None and self.to_backup.reaction else self.before
+        if seen is not None and seen.reaction is Reaction.NORMAL and after.reaction not in (None, Reaction.NORMAL):
+            may_be_rule = after.reaction is Reaction.CLOSES and seen is self.before  # of the program, for this address
+            return (
+                Verdict.HIDDEN if may_be_rule else Verdict.DEAD,
+                f"the program {after.reaction}, unlike that of this director",
+            )
         codes = (answer.rcode for answer in (self.to_backup, self.before) if answer is not None)
         before = next((code for code in codes if code is not None), None)
         if before in _DNS_WORKS and after.rcode is not None and after.rcode not in _DNS_WORKS:
             name = RCODES[after.rcode] if after.rcode < len(RCODES) else f"error {after.rcode}"
-            return Verdict.DEAD, f"the name server answers with {name}; that of this director does not"
+            return Verdict.DEAD, f"the name server answers with {name}, unlike that of this director"
         return Verdict.GOOD, after.detail
 
     @property
@@ -146,7 +153,7 @@ class Survey:
         return [vip for vip in vips if vip.ports]
 
     async def _ask(self, vips: list[Vip]) -> list[VipAnswer]:
-        return await ask_in_child(vips, self._virtual, all_udp=self._is_test)
+        return await ask_in_child(vips, self._virtual, thorough=self._is_test)
 
     async def ask_before(self) -> None:
         """OSError, KernelError."""
@@ -198,12 +205,13 @@ class Survey:
                     is_unknown = one.before is None or one.before.result is Result.NOT_ASKED
                     before = (one.to_backup if is_unknown else None) or one.before
                     verdict, note = verdicts[place]
+                    is_wrong = verdict.is_failure and one.after.result is Result.ANSWERED
                     rows.append(
                         PortRow(
                             address=str(vip.address.ip),
                             port=str(place[1]),
                             before="" if before is None else str(before.result),
-                            after=str(one.after.result),
+                            after="fails" if is_wrong else str(one.after.result),
                             verdict=verdict,
                             note=note,
                         )
@@ -226,9 +234,9 @@ class Survey:
         return row(after=str(Result.SILENT), verdict=Verdict.DEAD, note=note)
 
 
-async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, all_udp: bool) -> list[VipAnswer]:
+async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> list[VipAnswer]:
     """OSError, KernelError."""
-    return await in_child(partial(ask, vips, virtual=virtual, all_udp=all_udp), _ASK_TIMEOUT_SECONDS) if vips else []
+    return await in_child(partial(ask, vips, virtual=virtual, thorough=thorough), _ASK_TIMEOUT_SECONDS) if vips else []
 
 
 def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:

@@ -300,8 +300,11 @@ class FailoverTest:
     # The way back.
 
     async def _take_back(self) -> None:
-        """Preempt the other director. If its priority is not lower, advertise 255 until it has yielded."""
-        self._takes_back = LOWEST_PRIORITY
+        """Preempt the other director. If its priority is not lower, advertise 255 until it has yielded.
+
+        The same if none was heard: one may have taken over whose advertisements do not arrive here.
+        """
+        self._takes_back = OWNER_PRIORITY if self._report.master is None else LOWEST_PRIORITY
         await self._reconfigure()
         end, since = self._loop.time() + _RETURN_SECONDS, None
         while (now := self._loop.time()) < end or since is not None:

@@ -19,7 +19,7 @@ from ipaddress import ip_address
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.commands.failover_ports import Place, ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
@@ -51,8 +51,8 @@ class _Question:
 @dataclass(frozen=True, slots=True)
 class _Reply:
     token: str
-    answers: tuple[tuple[str, str, str, int | None], ...] | None = None
-    """Address, port, the name of a `Result`, and the response code. None: they follow."""
+    answers: tuple[tuple[str, str, str, int | None, str], ...] | None = None
+    """Address, port, the name of a `Result`, the response code, and the name of a `Reaction`. None: they follow."""
 
 
 class Questions:
@@ -96,8 +96,13 @@ class Questions:
             self._publish({QUESTIONS: ""})  # a director that connects later would get it
         return {
             peer: {
-                place: PortAnswer(place[1], Result[name], rcode=rcode if rcode in range(16) else None)
-                for address, port, name, rcode in reply.answers or ()
+                place: PortAnswer(
+                    place[1],
+                    Result[name],
+                    rcode=rcode if rcode in range(16) else None,
+                    reaction=Reaction.__members__.get(reaction),
+                )
+                for address, port, name, rcode, reaction in reply.answers or ()
                 if (place := wanted.get((address, port))) is not None and name in Result.__members__
             }
             for peer, reply in self._replies.items()
@@ -133,8 +138,11 @@ class Questions:
             if vips:
                 self._log(Level.INFO, f"pyvrrp failover --test on {peer}: asking the ports of the virtual addresses")
                 with suppress(OSError, KernelError):
-                    found = by_place(await ask_in_child(vips, maker.virtual, all_udp=True))
-            answers = ((str(address), str(port), one.result.name, one.rcode) for (address, port), one in found.items())
+                    found = by_place(await ask_in_child(vips, maker.virtual, thorough=True))
+            answers = (
+                (str(address), str(port), one.result.name, one.rcode, one.reaction.name if one.reaction else "")
+                for (address, port), one in found.items()
+            )
             self._publish({ANSWERS: to_json_text(_Reply(token, tuple(answers)))})
         finally:
             self._task = None

@@ -32,7 +32,7 @@ class Director:
     async def read_snapshot(self, role: str) -> bytes:
         return json.dumps({"instances": [self.state]}).encode()
 
-    async def ask(self, vips: list[Vip], virtual: object, *, all_udp: bool) -> list[VipAnswer]:
+    async def ask(self, vips: list[Vip], virtual: object, *, thorough: bool) -> list[VipAnswer]:
         self.asked += ((str(vip.address.ip), str(port), vip.is_here) for vip in vips for port in vip.ports)
         return [
             VipAnswer(
@@ -59,7 +59,7 @@ async def test_a_backup_asks_only_its_own_vips_and_only_for_their_master(directo
     ports = (VIP, "80/tcp"), (MASTER, "22/tcp"), ("127.0.0.1", "22/tcp"), ("example", "1"), (VIP, "0/tcp")
     assert await director.hear(STRANGER, *ports) == []
     assert await director.hear(MASTER, *ports) == [(VIP, "80/tcp", False)]
-    assert json.loads(director.sent[-1][ANSWERS])["answers"] == [[VIP, "80/tcp", "SILENT", None]]
+    assert json.loads(director.sent[-1][ANSWERS])["answers"] == [[VIP, "80/tcp", "SILENT", None, ""]]
 
 
 async def test_a_master_asks_itself_only_what_it_has_asked_as_backup(director: Director) -> None:
@@ -95,7 +95,7 @@ async def test_only_answers_to_the_question_count(director: Director) -> None:
     asking = asyncio.create_task(director.questions.ask([place], 30))
     await asyncio.sleep(0)
     token = json.loads(director.sent[0][QUESTIONS])["token"]
-    answers = [[VIP, "80/tcp", "SILENT", -7], [VIP, "81/tcp", "SILENT", None], [VIP, "80/tcp", "new", None]]
+    answers = [[VIP, "80/tcp", "SILENT", -7, "new"], [VIP, "81/tcp", "SILENT", 0, ""], [VIP, "80/tcp", "new", 0, ""]]
     director.questions.receive(ANSWERS, STRANGER, json.dumps({"token": "old", "answers": answers}))
     director.questions.receive(ANSWERS, MASTER, json.dumps({"token": token, "answers": answers}))
     assert await asking == {MASTER: {place: PortAnswer(Port(80), Result.SILENT)}}

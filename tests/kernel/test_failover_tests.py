@@ -1,0 +1,66 @@
+"""`pyvrrp failover --test` of virtual servers. The director that asks has the same IPVS table."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.cli.failover import try_failover
+from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, virtual
+from tests.topology.lab import CALM, instance
+
+pytestmark = [pytest.mark.uml, pytest.mark.root]
+COST = 30
+
+GATEWAY = "10.71.12.1"
+
+
+@pytest.fixture
+def bed(tmp_path: Path) -> Iterator[TrafficBed]:
+    with contextlib.closing(TrafficBed(tmp_path, directors=2)) as made:
+        yield made
+
+
+def start(bed: TrafficBed, servers: str, *more_vips: str) -> None:
+    for name, priority in (("d1", 150), ("d2", 100)):
+        more = f"virtual_ipaddress_excluded {{\n{VIP6}/128\n}}\n"
+        bed.start(instance(priority=priority, interval=CALM, vips=(f"{VIP}/32", *more_vips), more=more) + servers, name)
+        bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
+    bed.until(lambda: str(PORT) in bed.directors["d2"].run("ipvsadm", "-Sn"), what="d2 has its table")
+
+
+def run(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> tuple[int, str]:
+    status = try_failover(timeout=0, socket=f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock")
+    return status, "".join(capsys.readouterr())
+
+
+def test_direct_routing(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
+    bed.answer_through("DR")
+    # The only real server for IPv6 is the director that asks.
+    own = f"real_server fd77::{DIRECTORS['d1']} {PORT} {{\n}}\n"
+    start(bed, virtual(pool(method="DR"), method="DR") + virtual(own, method="DR", family="inet6"))
+    status, output = run(bed, capsys)
+    assert (status, f"answered on {VIP} 80/tcp and {VIP6} 80/tcp." in output) == (0, True), output
+    assert "forwarded to this machine" in output
+
+    bed.reload(instance(priority=100, interval=CALM, vips=(f"{VIP}/32",)), "d2")
+    status, output = run(bed, capsys)
+    assert (status, f"does not serve {VIP} 80/tcp and {VIP6}." in output) == (1, True), output
+
+
+def test_nat_with_the_gateway_of_the_real_servers(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
+    def set_gateway(gateway: str) -> None:
+        for host in bed.servers.values():
+            host.run_ip("link set eth0 down", f"route replace default via {gateway}")
+
+    set_gateway(GATEWAY)
+    start(bed, virtual(pool()), f"{GATEWAY}/24 dev eth1")
+    status, output = run(bed, capsys)
+    assert (status, f"answered on {VIP} 80/tcp." in output) == (0, True), output
+
+    set_gateway(f"10.71.12.{DIRECTORS['d1']}")  # this works only while d1 is master
+    status, output = run(bed, capsys)
+    assert (status, "the answer comes from 10.71.12.1" in output) == (1, True), output
