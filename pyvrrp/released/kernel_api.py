@@ -1,9 +1,10 @@
-from pyvrrp.kernel.api import Addresses
+from pyvrrp.kernel.api import Addresses, Ipvs
 from pyvrrp.net import Address
 from pyvrrp.released.adapters import method_of, renamed_parameters
 
 renamed_parameters(Addresses.add, loan="lifetime")
 renamed_parameters(Addresses.renew, loan="lifetimes")
+renamed_parameters(Ipvs.dump, keys="wanted")
 
 
 @method_of(Addresses)

@@ -18,6 +18,8 @@ import pytest
 import typer
 from typer.testing import CliRunner
 
+from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.status import Status
 from tests.releases import ROOT
 from tests.unit.config.files import loaded, source
 
@@ -261,6 +263,18 @@ def test_the_severity_that_no_problem_has():
 
     assert Severity("not active yet") is Severity["INACTIVE"] is Severity.INACTIVE
     assert Severity.INACTIVE not in list(Severity)
+
+
+def test_a_part_of_a_picture():
+    from pyvrrp.observe.lookup import names, narrow
+
+    from pyvrrp.observe.selection import Found
+
+    text = (ROOT / "tests/unit/released/statuses/ordinary.json").read_text()
+    found = Found(path="1.sock", picture=from_json(Status, json.loads(text)["picture"], lenient=True))
+    name = found.picture.vrrp.instances[0].name
+    assert name in names(picture=found.picture)
+    assert [instance.name for instance in narrow(picture=found.picture, name=name).vrrp.instances] == [name]
 
 
 def test_the_order_does_not_change_the_privileges():

@@ -27,7 +27,7 @@ KNOWN = [
 ]
 CONTRADICTED = {("3e632a49", "pyvrrp.observe.summary:Sentence")}
 """The tuple had six fields there, and has eight in 0.2.0. It can unpack to only one number of values."""
-KNOWN_LIMIT = 1171
+KNOWN_LIMIT = 1164
 """Lower this number, and never raise it."""
 
 
