@@ -14,6 +14,7 @@ import pytest
 from hypothesis import HealthCheck, settings
 
 from tests.logs import new_tracebacks
+from tests.passed import LeaveOutPassed, NotePassed
 
 if TYPE_CHECKING:
     from tests.topology.lab import Lab
@@ -55,10 +56,15 @@ class Stage(Protocol):
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--share", metavar="N/ALL", help="run only the N-th of ALL shares of the given files")
+    parser.addoption("--note-passed", metavar="FILE", type=Path, help="list the tests that root need not repeat")
+    parser.addoption("--leave-out", metavar="FILE", type=Path, help="do not run the tests of such a list")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Leave out the files of other shares before they are imported, which takes long in a guest kernel."""
+    for option, plugin in (("--note-passed", NotePassed), ("--leave-out", LeaveOutPassed)):
+        if listed := config.getoption(option):
+            config.pluginmanager.register(plugin(listed))
+    # Leave out the files of other shares before they are imported, which takes long in a guest kernel.
     if share := config.getoption("--share"):
         number, shares = map(int, share.split("/"))
         costs = {file: _cost(Path(file)) for file in config.args}

@@ -28,5 +28,6 @@ def unpack(commit: str, directory: Path, *others: str) -> Path:
     if archive.returncode:
         pytest.skip(f"this checkout has no commit {commit} (a shallow clone?): git fetch --unshallow")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as files:
-        files.extractall(directory, filter="data")
+        files.extraction_filter = getattr(tarfile, "data_filter", None)  # since Python 3.11.4
+        files.extractall(directory)
     return directory
