@@ -69,16 +69,20 @@ class LocalFacts:
 def served_ports(facts: LocalFacts) -> dict[str, list[ServedPort]]:
     """The ports of this director, by VIP."""
     vips = {vip.address for instance in facts.config.vrrp_instances for vip in instance.addresses}
-    elsewhere = {(_key(one), one.protocol, one.port) for one in facts.listeners if one.address not in vips}
+    elsewhere = {
+        (_key(listener), listener.protocol, listener.port)
+        for listener in facts.listeners
+        if listener.address not in vips
+    }
 
     def describe(port: Port) -> ServedPort:
-        one, is_bound = port.listener, port.origin is Origin.BOUND
-        if one is None:
+        listener, is_bound = port.listener, port.origin is Origin.BOUND
+        if listener is None:
             return ServedPort(port.protocol, port.number, "", "", 0, False, False, False)
-        name, script = key = _key(one)
-        unit = next((owner.unit for owner in owners_of(one)), "")
-        needs_vip = is_bound and not one.free_bind and port.address.version not in facts.nonlocal_bind
-        is_everywhere = (key, one.protocol, one.port) in elsewhere
+        name, script = key = _key(listener)
+        unit = next((owner.unit for owner in owners_of(listener)), "")
+        needs_vip = is_bound and not listener.free_bind and port.address.version not in facts.nonlocal_bind
+        is_everywhere = (key, listener.protocol, listener.port) in elsewhere
         return ServedPort(port.protocol, port.number, name, unit, script, is_bound, needs_vip, is_everywhere)
 
     found: dict[str, list[ServedPort]] = {}
@@ -110,11 +114,11 @@ class Comparison:
         """The ports of any program, by protocol and address, or IP version for a wildcard address."""
         self._sockets: dict[tuple[str, int], tuple[set[Address | int], set[int]]] = {}
         """The addresses and ports of each program."""
-        for one in facts.listeners:
-            places, numbers = self._sockets.setdefault(_key(one), (set(), set()))
-            numbers.add(one.port)
-            for place in _places(one):
-                self._open.setdefault((place, one.protocol), set()).add(one.port)
+        for listener in facts.listeners:
+            places, numbers = self._sockets.setdefault(_key(listener), (set(), set()))
+            numbers.add(listener.port)
+            for place in _places(listener):
+                self._open.setdefault((place, listener.protocol), set()).add(listener.port)
                 places.add(place)
         for port in virtual_server_ports(config):
             self._open.setdefault((port.address, port.protocol), set()).add(port.number)

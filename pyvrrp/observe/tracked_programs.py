@@ -58,7 +58,7 @@ class TrackedPrograms:
         self._found |= {(Tracker.UNIT, unit.name): [_by_name(unit.unit)] for unit in config.track_units}
 
     def targets(self, instance: VrrpInstance) -> Iterator[Target]:
-        for kind, name in dict.fromkeys((kind, one.name) for kind, one in instance.tracked if not one.reverse):
+        for kind, name in dict.fromkeys((kind, track.name) for kind, track in instance.tracked if not track.reverse):
             if kind is Tracker.SCRIPT and name in self._scripts:
                 self._found[kind, name] = list(self._by_script(self._scripts.pop(name)))
             yield from self._found.get((kind, name), ())

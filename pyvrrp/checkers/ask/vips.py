@@ -181,7 +181,7 @@ class _Asker:
             if answer.result is not Result.ANSWERED and self._direct is not None and paths:
                 asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
                 # A client can get any of the MAC addresses.
-                seen = max(await asyncio.gather(*asked), key=lambda one: _BEST_FIRST.index(one.result))
+                seen = max(await asyncio.gather(*asked), key=lambda reply: _BEST_FIRST.index(reply.result))
                 if seen.result is not Result.SILENT or answer.result is Result.NOT_ASKED:
                     answer = seen
         reason = _why_no_proof(vip, way, answer)

@@ -51,7 +51,9 @@ class LvsNotifications:
             if (name := str(service.key)) in names:
                 found[name] = service
                 found |= {_subject(server.endpoint, service.key): server for server in service.real_servers}
-        self._notifications.keep_failed(scripts, lambda one: getattr(found.get(one.subject), one.keyword, None))
+        self._notifications.keep_failed(
+            scripts, lambda failure: getattr(found.get(failure.subject), failure.keyword, None)
+        )
 
     def _options(self, service: ServiceKey, endpoint: Endpoint) -> RealServer | None:
         """The options of a real server: those of one that may differ in its endpoint."""

@@ -183,7 +183,11 @@ class Survey:
     @property
     def served(self) -> list[Place]:
         """The ports that answered before the handover."""
-        return [place for place, one in self.observed.items() if one.before and one.before.result is Result.ANSWERED]
+        return [
+            place
+            for place, observation in self.observed.items()
+            if observation.before and observation.before.result is Result.ANSWERED
+        ]
 
     @property
     def sources(self) -> tuple[str, ...]:
@@ -191,7 +195,10 @@ class Survey:
 
     def verdicts(self) -> dict[Place, tuple[Verdict, str]]:
         served = {port for _, port in self.served}
-        return {place: one.judge(answers_elsewhere=place[1] in served) for place, one in self.observed.items()}
+        return {
+            place: observation.judge(answers_elsewhere=place[1] in served)
+            for place, observation in self.observed.items()
+        }
 
     def rows(self) -> tuple[PortRow, ...]:
         """Empty until the new master was asked."""
@@ -201,17 +208,17 @@ class Survey:
         for vip in self.vips:
             rows.append(self._address_row(vip))
             for place in ((vip.address.ip, port) for port in vip.ports):
-                if (one := self.observed.get(place)) is not None and one.after is not None:
-                    is_unknown = one.before is None or one.before.result is Result.NOT_ASKED
-                    before = (one.to_backup if is_unknown else None) or one.before
+                if (observation := self.observed.get(place)) is not None and observation.after is not None:
+                    is_unknown = observation.before is None or observation.before.result is Result.NOT_ASKED
+                    before = (observation.to_backup if is_unknown else None) or observation.before
                     verdict, note = verdicts[place]
-                    is_wrong = verdict.is_failure and one.after.result is Result.ANSWERED
+                    is_wrong = verdict.is_failure and observation.after.result is Result.ANSWERED
                     rows.append(
                         PortRow(
                             address=str(vip.address.ip),
                             port=str(place[1]),
                             before="" if before is None else str(before.result),
-                            after="fails" if is_wrong else str(one.after.result),
+                            after="fails" if is_wrong else str(observation.after.result),
                             verdict=verdict,
                             note=note,
                         )
@@ -227,7 +234,9 @@ class Survey:
             return row(after=str(Result.ANSWERED), verdict=Verdict.GOOD, note=note)
         if answer.macs is None or address in self._in_cloud:
             return row(after=str(Result.NOT_ASKED), verdict=Verdict.UNKNOWN)
-        afters = (one.after for port in vip.ports if (one := self.observed.get((address, port))) is not None)
+        afters = (
+            observation.after for port in vip.ports if (observation := self.observed.get((address, port))) is not None
+        )
         if any(after is not None and after.result is Result.ANSWERED for after in afters):
             return row(after=str(Result.SILENT), verdict=Verdict.IGNORED, note="does not count: a route leads to it")
         note = f"the other director does not have the address, or the network of {answer.device} drops it"
@@ -240,7 +249,7 @@ async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, thoroug
 
 
 def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:
-    return {(answer.vip.address.ip, one.port): one for answer in answers for one in answer.ports}
+    return {(answer.vip.address.ip, reply.port): reply for answer in answers for reply in answer.ports}
 
 
 def _has_marks(config: Config) -> bool:
@@ -259,12 +268,15 @@ def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Por
         vips = [vip for instance in instances for vip in maker.found(instance, known[instance.name], is_here=True)]
         return _Found(vips, _client_ports(found))
     # Otherwise the test of a pair that does not track its service would ask nothing, and pass.
-    services = [one for one in ports.services(listeners) if _may_be_service(one)]
+    services = [listener for listener in ports.services(listeners) if _may_be_service(listener)]
     vips = []
     for instance in instances:
         addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
         wanted = (
-            (address, one.port, one.protocol) for address in addresses for one in services if one.accepts(address)
+            (address, listener.port, listener.protocol)
+            for address in addresses
+            for listener in services
+            if listener.accepts(address)
         )
         vips += maker.vips(instance, wanted, is_here=True)
     return _Found(vips, set(), is_guessed=True)

@@ -267,8 +267,9 @@ class FailoverTest:
         questions = self._daemon.services.questions
         hidden = [
             place
-            for place, one in survey.observed.items()
-            if one.is_filtered and (one.to_itself is None or one.to_itself.result is Result.REFUSED)
+            for place, observation in survey.observed.items()
+            if observation.is_filtered
+            and (observation.to_itself is None or observation.to_itself.result is Result.REFUSED)
         ]
         if questions is not None and hidden:
             for answers in (await questions.ask(hidden, _RECONNECT_SECONDS)).values():
@@ -333,7 +334,7 @@ class FailoverTest:
             return seconds(settle)
         # An advertisement can be lost. And a script with a weight may depend on which director is master.
         settle = max(instance.longest_takeover for instance in self._instances)
-        weighted = {one.name for instance in self._instances for _, one in instance.tracked if one.weight}
+        weighted = {track.name for instance in self._instances for _, track in instance.tracked if track.weight}
         scripts = (script for script in self._running.config.vrrp_scripts if script.name in weighted)
         change = max((script.interval * (max(script.rise, script.fall) + 1) for script in scripts), default=0)
         return min(seconds(settle + change), _MAX_SETTLE_SECONDS)

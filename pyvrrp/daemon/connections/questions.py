@@ -83,13 +83,13 @@ class Questions:
 
     # The director that runs the test.
 
-    async def ask(self, places: Collection[Place], patience: float) -> dict[str, dict[Place, PortAnswer]]:
-        """The answers of each director that accepts the question within `patience` seconds."""
+    async def ask(self, places: Collection[Place], wait_seconds: float) -> dict[str, dict[Place, PortAnswer]]:
+        """The answers of each director that accepts the question within `wait_seconds`."""
         wanted = {(str(address), str(port)): (address, port) for address, port in list(places)[:MAX_PORTS]}
         self._token, self._replies = token_hex(8), {}
         self._publish({QUESTIONS: to_json_text(_Question(self._token, tuple(wanted)))})
         try:
-            await self._wait(lambda: bool(self._replies), patience)
+            await self._wait(lambda: bool(self._replies), wait_seconds)
             await self._wait(lambda: all(one.answers is not None for one in self._replies.values()), _ANSWER_SECONDS)
         finally:
             self._token = ""
@@ -140,8 +140,8 @@ class Questions:
                 with suppress(OSError, KernelError):
                     found = by_place(await ask_in_child(vips, maker.virtual, thorough=True))
             answers = (
-                (str(address), str(port), one.result.name, one.rcode, one.reaction.name if one.reaction else "")
-                for (address, port), one in found.items()
+                (str(address), str(port), reply.result.name, reply.rcode, reply.reaction.name if reply.reaction else "")
+                for (address, port), reply in found.items()
             )
             self._publish({ANSWERS: to_json_text(_Reply(token, tuple(answers)))})
         finally:

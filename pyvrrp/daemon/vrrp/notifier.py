@@ -66,7 +66,9 @@ class VrrpNotifier:
         """Continue with those of these failures whose scripts are still configured."""
         blocks: list[VrrpInstance | SyncGroup] = [*self._config.vrrp_sync_groups, *self._config.vrrp_instances]
         found = {block.name: block.notify for block in blocks if block.notify is not None}
-        self._notifications.keep_failed(scripts, lambda one: getattr(found.get(one.subject), one.keyword, None))
+        self._notifications.keep_failed(
+            scripts, lambda failure: getattr(found.get(failure.subject), failure.keyword, None)
+        )
 
     def state_changed(
         self, kind: str, name: str, state: str, priority: int = 0, *, old_state: str = "", reason: str = ""

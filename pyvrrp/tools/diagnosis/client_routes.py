@@ -32,7 +32,14 @@ def neighbor_routes(case: Case) -> Iterator[ConfigProblem]:
             if device is None or not (device.carrier and device.is_asked) or device.master:  # a VRF has its own table
                 continue
             held = chain(device.addresses, [vip.interface] if vip.address in own else [])
-            near = next((one for one in held if vip.address in one.network and one.network.num_addresses > 2), None)
+            near = next(
+                (
+                    interface
+                    for interface in held
+                    if vip.address in interface.network and interface.network.num_addresses > 2
+                ),
+                None,
+            )
             if near is None or (device.name, near.network) in seen:
                 continue
             seen.add((device.name, near.network))
