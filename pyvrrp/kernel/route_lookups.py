@@ -17,6 +17,7 @@ from pyvrrp.kernel.route_messages import (
     RTA_DST,
     RTA_GATEWAY,
     RTA_OIF,
+    RTA_PRIORITY,
     RTA_SRC,
     RTA_TABLE,
     RTM_GETROUTE,
@@ -27,6 +28,8 @@ from pyvrrp.net import AF_INET, AF_INET6, Address, family
 
 _LOOKUP_TABLE: Final = 0x1000
 """RTM_F_LOOKUP_TABLE. Without it, the kernel names the main table for each IPv4 route."""
+_FIB_MATCH: Final = 0x2000
+"""RTM_F_FIB_MATCH: the kernel answers with the entry of the routing table."""
 
 
 def find_route(address: Address) -> tuple[int, Address | None]:
@@ -37,16 +40,25 @@ def find_route(address: Address) -> tuple[int, Address | None]:
 
 def look_up(address: Address, source: Address | None = None) -> tuple[int, Address | None, int]:
     """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
-    length = address.max_prefixlen
-    flags = _LOOKUP_TABLE if address.version == 4 else 0
-    request = RTMSG.pack(family(address), length, 0 if source is None else length, 0, 0, 0, 0, 0, flags)
-    request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
-    with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        (answer, *_) = netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")
+    answer = _ask(address, source, _LOOKUP_TABLE if address.version == 4 else 0)
     found = attributes(answer, RTMSG.size)
     device, table = (int.from_bytes(found.get(kind, b""), sys.byteorder) for kind in (RTA_OIF, RTA_TABLE))
     packed = found.get(RTA_GATEWAY)
     return device, None if packed is None else ip_address(packed), table
+
+
+def precedence(address: Address, source: Address) -> tuple[int, int]:
+    """The prefix length and the metric of the route that `look_up` finds. KernelError."""
+    answer = _ask(address, source, _FIB_MATCH)
+    return answer[1], int.from_bytes(attributes(answer, RTMSG.size).get(RTA_PRIORITY, b""), sys.byteorder)
+
+
+def _ask(address: Address, source: Address | None, flags: int) -> bytes:
+    length = address.max_prefixlen
+    request = RTMSG.pack(family(address), length, 0 if source is None else length, 0, 0, 0, 0, 0, flags)
+    request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        return netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")[0]
 
 
 def destinations() -> list[tuple[Address, int]]:

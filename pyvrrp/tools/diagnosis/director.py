@@ -17,6 +17,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, KUBE_PROXY, Device, Host, Process
 from pyvrrp.tools.diagnosis.finding import edit, finding, missing_module, set_sysctls, with_command
 from pyvrrp.tools.diagnosis.internet import find
+from pyvrrp.tools.diagnosis.prefix_lengths import held_with_other_prefix
 
 IPV6_MTU: Final = 1280
 """The kernel uses no IPv6 on a device with a smaller MTU."""
@@ -103,7 +104,10 @@ def left_behind(case: Case) -> Iterator[ConfigProblem]:
     host = case.host
     if host.daemons or rivals(host) or any(fact.what == DAEMONS for fact in host.unread):
         return
+    stay = held_with_other_prefix(case)
     for instance, vip in left_addresses(case.instances, host.addresses_by_device):
+        if vip in stay and vip.interface not in host.devices[vip.dev].addresses:
+            continue  # `other_prefixes` names it
         if not _is_leftover(case, vip):
             message = f"{vip.dev} has the VIP {vip.address} already, although no pyvrrpd runs"
             effect = "if it is this machine's own address, the machine loses it when pyvrrpd starts"

@@ -61,6 +61,7 @@ from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hear
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
+from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
 from pyvrrp.tools.diagnosis.programs import clock, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
@@ -414,6 +415,8 @@ MACHINE: Final[tuple[Examination, ...]] = (
     firewall,
     local_services,
     neighbor_routes,
+    other_prefixes,
+    hidden_own_addresses,
     return_paths,
     load_balancing.forwarding,
     forwarding_at_boot,

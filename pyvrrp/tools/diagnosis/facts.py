@@ -223,6 +223,8 @@ class Host:
     """Returns the route of a packet from an address of this machine."""
     saved_sysctls: Callable[[], Iterable[SavedSysctl]] | None = None
     """Returns them in the order in which they are set. None: they are not for this network namespace."""
+    route_precedence: Callable[[Address, Address], tuple[int, int] | None] = lambda source, address: None
+    """Returns the prefix length and the metric of the route that `route_from` finds."""
 
     @property
     def is_enabled(self) -> bool:

@@ -106,6 +106,7 @@ def read_network() -> Host:
         sysctls=Asked(_sysctl),
         routes=_Routes(),
         route_from=lambda source, address: find_route(address, source),
+        route_precedence=_route_precedence,
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
@@ -119,6 +120,15 @@ def find_route(address: Address, source: Address | None = None) -> Route | None:
         device, gateway, table = route_lookups.look_up(address, source)
         return Route(device=if_indextoname(device), gateway=gateway, table=table)
     except (KernelError, OSError):
+        return None
+
+
+def _route_precedence(source: Address, address: Address) -> tuple[int, int] | None:
+    from pyvrrp.kernel import route_lookups
+
+    try:
+        return route_lookups.precedence(address, source)
+    except KernelError:
         return None
 
 
