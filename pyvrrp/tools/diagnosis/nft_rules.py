@@ -153,10 +153,15 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
         elif kind == "queue" or (kind == "xt" and (not isinstance(value, dict) or value.get("type") != "match")):
             yield Rule(conditions, "unknown")
             return
-        elif kind not in _HARMLESS:
+        elif kind not in _HARMLESS or _uses_map(value):
             conditions += (*_implied_by(value), Condition(None))
         else:
             conditions += _implied_by(value)
+
+
+def _uses_map(statement: Any) -> bool:
+    """Whether a statement looks up a value. If the map lacks the key, the rule does not apply to the packet."""
+    return isinstance(statement, dict) and any(isinstance(part, dict) and "map" in part for part in statement.values())
 
 
 def _verdict_map(

@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import replace
 
-from pyvrrp.core.vrrp.own_addresses import removal
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vmac import DeviceKind, Vmac
 from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import MAIN_TABLE, Host
-from pyvrrp.tools.diagnosis.finding import finding, with_command
+from pyvrrp.tools.diagnosis.finding import edit, finding, with_command
 
 
 def held_with_other_prefix(case: Case) -> dict[VirtualAddress, Interface]:
@@ -33,21 +31,16 @@ def held_with_other_prefix(case: Case) -> dict[VirtualAddress, Interface]:
 
 
 def other_prefixes(case: Case) -> Iterator[ConfigProblem]:
-    """The daemon removes a VIP only with its configured prefix length."""
-    for vip, other in held_with_other_prefix(case).items():
-        message = f"another program has added the VIP {vip.address} to {vip.dev} as {other}"
-        effect = "this machine keeps it as backup, and clients reach one director or the other"
-        if _is_only_address(case.host, vip):
-            yield finding("vip-prefix", message, effect, hint=f"give {vip.dev} another address, or choose another VIP")
-            continue
-        command = removal(replace(vip, interface=other), promote=case.host.loses_others(other, vip.dev))
-        yield finding("vip-prefix", message, effect, command, hint="unless you are logged in through it, remove it")
-
-
-def _is_only_address(host: Host, vip: VirtualAddress) -> bool:
-    """Whether the device would have no address of this kind without it."""
-    others = (held.ip for held in host.devices[vip.dev].addresses if held.ip != vip.address)
-    return not any((ip.version, ip.is_link_local) == (vip.address.version, vip.address.is_link_local) for ip in others)
+    """The daemon removes a VIP only with its configured prefix length. The command does not remove it either: it may be
+    the address by which the operator is logged in."""
+    found = held_with_other_prefix(case)
+    for instance in case.instances if found else ():
+        for vip in (vip for vip in instance.addresses if vip in found):
+            message = f"another program has added the VIP {vip.address} to {vip.dev} as {found[vip]}"
+            effect = "this machine keeps it as backup, and clients reach one director or the other"
+            hint = "delete it from the network configuration. If it is this machine's own address, choose another VIP"
+            place = case.span(case.line_of_address(instance, vip.address))
+            yield finding("own-address", message, effect, edit(place.file or case.file, place.line), hint=hint)
 
 
 def hidden_own_addresses(case: Case) -> Iterator[ConfigProblem]:

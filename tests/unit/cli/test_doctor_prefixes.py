@@ -28,7 +28,7 @@ def added() -> set:
 
 
 @pytest.mark.parametrize(
-    ("vip", "machine", "removed"),
+    ("vip", "machine", "other"),
     [
         ("192.0.2.10", host(OWN, "192.0.2.10/24"), "192.0.2.10/24"),
         ("192.0.2.10/24", host(OWN, "192.0.2.10/32"), "192.0.2.10/32"),
@@ -36,19 +36,16 @@ def added() -> set:
         ("2001:db8::10", host("2001:db8::1/64", "2001:db8::10/64"), "2001:db8::10/64"),
     ],
 )
-def test_a_vip_with_another_prefix_length(vip: str, machine: Host, removed: str) -> None:
+def test_a_vip_with_another_prefix_length(vip: str, machine: Host, other: str) -> None:
     (found,) = examine(conf(vip), machine, [other_prefixes])
-    assert found.command == f"ip addr del {removed} dev eth0"
-
-
-def test_the_only_address_of_a_device_gets_no_command_that_removes_it() -> None:
-    (found,) = examine(conf("192.0.2.10", "mcast_src_ip 10.0.0.1"), host("192.0.2.10/24"), [other_prefixes])
-    assert not found.command
+    assert found.message.endswith(f" to eth0 as {other}")
 
 
 def test_without_a_daemon_it_is_named_once() -> None:
     found = examine(conf("192.0.2.10"), host(OWN, "192.0.2.10/24"), [left_behind, other_prefixes])
-    assert [problem.check for problem in found] == ["vip-prefix"]
+    assert [problem.message for problem in found] == [
+        "another program has added the VIP 192.0.2.10 to eth0 as 192.0.2.10/24"
+    ]
 
 
 @pytest.mark.parametrize(
