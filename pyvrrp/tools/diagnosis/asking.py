@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from ipaddress import ip_address
 from typing import Any, Final
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
@@ -22,7 +23,10 @@ from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 
 REFUSED: Final = "port-refused"
 SILENT: Final = "port-silent"
+NO_MASTER: Final = "no-master"
 """The checks for ports that do not answer."""
+_UNKNOWN: Final = "the master"
+"""A director whose advertisements do not arrive here."""
 _FAILURES: Final = (Result.REFUSED, Result.OTHER_ADDRESS, Result.SILENT)
 _MAX_LINES: Final = 4
 """Of the lines about VIPs. The JSON has all."""
@@ -44,13 +48,17 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     ports = {} if named else find_ports(case.written or case.config, case.host.listeners, case.programs.read)
     held, vips = {name: set(own) for name, own in case.host.addresses_by_device.items()}, list[Vip]()
     states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
+    of_master: dict[str, list[tuple[Address, int, str]]] = {}
+    for closed in () if case.status is None else case.status.closed_ports:
+        of_master.setdefault(closed.instance, []).append((ip_address(closed.address), closed.port, closed.protocol))
     for instance in case.instances:
         here = {vip.address for vip in instance.addresses if vip.address in held.get(vip.dev, ())}
         is_here = bool(here) and states.get(instance.name, "MASTER") == "MASTER"
         if named:
             found = maker.named(instance, named, is_here=is_here)
         else:
-            found = maker.found(instance, ports.get(instance.name, ()), is_here=is_here)
+            wanted = [(port.address, port.number, port.protocol) for port in ports.get(instance.name, ())]
+            found = maker.vips(instance, (*wanted, *of_master.get(instance.name, ())), is_here=is_here)
         taken = here if is_here else _addresses_of_master(case, instance)
         vips += (vip for vip in found if (vip.address.ip in taken or (named and not taken)) and _has_link(case, vip))
     if not vips:
@@ -73,7 +81,7 @@ def _master(case: Case, instance: VrrpInstance) -> str | None:
     for source, sender in case.host.heard.senders.get(instance.name, {}).items():
         if not (own and sender.addresses) or not own.isdisjoint(sender.addresses):  # not another cluster
             return str(source)
-    if case.status is None or case.host.heard.has_listened:
+    if case.status is None:
         return None
     for backup in case.status.instances:
         if backup.name == instance.name and backup.state == "BACKUP" and backup.last_advert is not None:
@@ -98,7 +106,7 @@ def _addresses_of_master(case: Case, instance: VrrpInstance) -> set[Address]:
 def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
     """One finding for all ports that fail in the same way."""
     instances = {vip.address: instance for instance in case.instances for vip in instance.addresses}
-    masters = {instance.name: _master(case, instance) or "the master" for instance in case.instances}
+    masters = {instance.name: _master(case, instance) or _UNKNOWN for instance in case.instances}
     groups: dict[tuple[object, ...], tuple[VipAnswer, PortAnswer | None, str, list[str]]] = {}
     for answer in seen.answers:
         address = answer.vip.address.ip
@@ -113,9 +121,12 @@ def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
             names = groups.setdefault((port.result, port.sender, master), (answer, port, master, []))[-1]
             names.append(f"{port.port} of {address}")
     for answer, failed, master, names in groups.values():
-        what = listing(names, short=True)
-        if failed is None:
-            yield _unreachable(answer, what, master, _must_answer_arp(case, instances[answer.vip.address.ip], answer))
+        what, instance = listing(names, short=True), instances[answer.vip.address.ip]
+        if failed is None and master == _UNKNOWN and _must_answer_arp(case, instance, answer):
+            message, hint = f"no director has {what}", "run this on the other director too"
+            yield finding(NO_MASTER, message, "clients are not served", "pyvrrp show", hint=hint)
+        elif failed is None:
+            yield _unreachable(answer, what, master, _must_answer_arp(case, instance, answer))
         elif failed.result is Result.OTHER_ADDRESS:
             yield _wrong_source(case, answer, failed, what, master)
         elif master:

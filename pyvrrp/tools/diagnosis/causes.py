@@ -7,10 +7,17 @@ from dataclasses import replace
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.tools.diagnosis.asking import REFUSED, SILENT
+from pyvrrp.tools.diagnosis.asking import NO_MASTER, REFUSED, SILENT
 
-_CAUSES_HERE: Final = {REFUSED: ("service-address", "service-bind", "service-down"), SILENT: ("service-stuck",)}
-"""The checks that explain a port that fails on this machine."""
+_NOT_LISTENING: Final = ("service-address", "service-bind", "service-down")
+_CAUSES_HERE: Final = {
+    REFUSED: _NOT_LISTENING,
+    SILENT: ("service-stuck",),
+    NO_MASTER: ("service-bind", "service-down", "tracker"),
+    "ports": _NOT_LISTENING,
+}
+"""For the check of a symptom on this machine, those that explain it."""
+_CAUSES_THERE: Final = {REFUSED: ("tracker",), SILENT: ("tracker",)}
 
 
 def with_causes(shown: Iterable[ConfigProblem], stopped: Iterable[ConfigProblem]) -> list[ConfigProblem]:
@@ -25,10 +32,10 @@ def with_causes(shown: Iterable[ConfigProblem], stopped: Iterable[ConfigProblem]
     return [*causes, *(problem for problem in others if problem not in symptoms)]
 
 
-def without_symptoms(failures: Iterable[ConfigProblem], found: Collection[ConfigProblem]) -> Iterator[ConfigProblem]:
-    """The failed ports that no other problem explains. The first lines of the report name all of them."""
+def without_symptoms(symptoms: Iterable[ConfigProblem], found: Collection[ConfigProblem]) -> Iterator[ConfigProblem]:
+    """Those that no problem in `found` explains. The first lines of the report still name each port that fails."""
     problems = {(problem.check, problem.machine) for problem in found if problem.severity is not Severity.NOTICE}
-    for failure in failures:
-        causes = ("tracker",) if failure.machine else _CAUSES_HERE.get(failure.check, ())
-        if failure.check not in _CAUSES_HERE or not any((cause, failure.machine) in problems for cause in causes):
-            yield failure
+    for symptom in symptoms:
+        causes = (_CAUSES_THERE if symptom.machine else _CAUSES_HERE).get(symptom.check, ())
+        if not any((cause, symptom.machine) in problems for cause in causes):
+            yield symptom

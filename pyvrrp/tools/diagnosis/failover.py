@@ -240,7 +240,7 @@ def cloud_settings(case: Case) -> Iterator[ConfigProblem]:
         answer = ("", False) if file is None or read is None else read(file)
         if isinstance(answer, str):
             yield case.problem(line, f"{file}: {answer}", "the virtual addresses do not move")
-        elif answer[1]:
+        elif file and answer[1]:
             message = f"other users than the owner can read {file}"
             effect = "everybody who knows the token can change all that belongs to its project"
             yield case.problem(line, message, effect, f"chmod go-rwx {quote(file)}", minor=True)

@@ -183,7 +183,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     effect = "other machines cannot find the IPv6 addresses of this machine"
     question = _packet(version, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here)
     yield replace(received, what="neighbor solicitations", effect=effect, packet=question)
-    answer = _packet(version, ICMPV6, **{**there, "type": NEIGHBOR_ADVERTISEMENT, "state": "untracked"})
+    answer = {**_packet(version, ICMPV6, type=NEIGHBOR_ADVERTISEMENT, **there), "state": "untracked"}
     yield replace(sent, what="neighbor advertisements", effect=effect, packet=answer)
 
 

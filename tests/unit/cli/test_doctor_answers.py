@@ -116,6 +116,11 @@ def test_arp_counts_only_between_neighbors(vip: str, more: str, severity: Severi
     assert judged(unreachable, more=more) == [("vip-unreachable", severity, "192.0.2.1")]
 
 
+def test_a_vip_that_nobody_has_is_no_fault_of_the_network() -> None:
+    host = replace(HOST, heard=Heard(has_listened=True))
+    assert judged(answer(arp=False), host=host) == [("no-master", Severity.WARNING, "")]
+
+
 def test_a_takeover_is_no_comfort_beside_a_problem() -> None:
     problem = [finding("firewall", "the firewall drops TCP port 80")]
     assert render(problem, "192.0.2.10", SUCCESSOR).startswith("# One problem must be corrected.\n")
@@ -128,6 +133,7 @@ def test_a_symptom_is_no_second_problem() -> None:
     dead = finding("service-down", "haproxy does not run", "no clients")
     assert with_causes([fault, other], [dead]) == [replace(dead, effect="this machine cannot have it"), other]
     assert with_causes([fault], []) == [fault]
+    assert list(without_symptoms([finding("no-master", "x"), finding("ports", "x")], [dead])) == []
     refused = finding("port-refused", "refused", machine="192.0.2.1")
     assert list(without_symptoms([refused], [other])) == []
     assert list(without_symptoms([refused], [fault, dead, replace(other, severity=Severity.NOTICE)])) == [refused]
