@@ -33,7 +33,7 @@ from pyvrrp.observe.control import OVERVIEW, ControlError, NotAllowedError, run_
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
-from pyvrrp.observe.summary import listed
+from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.tools.diagnosis import load_balancing
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
@@ -232,7 +232,7 @@ def parse_service(text: str, lb_kind: str | None) -> Service:
 def _served(config: Config) -> str:
     """The virtual addresses of a director, or else its virtual servers."""
     addresses = [str(vip.address) for instance in config.vrrp_instances for vip in instance.addresses]
-    return listed(addresses or [service_name(server) for server in config.virtual_servers])
+    return listing(addresses or [service_name(server) for server in config.virtual_servers], short=True)
 
 
 def _report(
