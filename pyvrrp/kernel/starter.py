@@ -40,7 +40,7 @@ PACKET_MAX = 100_000
 START = "start"
 """Request: the arguments of `_Script`."""
 SIGNAL = "signal"
-"""Request: a signal for the process group of the script, and whether to kill the group when the script ends."""
+"""Request: a signal for the process group of the script, and whether to kill the group if SIGTERM ends the script."""
 TERMINATE = "terminate"
 """Request: the process group of a script whose starter has died. It gets SIGTERM."""
 PING = "ping"
@@ -389,7 +389,7 @@ class _Server:
                 self._finish(self._running.pop(pid), code)
 
     def _finish(self, script: _Script, status: int) -> None:
-        if script.kills_group and script.pid:
+        if script.kills_group and script.pid and status == -_signal.SIGTERM:
             _signal_group(script.pid, _signal.SIGKILL)
         for _ in range(2):  # the rest, and the end of the pipe
             self._read_stderr(script)

@@ -23,11 +23,12 @@ import pytest_asyncio
 from pyvrrp.checkers import misc
 from pyvrrp.checkers.outcome import CheckFailed, Passed
 from pyvrrp.core.notes import Level
+from pyvrrp.daemon import startup_scripts
 from pyvrrp.kernel import processes, system
 from pyvrrp.kernel.processes import Process, Programs, Starter, launch
 from pyvrrp.kernel.starter import PING
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
-from pyvrrp.model.scripts import Command, VrrpScript
+from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.notify import scripts
 from pyvrrp.trackers.scripts import ScriptTracker
 from pyvrrp.units import SECOND
@@ -223,14 +224,37 @@ async def test_a_cancelled_script_does_not_start_in_the_next_starter(client: Cli
     assert not (tmp_path / "cancelled").exists()
 
 
-async def test_the_children_of_a_check_do_not_survive_its_timeout(client: Client, tmp_path: Path) -> None:
-    """The check ends at SIGTERM, and its child ignores it."""
-    check = await client.running(f"(trap '' TERM; {CHILD.format(tmp_path)}) & wait", mortal=True)
+@pytest.mark.parametrize("kind", ["MISC_CHECK", "vrrp_script", "startup_script"])
+async def test_the_children_of_a_script_do_not_survive_its_timeout(
+    client: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
+) -> None:
+    """The script ends at SIGTERM, and its child ignores it. The timeout begins when both run."""
+    command = Command(("/bin/sh", "-c", f"(trap '' TERM; {CHILD.format(tmp_path)}) & wait"))
+    process = (Programs(None) if kind == "startup_script" else client.programs).start(command)
     child = await child_in(tmp_path)
-    with pytest.raises(CheckFailed, match="timed out"):
-        await misc.check(MiscCheck(timing=CheckTiming(), command=Command(("x",)), timeout=1), lambda command: check)
-    assert check.status() == -signal.SIGTERM
+    if kind == "MISC_CHECK":
+        with pytest.raises(CheckFailed, match="timed out"):
+            await misc.check(MiscCheck(timing=CheckTiming(), command=command, timeout=1), lambda _: process)
+    elif kind == "vrrp_script":
+        tracker = ScriptTracker(lambda _: process, ignore, lambda *_: None)
+        tracker.run([VrrpScript(name="S", script=command, interval=600 * SECOND, timeout=1)])
+        await ended(process)
+        tracker.stop()
+    else:
+        monkeypatch.setattr(startup_scripts, "start", lambda *_: process)
+        startup_scripts.run_script(kind, command, 1, ScriptRules(), ignore)
+    assert process.status() == -signal.SIGTERM
     await eventually(lambda: not lives(child))
+
+
+async def test_a_script_that_handles_sigterm_can_leave_a_child(client: Client, tmp_path: Path) -> None:
+    """As with keepalived."""
+    process = await client.running(f"trap 'exit 3' TERM; (trap '' TERM; {CHILD.format(tmp_path)}) & wait")
+    child = await child_in(tmp_path)
+    process.end(kill=False, whole_group=True)
+    assert (await ended(process)).status() == 3
+    await suspend(child)
+    os.kill(child, signal.SIGKILL)
 
 
 @pytest.mark.parametrize("who_ends", ["client", "starter"])
