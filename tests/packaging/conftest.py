@@ -1,4 +1,4 @@
-"""The Debian package, built once for all tests."""
+"""The Debian package and the RPM, built once for all tests."""
 
 from __future__ import annotations
 
@@ -11,11 +11,19 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 
 
-@pytest.fixture(scope="session")
-def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the directory with the built package."""
-    directory = tmp_path_factory.mktemp("package")
-    done = subprocess.run([sys.executable, ROOT / "conf/deb/build", directory], capture_output=True, text=True)
+def build(kind: str, directory: Path) -> Path:
+    done = subprocess.run([sys.executable, ROOT / "conf" / kind / "build", directory], capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     assert (done.stdout.count("\n"), done.stderr) == (1, ""), "it prints the path of the package"
-    return directory
+    return Path(done.stdout.strip())
+
+
+@pytest.fixture(scope="session")
+def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Return the directory with the Debian package."""
+    return build("deb", tmp_path_factory.mktemp("package")).parent
+
+
+@pytest.fixture(scope="session")
+def rpm(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return build("rpm", tmp_path_factory.mktemp("rpm"))

@@ -202,6 +202,7 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
         cp -r files/conf $code
         cp files/conf/pyvrrp.service old/usr/lib/systemd/system
         cp files/conf/deb/p* old/DEBIAN
+        rm old/usr/lib/pyvrrp/steps
         sed -i /compileall/d old/DEBIAN/postinst
         sed -i s/cli.entry/cli.main/ old/usr/lib/pyvrrp/bin/pyvrrp
         sed -i 's/^Version: .*/Version: 0.1/' old/DEBIAN/control

@@ -3,12 +3,11 @@
 import os
 import shutil
 import subprocess
-import sys
 from itertools import pairwise
-from runpy import run_path
 
 import pytest
 
+from conf.package.contents import package_version
 from pyvrrp.version import find_commit
 from tests.releases import ROOT
 
@@ -67,10 +66,7 @@ def test_a_machine_without_git(checkout, monkeypatch):
 
 
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg")
-def test_a_later_commit_makes_a_higher_package_whenever_it_is_built(checkout, tmp_path, monkeypatch):
-    monkeypatch.setattr("sys.path", [*sys.path])  # the script changes both
-    monkeypatch.setattr("sys.dont_write_bytecode", True)
-    package_version = run_path(str(ROOT / "conf/deb/build"))["package_version"]
+def test_a_later_commit_makes_a_higher_package_whenever_it_is_built(checkout, tmp_path):
     build_times = iter(range(NOON + 10**6, NOON, -1000))  # each package is built before the last one
 
     versions = ["0.1.0+20991231.235959", package_version(checkout.copy_without_git(tmp_path / "copy"), NOON + 10**7)]
@@ -85,3 +81,6 @@ def test_a_later_commit_makes_a_higher_package_whenever_it_is_built(checkout, tm
 
     for lower, higher in pairwise(versions):
         assert subprocess.run(["dpkg", "--compare-versions", lower, "lt", higher]).returncode == 0, (lower, higher)
+        if shutil.which("rpm"):
+            order = subprocess.check_output(["rpm", "--eval", f"%{{lua:print(rpm.vercmp('{lower}', '{higher}'))}}"])
+            assert order == b"-1\n", (lower, higher)

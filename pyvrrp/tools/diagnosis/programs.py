@@ -12,7 +12,8 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS
 from pyvrrp.tools.diagnosis.finding import finding, write_file
-from pyvrrp.tools.install import KEEPALIVED, keepalived_removal
+from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.install import KEEPALIVED
 
 
 def others(case: Case) -> Iterator[ConfigProblem]:
@@ -71,7 +72,8 @@ def _lost_program(*, is_replaced: bool) -> ConfigProblem:
         "this stops the service for a moment, and the other director takes over; if Ansible or a similar program"
         " installs the package, remove that task"
     )
-    return finding("service", message, effect, f"{keepalived_removal()} && {repair}", hint=hint)
+    removal = this_distribution().remove("keepalived") or f"rm {KEEPALIVED}"
+    return finding("service", message, effect, f"{removal} && {repair}", hint=hint)
 
 
 def network_services(case: Case) -> Iterator[ConfigProblem]:

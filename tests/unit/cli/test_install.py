@@ -76,7 +76,7 @@ def test_every_file_in_conf_is_installed() -> None:
         source
         for source in sources
         if "__pycache__" not in source
-        and not source.startswith(("make.py", "hatch_build.py", "container/", "deb/", "pages/"))
+        and not source.startswith(("make.py", "hatch_build.py", "container/", "deb/", "rpm/", "package/", "pages/"))
     }
     assert ours == {*command.FILES, *command.NAME_FILES}
     project = tomllib.loads((CONF.parent / "pyproject.toml").read_text())
@@ -235,11 +235,18 @@ def test_rhel_without_chkconfig_gets_no_init_script(root: Path) -> None:
     assert not (root / "etc/init.d").exists()
 
 
-@pytest.mark.parametrize("program", ["apt", "dnf"])
-def test_names_the_package_manager_of_the_system(program: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    (tmp_path / program).touch(0o755)
-    monkeypatch.setenv("PATH", str(tmp_path))
-    assert command.keepalived_removal() == f"{program} remove keepalived"
+@pytest.mark.parametrize(
+    ("system", "advice"),
+    [("debian", " (apt-get remove keepalived)"), ("rhel", " (dnf remove keepalived)"), ("other", "")],
+)
+def test_names_the_package_manager_of_the_system(
+    root: Path, system: str, advice: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr("platform.freedesktop_os_release", lambda: {"ID": system})
+    (root / KEEPALIVED[1:]).parent.mkdir(parents=True)
+    (root / KEEPALIVED[1:]).touch()
+    assert write(root, as_keepalived=True) == REFUSED
+    assert f"package first{advice}. " in capsys.readouterr().err
 
 
 @pytest.mark.parametrize("path", [KEEPALIVED, KEEPALIVED_UNIT])

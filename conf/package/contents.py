@@ -1,0 +1,235 @@
+"""The files of the Debian package and of the RPM, and the steps of a build that are the same for both.
+
+A package contains all Python packages that pyvrrp uses, so that its installation needs only packages of the
+distribution.
+"""
+
+from __future__ import annotations
+
+import argparse
+import contextlib
+import getpass
+import gzip
+import os
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NoReturn
+
+from pyvrrp import __version__
+from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.install import NAME_FILES, PACKAGE, files
+from pyvrrp.version import find_commit, git
+
+HERE = Path(__file__).resolve().parent
+ROOT = HERE.parents[1]
+PACKAGES = [f"{ROOT}[dbus]"]
+PROGRAMS = ("pyvrrp", "pyvrrpd")
+SITE_PACKAGES = f"{PACKAGE[1:]}/lib/python3/site-packages"
+MANUAL = "usr/share/doc/pyvrrp"
+SUMMARY = "VRRP failover and LVS load balancing"
+DESCRIPTION = """\
+pyvrrp keeps an IP address reachable when a machine fails. Two or more machines
+share the address with VRRP. The master can also distribute connections to real
+servers with the kernel's IPVS, and check their health.
+
+It replaces keepalived and reads the same configuration file."""
+
+
+@dataclass(frozen=True)
+class Build:
+    directory: Path
+    """Where the package is written."""
+    work: Path
+    """A temporary directory."""
+    version: str
+    now: int
+
+    @property
+    def stage(self) -> Path:
+        """The root directory of the package's files."""
+        return self.work / "stage"
+
+    @property
+    def environment(self) -> dict[str, str]:
+        return {**os.environ, "SOURCE_DATE_EPOCH": str(self.now)}
+
+
+@contextlib.contextmanager
+def begin(what: str, program: str, package: str) -> Iterator[Build]:
+    """Read the command line. `program` builds the package, and is in the distribution's `package`."""
+    parser = argparse.ArgumentParser(description=f"Build the {what} of pyvrrp.")
+    parser.add_argument("directory", nargs="?", type=Path, default=ROOT / "dist", help="where to write it (dist)")
+    directory = parser.parse_args().directory
+    if shutil.which(program) is None:
+        fail(f"{program} is missing: {this_distribution().advise(package)}")
+    now = int(os.environ.get("SOURCE_DATE_EPOCH", time.time()))
+    os.umask(0o022)
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+        with tempfile.TemporaryDirectory() as temporary:
+            yield Build(directory, Path(temporary), package_version(ROOT, now), now)
+    except OSError as error:
+        fail(str(error))
+
+
+def add_files(build: Build, places: Mapping[str, str], python: str, minors: range) -> None:
+    """Write all files to the stage. `python`: runs the programs, and has one of these minor versions."""
+    add_programs(build, python, minors)
+    add_system_files(build.stage, places)
+    add_manual(build.stage)
+    for page in (build.stage / "usr/share/man").glob("*/*"):
+        compress(page)
+
+
+def fill(template: Path, values: Mapping[str, str]) -> str:
+    """The text of a file with a value for each @NAME@."""
+    return re.sub("@([A-Z_]+)@", lambda found: values[found[1]], template.read_text())
+
+
+def is_debian() -> bool:
+    return this_distribution().installer.startswith("apt")
+
+
+def fail(message: str) -> NoReturn:
+    sys.exit(f"{sys.argv[0]}: {message}")
+
+
+def run(*command: str | Path, environment: dict[str, str] | None = None) -> None:
+    """Run a command. Its output matters only if it fails: pip writes about its own future."""
+    done = subprocess.run(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    if done.returncode:
+        sys.stderr.write(done.stdout)
+        fail(f"failed: {' '.join(map(str, command))}")
+
+
+def maintainer() -> str:
+    """Whoever builds the package: DEBFULLNAME and DEBEMAIL, or the committer for git, or the user."""
+    if "DEBEMAIL" in os.environ:
+        return f"{os.environ.get('DEBFULLNAME', getpass.getuser())} <{os.environ['DEBEMAIL']}>"
+    with contextlib.suppress(FileNotFoundError):
+        said = subprocess.run(["git", "-C", ROOT, "var", "GIT_COMMITTER_IDENT"], capture_output=True, text=True).stdout
+        if said:
+            return said[: said.index(">") + 1]
+    return f"{getpass.getuser()} <{getpass.getuser()}@{socket.getfqdn()}>"
+
+
+def compress(path: Path) -> None:
+    """Compress a file like gzip -9n."""
+    path.with_name(f"{path.name}.gz").write_bytes(gzip.compress(path.read_bytes(), mtime=0))
+    path.unlink()
+
+
+def changes() -> list[str]:
+    """The items of the newest section of CHANGELOG.md."""
+    section = (ROOT / "CHANGELOG.md").read_text().split("\n## ")[1]
+    return [line.removeprefix("- ") for line in section.splitlines() if line.startswith("- ")]
+
+
+def package_version(root: Path, now: int) -> str:
+    """The version of a package, such as 0.2.0+20270115.080000.2345.g1a2b3c4d: time, number and hash of the commit.
+
+    Both numbers only grow along a branch, so a later commit is higher, whenever it is built. An archive does not know
+    the number. The time of the build is added only if the commit is unknown, or if files differ from it.
+    """
+
+    def stamp(seconds: int) -> str:
+        return time.strftime("%Y%m%d.%H%M%S", time.gmtime(seconds))
+
+    commit = find_commit(root / "pyvrrp")
+    if commit is None:
+        return f"{__version__}+0.{stamp(now)}"
+    history = [int(seconds) for seconds in git(root, "log", "--format=%ct").split()]
+    newest = max(history, default=commit.time)  # the clock of a committer may have been wrong
+    changed = f"+changed.{stamp(now)}" if git(root, "--no-optional-locks", "status", "--porcelain") else ""
+    return f"{__version__}+{stamp(newest)}.{len(history)}.g{commit.hash}{changed}"
+
+
+def python_with_pip(directory: Path) -> str:
+    """Return this Python if it has pip, otherwise one in a new virtual environment."""
+    if subprocess.run([sys.executable, "-m", "pip", "--version"], capture_output=True, check=False).returncode == 0:
+        return sys.executable
+    if subprocess.run([sys.executable, "-m", "venv", directory], capture_output=True, check=False).returncode:
+        python = f"python3.{sys.version_info.minor}"
+        fail(f"{python} has no pip: " + this_distribution().advise(f"{python}-{'venv' if is_debian() else 'pip'}"))
+    return str(directory / "bin/python")
+
+
+def add_programs(build: Build, python: str, minors: range) -> None:
+    """Create a virtual environment that uses a Python of the distribution."""
+    stage = build.stage
+    prefix, packages = stage / PACKAGE[1:], stage / SITE_PACKAGES
+    library = packages.parent
+    pip = [python_with_pip(build.work / "venv"), "-m", "pip", "--disable-pip-version-check", "install", "--quiet"]
+    options = ["--no-compile", "--no-warn-script-location", "--no-binary", "dbus-fast", "--target", str(packages)]
+    run(*pip, *options, *PACKAGES, environment={**os.environ, "SKIP_CYTHON": "1", "PIP_ROOT_USER_ACTION": "ignore"})
+    if compiled := [path.name for path in packages.rglob("*.so")]:
+        fail(f"{', '.join(compiled)} works with one version of Python only. Change PACKAGES in {__file__}")
+    for path in packages.glob("*.dist-info/METADATA"):
+        oldest = re.search(rb"(?m)^Requires-Python:.*>= *3\.(\d+)", path.read_bytes())
+        if oldest and int(oldest[1]) > minors[-1]:
+            fail(f"{path.parent.stem} does not work with {python}. Run this program with Python 3.{minors[-1]}")
+    for minor in minors:
+        library.with_name(f"python3.{minor}").symlink_to(library.name)
+    (prefix / "pyvenv.cfg").write_text("home = /usr/bin\ninclude-system-site-packages = false\n")
+
+    (prefix / "bin").mkdir()
+    (prefix / "bin/python3").symlink_to(python)
+    (stage / "usr/bin").mkdir(parents=True)
+    for name in PROGRAMS:
+        _, _, script = (packages / "bin" / name).read_text().partition("\n")
+        (prefix / "bin" / name).write_text(f"#!{PACKAGE}/bin/python3\n{script}")
+        (prefix / "bin" / name).chmod(0o755)
+        (stage / "usr/bin" / name).symlink_to(os.path.relpath(f"{PACKAGE}/bin/{name}", "/usr/bin"))
+    shutil.rmtree(packages / "bin")
+    shutil.copyfile(HERE / "steps", prefix / "steps")
+    (prefix / "steps").chmod(0o755)
+    # These files are in /usr/share. The program looks for them in its virtual environment.
+    shutil.rmtree(packages / "share")
+    (prefix / "share").symlink_to(os.path.relpath("/usr/share", PACKAGE))
+    for path in (packages / "pyvrrp/conf").rglob("*"):
+        if path.is_file() and not any(map(path.match, (*NAME_FILES, "pyvrrp.service"))):
+            path.unlink()
+
+
+def add_system_files(stage: Path, places: Mapping[str, str]) -> None:
+    for file in files(places, "/usr/bin/pyvrrpd"):
+        path = stage / file.path[1:]
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(file.text)
+        path.chmod(file.mode)
+
+
+def add_manual(stage: Path) -> None:
+    """Add the pages with their links to each other, the examples, and the complete reference."""
+    directory = stage / MANUAL
+    directory.mkdir(parents=True)
+    for pattern in (
+        "*.md",
+        "docs/*.md",
+        "docs/*/*.md",
+        "examples/*/*.md",
+        "tests/faults/README.md",
+        "tests/faults/*.svg",
+        "vagrant/*.md",
+        "examples/lvs-nat/*/*",
+        "examples/ecmp/*/*",
+        "conf/container/*",
+        "conf/dbus-1/*.conf",
+        "conf/prometheus/*.yml",
+        "conf/grafana/*.json",
+    ):
+        for path in ROOT.glob(pattern):
+            target = directory / path.relative_to(ROOT)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, target)
+    packages = {"PYTHONPATH": str(stage / SITE_PACKAGES), "PYTHONDONTWRITEBYTECODE": "1"}
+    command = (sys.executable, ROOT / "conf/make.py", "--reference", directory / "docs")
+    run(*command, environment={**os.environ, **packages})
