@@ -193,7 +193,7 @@ def test_a_node_can_start_the_container_without_the_registry() -> None:
 
 def test_the_image_takes_packages_of_all_supported_distributions() -> None:
     """A package needs the Python that built it, or a newer one."""
-    (newest,) = re.findall(r"For Debian 12 and (\d+)", (ROOT / "docs/install.md").read_text())
+    newest = max(re.findall(r"(?m)^\| Debian (\d+) \|", (ROOT / "docs/install.md").read_text()))
     release = {"12": "bookworm", "13": "trixie"}[newest]
     assert ("FROM", f"debian:{release}-slim") in instructions()
 
