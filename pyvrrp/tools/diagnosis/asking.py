@@ -18,7 +18,7 @@ from pyvrrp.observe.vips import VipMaker
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Listener
-from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 
 REFUSED: Final = "port-refused"
@@ -129,6 +129,10 @@ def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
             yield _unreachable(answer, what, master, _must_answer_arp(case, instance, answer))
         elif failed.result is Result.OTHER_ADDRESS:
             yield _wrong_source(case, answer, failed, what, master)
+        elif failed.result is Result.SILENT and not instance.accept and not failed.port.is_virtual_server:
+            hint = "if clients need it, remove no_accept, or vrrp_strict from global_defs, on both directors"
+            effect, command = f"{instance.name} drops packets to its VIPs", edit(case.file)
+            yield finding(SILENT, f"there is no answer from {what}", effect, command, Severity.NOTICE, hint)
         elif master:
             yield _fails_there(answer, failed, what, master)
         else:

@@ -157,8 +157,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     if ports or listen != 0:
         with _progress("Asking the VIPs …"):
             seen = ask_vips(case, ports)
-    found = [*diagnose(case, NETWORK), *found]
-    found = [*without_symptoms(failures(case, seen), found), *found]
+    found = [*diagnose(case, NETWORK), *without_symptoms((*failures(case, seen), *found), found)]
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)

@@ -121,6 +121,12 @@ def test_a_vip_that_nobody_has_is_no_fault_of_the_network() -> None:
     assert judged(answer(arp=False), host=host) == [("no-master", Severity.WARNING, "")]
 
 
+def test_no_accept_explains_silence() -> None:
+    case = case_of(CONF % ("version 3\nno_accept", "192.0.2.10/24"), HOST)
+    (problem,) = failures(case, Seen((answer(PortAnswer(HTTP, Result.SILENT)),)))
+    assert problem.effect == "web drops packets to its VIPs"
+
+
 def test_a_takeover_is_no_comfort_beside_a_problem() -> None:
     problem = [finding("firewall", "the firewall drops TCP port 80")]
     assert render(problem, "192.0.2.10", SUCCESSOR).startswith("# One problem must be corrected.\n")
