@@ -5,19 +5,22 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from shlex import quote
+from typing import Final
 
-from pyvrrp.checkers.ask.answers import Port
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import OVERVIEW, SilentError
-from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report
+from pyvrrp.observe.control import OVERVIEW, SilentError, run_command
+from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.units import Micros, seconds
+
+_SILENCE_SECONDS: Final = 60.0
+"""How long a busy daemon may be silent during a test. The end of the command would interrupt the test."""
 
 
 def _status(socket: str | None, netns: str | None) -> Status:
@@ -50,7 +53,7 @@ def failover(
     name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
-    if name is None or not force:
+    if name is None or (name and not force):  # `call` refuses an empty name
         status = _status(socket, netns)
         name = _only_name(status) if name is None else name
         if not force:
@@ -90,6 +93,8 @@ def try_failover(
     netns: str | None = None,
 ) -> int:
     """``pyvrrp failover --test``. Returns the exit status. UsageError."""
+    if name == "":
+        return WRONG_COMMAND_LINE  # `main` prints the cause
     options = _test_options(ports, timeout)
     daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
@@ -102,10 +107,10 @@ def try_failover(
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:
-        result = call(COMMAND, {"name": name, **options}, socket=daemon.path, netns=None)
+        result = run_command(daemon.path, COMMAND, {"name": name, **options}, _SILENCE_SECONDS)
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
-        if (result := call(COMMAND, {"end": True}, socket=daemon.path, netns=None)) is not None:
+        if (result := run_command(daemon.path, COMMAND, {"end": True}, _SILENCE_SECONDS)) is not None:
             print_report(from_json(Report, result, lenient=True), name)
         raise
     except SilentError as error:
@@ -123,8 +128,11 @@ def _test_options(ports: Sequence[str], timeout: Micros | None) -> dict[str, JSO
             raise UsageError(f"--timeout can be {seconds(MAX_TIMEOUT):g}s at most")
         options["timeout"] = timeout
     if named := [word.strip() for text in ports for word in text.split(",")]:
+        words = [] if named == ["none"] else list(dict.fromkeys(named))
+        options["ports"] = [*words]
         try:
-            options["ports"] = [] if named == ["none"] else [str(port) for port in sorted(set(map(Port.parse, named)))]
+            for word in words:
+                parse_named(word)
         except ValueError as error:
             raise UsageError(f"--port: {error}") from error
     return options

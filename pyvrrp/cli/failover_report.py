@@ -49,11 +49,21 @@ def print_report(report: Report, name: str) -> None:
             say(text)
 
 
+def _good_ports(rows: Sequence[PortRow]) -> list[str]:
+    """The ports that have answered, as --port takes them."""
+    is_single = len({row.address for row in rows}) == 1
+    return [
+        ("" if is_single else f"[{row.address}]:" if ":" in row.address else f"{row.address}:")
+        + row.port.removesuffix("/tcp")
+        for row in rows
+        if row.port and row.verdict is Verdict.GOOD
+    ]
+
+
 def _advice(report: Report, name: str) -> Iterator[str]:
     failed = [row for row in report.rows if row.verdict.is_failure]
     command = f"pyvrrp failover {quote(name)} --test"
-    good = dict.fromkeys(row.port for row in report.rows if row.port and row.verdict is Verdict.GOOD)
-    options = "".join(f" --port {port.removesuffix('/tcp')}" for port in good or ["none"])
+    options = "".join(f" --port {quote(port)}" for port in _good_ports(report.rows) or ["none"])
     if failed:
         yield f"To find the cause, run pyvrrp doctor on {report.master}. If a service starts slowly, add --timeout."
     elif report.ending is Ending.FAILED and report.master is None:

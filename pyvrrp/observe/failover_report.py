@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeAlias
 
+from pyvrrp.checkers.ask.answers import Port
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND, Micros
@@ -15,8 +18,18 @@ COMMAND: Final = "failover-test"
 """Its name on the control socket."""
 DEFAULT_TIMEOUT: Final[Micros] = 10 * SECOND
 MAX_TIMEOUT: Final[Micros] = 600 * SECOND
+Named: TypeAlias = tuple[Address | None, Port]
+"""A value of --port. None: on each VIP."""
 _MAX_ROWS: Final = 40
 _MAX_LISTED: Final = 6
+
+
+def parse_named(text: str) -> Named:
+    """Read ``443``, ``53/udp``, ``192.0.2.10:443`` or ``[2001:db8::10]:53/udp``. ValueError."""
+    if ":" not in text:
+        return None, Port.parse(text)
+    host, _, port = text.rpartition(":")
+    return Endpoint.parse(f"{host}:{port.partition('/')[0]}").address, Port.parse(port)
 
 
 class Verdict(StrEnum):

@@ -130,6 +130,11 @@ def test_vmac_devices(lab: Lab, listeners: Listeners) -> None:
     assert (answer.macs, answer.device, results(answer)) == (("00:00:5e:00:01:33",), "eth0", ["answers"])
     assert results(ask(lab, f"{VIP}/32", Port(80), device="vrrp.51", name="d2")) == ["answers"]
 
+    # The ARP requests of d2 can put the MAC address of eth0 into the cache of d1, but clients get the virtual one.
+    lab.hosts["d1"].run_ip(f"neighbor replace {VIP} dev eth0 lladdr {lab.mac('d2')} nud reachable")
+    lab.hosts["d2"].run("nft", 'table ip f { chain i { type filter hook input priority 0; iifname "vrrp.51" drop; }; }')
+    assert results(ask(lab, f"{VIP}/32", Port(80), device="vrrp.51")) == ["no answer"]
+
 
 def test_vrf(lab: Lab, listeners: Listeners) -> None:
     for host in lab.hosts.values():

@@ -18,7 +18,8 @@ import pytest
 from pyvrrp.cli.failover import failover, resume, try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.units import SECOND
-from tests.topology.daemons import BIN, KEEPALIVED, OURS, crash, pyvrrp
+from tests.releases import unpack
+from tests.topology.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, crash, pyvrrp
 from tests.topology.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 from tests.topology.listeners import Listeners
 
@@ -214,6 +215,11 @@ def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     status, output = run(timeout=0)
     assert (status, rows(output)[1]) == (1, f"{VIP}|80/tcp|answers|refused")
     assert output.endswith("--test --port none\n")
+    for host in lab.hosts.values():
+        listeners.tcp(host, 443, address=VIP)
+    assert run("443", timeout=0)[0] == 0, "the other VIP does not have this port here either"
+    assert run(f"{VIP_2}:443", timeout=0)[0] == 1
+    assert run("192.0.2.2:22") == (1, "pyvrrp: --port: 192.0.2.2 is not a virtual address of VI_1\n")
     lab.reload("d2", calm(100))
     lab.until_logged("d2", "Reload complete")
     status, output = run("none", timeout=0)
@@ -272,6 +278,28 @@ def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners
     status, output = run()
     assert (status, f"does not serve {VIP} 9000/tcp." in output) == (1, True)
     assert "the other director has asked itself: nothing listens there" in output
+
+
+def test_the_other_director_runs_the_last_release(
+    lab: Lab, run: Run, listeners: Listeners, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    old = unpack("949b8bc4", lab.directory / "old")
+    program = lab.directory / "old-pyvrrpd"
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={old} exec {BIN / OURS} "$@"\n')
+    program.chmod(0o755)
+    monkeypatch.setitem(PROGRAMS, "0.2.0", str(program))
+    for host in lab.hosts.values():
+        listeners.tcp(host, 80, address=VIP)
+    start(lab, calm(150, "keep_connections"), calm(100, "keep_connections"), "0.2.0")
+    until_connected(lab)
+    assert run()[0] == 0
+    until_connected(lab)
+    status, output = run(on="d2")
+    assert (status, output.splitlines()[0]) == (
+        1,
+        "pyvrrp: the running daemon is pyvrrpd 0.2.0, which cannot test a failover",
+    )
+    assert output.endswith(": pyvrrp restart\n")
 
 
 @contextlib.contextmanager

@@ -1,7 +1,7 @@
 """Asks a neighbor with frames, which do not pass the routes, the firewall or the IPVS table of this machine.
 
 A director is not always an ordinary client. Its IPVS table takes its own connections to a virtual server, a VIP on lo
-keeps them on this machine, and its neighbor cache can have the MAC address of the last master.
+keeps them on this machine, and its neighbor cache can have another MAC address than a new client gets.
 """
 
 from __future__ import annotations

@@ -171,21 +171,29 @@ class _Asker:
     async def _ask_port(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
         if reason := self._why_not(vip, way, port):
             return PortAnswer(port, Result.NOT_ASKED, reason)
+        async with self._slots:
+            answer = await self._combine(vip, way, paths, port)
+        reason = _why_no_proof(vip, way, answer)
+        return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
+
+    async def _combine(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
+        """Frames go where those of a new client go, so their result counts. A socket completes the connection, and
+        follows routes."""
+        seen = None
+        if self._direct is not None and paths:
+            asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
+            # A client can get any of the MAC addresses.
+            seen = max(await asyncio.gather(*asked), key=lambda one: _BEST_FIRST.index(one.result))
+            is_answered, is_neighbor = seen.result is Result.ANSWERED, way.has_arp and way.source_device == way.device
+            if port.protocol == "udp" if is_answered else is_neighbor:
+                return seen
         obstacle = way.obstacle
         if way.has_ipvs and (paths or port.is_virtual_server):  # with a firewall mark, any port can be a virtual server
             obstacle = obstacle or "the IPVS table of this machine would take the connection"
-        answer = PortAnswer(port, Result.NOT_ASKED, obstacle)
-        async with self._slots:
-            if not obstacle and len(paths) < 2:
-                answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
-            if answer.result is not Result.ANSWERED and self._direct is not None and paths:
-                asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
-                # A client can get any of the MAC addresses.
-                seen = max(await asyncio.gather(*asked), key=lambda reply: _BEST_FIRST.index(reply.result))
-                if seen.result is not Result.SILENT or answer.result is Result.NOT_ASKED:
-                    answer = seen
-        reason = _why_no_proof(vip, way, answer)
-        return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
+        if obstacle:
+            return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
+        answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
+        return answer if seen is None or answer.result is Result.ANSWERED else seen
 
     def _why_not(self, vip: Vip, way: _Way, port: Port) -> str:
         if port.number == 0:

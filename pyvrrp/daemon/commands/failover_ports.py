@@ -19,7 +19,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
-from pyvrrp.observe.failover_report import PortRow, Verdict
+from pyvrrp.observe.failover_report import Named, PortRow, Verdict
 from pyvrrp.observe.script_texts import read_script
 from pyvrrp.observe.vips import VipMaker
 from pyvrrp.wire.dns import RCODES
@@ -38,7 +38,9 @@ class Observed:
     """All answers of one port."""
 
     is_named: bool = False
-    """By --port. It must answer in any case."""
+    """By --port. It must answer, whatever the backup has seen."""
+    is_pinned: bool = False
+    """--port has named its VIP too."""
     may_be_client: bool = False
     """A UDP port that its program may have opened for its own requests."""
     before: PortAnswer | None = None
@@ -61,11 +63,11 @@ class Observed:
             return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
         note = after.detail if after.sender is None else f"the answer comes from {after.sender}, so clients drop it"
         failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
+        if failed_before and answers_elsewhere and not self.is_pinned:
+            return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
         if not self.is_named:
             if self.may_be_client:
                 return Verdict.IGNORED, "does not count: its program may use it only for its own requests"
-            if failed_before and answers_elsewhere:
-                return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
             if self.is_filtered and self._is_closed_there:
                 return Verdict.DEAD, "the other director has asked itself: nothing listens there"
             if self.is_filtered:
@@ -135,13 +137,13 @@ class Survey:
 
     @classmethod
     async def find(
-        cls, config: Config, instances: Sequence[VrrpInstance], named: Sequence[Port] | None, *, is_test: bool
+        cls, config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, is_test: bool
     ) -> Survey:
         """`named`: these ports instead of those that this machine serves. OSError."""
         found = await in_child(partial(_find, config, instances, named, guess=is_test), 30 if is_test else 2)
         survey = cls(config, instances, found, is_test=is_test)
-        for observed in survey.observed.values():
-            observed.is_named = named is not None
+        for place, observed in survey.observed.items():
+            observed.is_named, observed.is_pinned = named is not None, place in (named or ())
         return survey
 
     def only(self, places: Collection[Place], *, is_here: bool) -> list[Vip]:
@@ -194,7 +196,7 @@ class Survey:
         return tuple(dict.fromkeys(str(answer.source) for answer in self._addresses.values() if answer.source))
 
     def verdicts(self) -> dict[Place, tuple[Verdict, str]]:
-        served = {port for _, port in self.served}
+        served = {port for _, port in self.served} | {port for _, port in self.observed if port.is_virtual_server}
         return {
             place: observation.judge(answers_elsewhere=place[1] in served)
             for place, observation in self.observed.items()
@@ -248,6 +250,11 @@ async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, thoroug
     return await in_child(partial(ask, vips, virtual=virtual, thorough=thorough), _ASK_TIMEOUT_SECONDS) if vips else []
 
 
+def spread(places: Iterable[Place]) -> list[tuple[Address, int, str]]:
+    """For `VipMaker.vips`."""
+    return [(address, port.number, port.protocol) for address, port in places]
+
+
 def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:
     return {(answer.vip.address.ip, reply.port): reply for answer in answers for reply in answer.ports}
 
@@ -257,10 +264,14 @@ def _has_marks(config: Config) -> bool:
     return any(key.fwmark for server in config.virtual_servers for key in server.services())
 
 
-def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Port] | None, *, guess: bool) -> _Found:
+def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, guess: bool) -> _Found:
     maker = VipMaker(config)
     if named is not None:
-        return _Found([vip for instance in instances for vip in maker.named(instance, named, is_here=True)], set())
+        vips = []
+        for instance in instances:
+            places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
+            vips += maker.vips(instance, spread(places), is_here=True)
+        return _Found(vips, set())
     listeners = list(read_listeners(read_programs()))
     known = ports.find_ports(config, listeners, cache(read_script))
     found = [port for instance in instances for port in known[instance.name]]

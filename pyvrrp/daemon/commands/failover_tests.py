@@ -13,7 +13,7 @@ from dataclasses import replace
 from shlex import quote
 from typing import TYPE_CHECKING, Final, Protocol
 
-from pyvrrp.checkers.ask.answers import Port, Result
+from pyvrrp.checkers.ask.answers import Result
 from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -26,7 +26,17 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.failover_report import DEFAULT_TIMEOUT, MAX_TIMEOUT, Ending, PortRow, Report, Verdict, describe_rows
+from pyvrrp.observe.failover_report import (
+    DEFAULT_TIMEOUT,
+    MAX_TIMEOUT,
+    Ending,
+    Named,
+    PortRow,
+    Report,
+    Verdict,
+    describe_rows,
+    parse_named,
+)
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
@@ -74,6 +84,9 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is still running")
     instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
+    vips = {None, *(vip.address for instance in instances for vip in instance.addresses)}
+    if (foreign := next((address for address, _ in named or () if address not in vips), None)) is not None:
+        raise BadRequestError(f"--port: {foreign} is not a virtual address of {name}")
     test = running.test = FailoverTest(daemon, name, instances, named, seconds(timeout))
     try:
         return to_json(await asyncio.shield(test.task))
@@ -82,12 +95,12 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         raise
 
 
-def _read_options(arguments: Mapping[str, JSON]) -> tuple[list[Port] | None, Micros]:
+def _read_options(arguments: Mapping[str, JSON]) -> tuple[list[Named] | None, Micros]:
     named, timeout = arguments.get("ports"), arguments.get("timeout", DEFAULT_TIMEOUT)
     if not isinstance(timeout, int) or not 0 <= timeout <= MAX_TIMEOUT:
         raise BadRequestError(f"the timeout can be {seconds(MAX_TIMEOUT):g} s at most")
     try:
-        return [Port.parse(str(port)) for port in named] if isinstance(named, list) else None, timeout
+        return [parse_named(str(port)) for port in named] if isinstance(named, list) else None, timeout
     except ValueError as error:
         raise BadRequestError(str(error)) from error
 
@@ -115,7 +128,7 @@ def _refuse(running: RunningConfig, name: str, states: Sequence[InstanceSnapshot
 
 class FailoverTest:
     def __init__(
-        self, daemon: Daemon, name: str, instances: list[VrrpInstance], named: list[Port] | None, timeout: float
+        self, daemon: Daemon, name: str, instances: list[VrrpInstance], named: list[Named] | None, timeout: float
     ) -> None:
         self.name = name
         self._daemon, self._running = daemon, daemon.running

@@ -12,7 +12,7 @@ import asyncio
 import json
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -21,10 +21,9 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.commands.failover_ports import Place, ask_in_child, by_place
+from pyvrrp.daemon.commands.failover_ports import Place, ask_in_child, by_place, spread
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
 from pyvrrp.errors import KernelError
-from pyvrrp.net import Address
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
 
@@ -161,13 +160,9 @@ class Questions:
         vips: list[Vip] = []
         for instance, state in instances:
             if state["state"] == "MASTER":
-                vips += maker.vips(instance, _spread(again), is_here=True)
+                vips += maker.vips(instance, spread(again), is_here=True)
             elif state["state"] == "BACKUP" and (is_master or instance.name in followed):
-                vips += maker.vips(instance, _spread(places), is_here=False)
+                vips += maker.vips(instance, spread(places), is_here=False)
         if asked := {(vip.address.ip, port) for vip in vips if not vip.is_here for port in vip.ports}:
             self._granted = peer, asked, time.monotonic()
         return [vip for vip in vips if vip.ports]
-
-
-def _spread(places: Iterable[Place]) -> list[tuple[Address, int, str]]:
-    return [(address, port.number, port.protocol) for address, port in places]
