@@ -28,7 +28,7 @@
 | the IPVS table; its messages | `ipvs`, `ipvs_messages` |
 | copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
 | **Processes** | |
-| running the user's scripts; the small process that spawns them | `processes`, `starter` |
+| running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |
 | running our own functions and programs in a child, with a timeout | `child` |
 | listing and watching all processes of the machine | `processlist` |
 | programs and their listening sockets | `listeners` |

@@ -86,9 +86,9 @@ async def test_cancelling_ends_the_script_and_closing_waits_for_it(tmp_path: Pat
 
 
 async def test_without_room_for_a_process_the_state_of_the_server_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(*_: object) -> NoReturn:
+    def refuse(**_: object) -> NoReturn:
         raise OSError(errno.EMFILE, "")
 
-    monkeypatch.setattr(processes, "fork", refuse)
+    monkeypatch.setattr(processes, "launch_starter", refuse)
     with pytest.raises(CannotCheck, match=r"^cannot run /bin/check: Too many open files$"):
         await run_check(check("/bin/check"))
