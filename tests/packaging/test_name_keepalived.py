@@ -67,11 +67,13 @@ def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director
     )
     units = "web.service keepalived.service user.service"
     director.write(f"{UNITS}/all.target", f"[Unit]\nWants={units}\nPropagatesStopTo={units}\n")
-    director.write(f"{UNITS}/keepalived.service.d/override.conf", "[Service]\nEnvironment=TMPDIR=/run\n")
+    director.write(f"{UNITS}/pyvrrp.service.d/override.conf", "[Service]\nExecStartPre=true\n")
     take_name(director)
+    director.write(f"{UNITS}/keepalived.service.d/files.conf", "[Service]\nEnvironment=TMPDIR=/run\n")
     director("systemctl daemon-reload; systemctl start all.target")
     director.until(HAS_VIP)
     assert director("cat /run/before") == "inactive"
+    assert director.show("ExecStartPre").count("argv[]=true") == 1
     assert director.show("MainPID", "keepalived") == director.show("MainPID") == director("cat /run/keepalived.pid")
 
     for name in ("keepalived", "pyvrrp"):

@@ -212,7 +212,7 @@ def test_an_upgrade_changes_nothing_if_a_changed_unit_would_hide_the_new_one(
     (root / path[1:]).write_text("mine")
     before = files(root)
     assert write(root) == REFUSED
-    assert f"delete {path}, and run the command again" in capsys.readouterr().err
+    assert f"delete {path}, and run: pyvrrp install --as-keepalived --yes" in capsys.readouterr().err
     assert files(root) == before
     (root / path[1:]).unlink()
     assert write(root) == 0
@@ -227,6 +227,21 @@ def test_a_copy_of_the_renamed_unit_is_accepted(root: Path, capsys: pytest.Captu
     assert write(root) == 0
     assert remove(as_keepalived=True, root=str(root)) == 0
     assert f"CAUTION: {KEEPALIVED_UNIT} changes the service of keepalived only" in capsys.readouterr().out
+
+
+def test_both_names_share_the_drop_ins_of_pyvrrp(root: Path) -> None:
+    """Otherwise, a later `systemctl edit` would write an override.conf that hides the existing one."""
+    drop_in = root / f"{UNIT}.d/override.conf"
+    drop_in.parent.mkdir(parents=True)
+    drop_in.write_text("mine")
+    write(root)
+    before = files(root)
+    for _ in range(2):
+        write(root, as_keepalived=True)
+        assert drop_in.samefile(f"{root}{KEEPALIVED_UNIT}.d/override.conf")
+        assert not Path(f"{root}{RENAMED_UNIT}.d").exists()
+    remove(as_keepalived=True, root=str(root))
+    assert files(root) == before
 
 
 def test_rhel_without_chkconfig_gets_no_init_script(root: Path) -> None:
