@@ -183,7 +183,7 @@ SCRIPTS = [
     ROOT / name for name in ("tests/run", ".ci/run", "tests/uml/run", "examples/lab/run", "examples/lab/picture")
 ]
 SCRIPTS += [ROOT / "conf/deb" / name for name in ("postinst", "prerm", "postrm")]
-SCRIPTS += [ROOT / "conf/init.d/keepalived", ROOT / "conf/package/steps"]
+SCRIPTS += [ROOT / "tests/user", ROOT / "conf/init.d/keepalived", ROOT / "conf/package/steps"]
 
 
 @pytest.mark.parametrize("script", [*SCRIPTS, *ROOT.glob("vagrant/provision/*.sh")], ids=lambda path: path.name)
