@@ -235,6 +235,15 @@ class LabControl:
         self.servers.pop(host).kill()
         topology.kill([host])
 
+    async def try_failover(self, host: str) -> tuple[int, str] | None:
+        """The exit status and the output of `pyvrrp failover --test`. None if the director runs keepalived."""
+        if not self.runs_pyvrrpd():
+            return None
+        argv = topology.enter(host, [sys.executable, "-m", "pyvrrp", "failover", "--test"])
+        process = await asyncio.create_subprocess_exec(*argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        output, _ = await process.communicate()
+        return process.returncode or 0, output.decode(errors="replace")
+
     async def kill_daemon(self, host: str) -> float | None:
         """Kill the supervisor and its workers, so that no last advertisement is sent."""
         topology.kill([host])

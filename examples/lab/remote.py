@@ -232,6 +232,10 @@ class RemoteControl(LabControl):
 
         self._keep(start())
 
+    async def try_failover(self, host: str) -> tuple[int, str] | None:
+        is_keepalived, _ = await self.script(host, 'test -S "/run/pyvrrp/$(cat /run/keepalived.pid).sock"\n')
+        return None if is_keepalived else await self.script(host, "pyvrrp failover --test\n")
+
     async def kill_daemon(self, host: str) -> float:
         return await self._order(host, self.machines.verb("kill"))
 

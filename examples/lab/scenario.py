@@ -8,6 +8,7 @@ last advertisement of a failed master, so up to one advert_int earlier after the
 from __future__ import annotations
 
 import asyncio
+import re
 import time
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import asdict, dataclass, replace
@@ -218,6 +219,21 @@ class Scenario:
         ok = held and not lost and abs(counts[0] - counts[1]) <= max(2, 0.1 * sum(counts))
         shares = ", ".join(f"{host} answered {names[host]}" for host in REAL_SERVERS)
         return Result(ok=ok, text=f"{shares}, {lost} lost", lost=lost, gap=self.lab.gap(since))
+
+    async def try_failover(self) -> Result:
+        """The master hands over, asks the VIP as a client, and takes it back in spite of nopreempt."""
+        master, since = await self.master(), time.monotonic()
+        if (done := await self.lab.try_failover(master)) is None:
+            return Result(ok=True, text=f"skipped: {master} runs keepalived")
+        status, output = done
+        held = await self.steady(master, ADVERT_INT)
+        await self.settle()
+        gap, lost = self.client_losses(since)
+        if status or not held or not (found := re.search(r"Nobody had the addresses for ([\d.]+) s", output)):
+            return Result(ok=False, text=f"the VIP is on {await self.where()}: {' '.join(output.split())}")
+        took, due = float(found[1]), self.limits(skew(other(master)), skew(other(master)))
+        text = f"{other(master)} takes over after {seconds(took)} and answers; {master} has the VIP again; {lost} lost"
+        return Result(ok=between(took, due), text=text, took=took, expected=due, gap=gap, lost=lost)
 
     async def takeover(
         self, event: Callable[[str], Awaitable[float | None]], expected: Callable[[str], tuple[float, float]]

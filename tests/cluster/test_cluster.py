@@ -32,7 +32,10 @@ PAIRS = {"ours with keepalived": {"director1": PYVRRPD, "director2": KEEPALIVED}
 if os.environ.get("PYVRRP_CONTROL"):
     PAIRS["keepalived with ours"] = {"director1": KEEPALIVED, "director2": PYVRRPD}
     PAIRS["ours"] = {"director1": PYVRRPD, "director2": PYVRRPD}
-ACTS = ["election", "pool", "traffic", "kill", "return", "stop", "restart", "power-off", "power-on", "unplug", "plug"]
+ACTS = [
+    *("election", "pool", "traffic", "test", "kill", "return"),
+    *("stop", "restart", "power-off", "power-on", "unplug", "plug"),
+]
 
 
 @pytest.fixture(params=list(PAIRS))
@@ -69,6 +72,7 @@ def test_all_acts_succeed(kernels: Kernels) -> None:
     assert [key for key, act in acts.items() if not act["ok"]] == [], report
     assert list(acts) == ACTS, report
     assert status == 0
+    assert (acts["test"]["took"] is None) == (kernels.daemons["director1"] == KEEPALIVED), "only keepalived skips it"
     log = "\n".join(event["line"] for event in events if event["event"] == "log")
     assert "Entering MASTER STATE" in log
     assert not find_tracebacks(log), log
