@@ -161,7 +161,8 @@ def test_a_running_daemon_gets_the_name_and_gives_it_back(director: Director) ->
         director("pyvrrp install --as-keepalived --yes")
     # The processes are still in the control group of pyvrrp.service.
     director("systemctl restart keepalived")
-    assert "sent 0 priority" not in director.journal()
+    assert "Entering STOP STATE" not in director.journal(), "keep_state_on_restart"
+    director(HAS_VIP)
     assert director("cat /proc/$(cat /run/keepalived.pid)/comm") == "keepalived"
 
     assert "is running" in director("pyvrrp install --remove", 1)
