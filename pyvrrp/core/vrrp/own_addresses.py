@@ -74,9 +74,6 @@ class OwnAddresses:
             if vip in new
         ]
 
-    def address_removed(self, dev: str, address: Address) -> None:
-        self.other_prefix = {vip for vip in self.other_prefix if (vip.dev, vip.address) != (dev, address)}
-
     def with_warnings(self, machine: Machine, snapshot: InstanceSnapshot) -> InstanceSnapshot:
         if not self.other_prefix or machine.may_have_addresses:
             return snapshot
