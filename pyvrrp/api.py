@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from contextlib import closing
 from typing import Any, Final
 
+from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import check_release
 from pyvrrp.config import load
 from pyvrrp.daemon.configuration import format_problem
@@ -22,6 +23,7 @@ from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import (
     DAEMON,
+    OVERVIEW,
     ControlError,
     NoDaemonError,
     NotAllowedError,
@@ -120,7 +122,10 @@ def command(name: str, /, *, socket: str | None = None, netns: str | None = None
 
     If the command succeeds only in part, for example because a change cannot be saved, it issues a RuntimeWarning.
     """
-    daemon = find_daemon(path=socket, netns=netns, part=DAEMON)
+    is_checked = name == "failover" and not arguments.get("force")
+    daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW if is_checked else DAEMON)
+    if is_checked:
+        check_successor(daemon.status, str(arguments.get("name")))
     if name != "restart":
         check_release(daemon, "run this command")
     partial: list[str] = []

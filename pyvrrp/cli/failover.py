@@ -13,7 +13,7 @@ from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import OVERVIEW, SilentError, run_command
+from pyvrrp.observe.control import OVERVIEW, RefusedError, SilentError, run_command
 from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
@@ -36,16 +36,16 @@ def _only_name(status: Status) -> str:
     raise CommandFailedError(print_error(text, WRONG_COMMAND_LINE if names else REFUSED))
 
 
-def _refuse_failing_successor(status: Status, name: str) -> None:
-    """CommandFailedError if the other director fails a check that succeeds here."""
+def check_successor(status: Status, name: str) -> None:
+    """RefusedError if the other director fails a check that succeeds here, or lacks a port."""
     failures = status.other_failures
     for instance in status.instances:
         is_affected = instance.state == "MASTER" and name == (instance.sync_group or instance.name)
         there = failures.get(instance.name) if is_affected else None
         if there is not None and there.fail_only_there(instance):
-            text = f"{name} stays master here. {status.successors[instance.name].text}"
-            advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."
-            raise CommandFailedError(print_error(text, REFUSED, advice))
+            error = RefusedError(f"{name} stays master here. {status.successors[instance.name].text}")
+            error.advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."
+            raise error
 
 
 @prints_errors
@@ -57,7 +57,7 @@ def failover(
         status = _status(socket, netns)
         name = _only_name(status) if name is None else name
         if not force:
-            _refuse_failing_successor(status, name)
+            check_successor(status, name)
     result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"

@@ -43,7 +43,7 @@ def print_control_error(error: ControlError, advice: Mapping[type[ControlError],
 def fail(error: ControlError) -> int:
     """Print why a command failed. Returns the exit status."""
     if isinstance(error, RefusedError):
-        return print_error(str(error), REFUSED)
+        return print_error(str(error), REFUSED, error.advice)
     return print_control_error(
         error, {**ADVICE, NotAllowedError: "Only root can change the daemon: run the command as root"}
     )
