@@ -10,6 +10,7 @@ from typing import Any, Final
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
@@ -17,7 +18,6 @@ from pyvrrp.observe.ports import find_ports, program_of
 from pyvrrp.observe.vips import VipMaker
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import Listener
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 

@@ -12,21 +12,20 @@ from pyvrrp.config.language.problems import Problems, for_both
 from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.loaded import Loaded
-from pyvrrp.config.lvs.blocks import service_blocks, service_name
 from pyvrrp.core.vrrp.own_addresses import with_own_addresses
 from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.model.config import Config
-from pyvrrp.model.lvs import VirtualServer
-from pyvrrp.model.real_server import RealServer
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address, Network
 from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.facts import Host, Service
 
 if TYPE_CHECKING:
+    from pyvrrp.model.lvs import VirtualServer
+    from pyvrrp.model.real_server import RealServer
     from pyvrrp.observe.status import Status
 
-Defined: TypeAlias = VrrpInstance | SyncGroup | VirtualServer | str
+Defined: TypeAlias = "VrrpInstance | SyncGroup | VirtualServer | str"
 """What a block defines, or the keyword of the block."""
 
 
@@ -73,8 +72,11 @@ class Case:
         self.config = with_own_addresses(config, host.addresses_by_device, host.added_addresses)
         self.root = parse(self.source, Problems(self.source))
         self._blocks = {(child.word, "".join(child.words[1:2])): child for child in reversed(self.root.children)}
-        servers = service_blocks(self.root, config.virtual_servers)
-        self._blocks |= {("virtual_server", name): block for name, block in servers.items()}
+        if config.virtual_servers:  # otherwise the classes for LVS are not loaded
+            from pyvrrp.config.lvs.blocks import service_blocks
+
+            servers = service_blocks(self.root, config.virtual_servers)
+            self._blocks |= {("virtual_server", name): block for name, block in servers.items()}
 
     @property
     def instances(self) -> tuple[VrrpInstance, ...]:
@@ -93,10 +95,12 @@ class Case:
         """The block that defines this; the root if there is none."""
         if isinstance(one, str):
             key = one, name
-        elif isinstance(one, VirtualServer):
-            key = "virtual_server", service_name(one)
-        else:
+        elif isinstance(one, VrrpInstance | SyncGroup):
             key = "vrrp_instance" if isinstance(one, VrrpInstance) else "vrrp_sync_group", one.name
+        else:
+            from pyvrrp.config.lvs.blocks import service_name
+
+            key = "virtual_server", service_name(one)
         return self._blocks.get(key, self.root)
 
     def find(self, keywords: Collection[str]) -> Iterator[Statement]:

@@ -9,12 +9,13 @@ from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import left_addresses, removal
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis import machine
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, KUBE_PROXY, Device, Host, Process
+from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, KUBE_PROXY, Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, missing_module, set_sysctls, with_command
 from pyvrrp.tools.diagnosis.internet import find
 from pyvrrp.tools.diagnosis.prefix_lengths import held_with_other_prefix

@@ -2,6 +2,7 @@
 
 An examination gets all facts, a `Case`, and yields what is wrong. To add one, write a function, and name it in
 EXAMINATIONS here, or in those of `tools.diagnosis.doctor` if it needs more time or facts than `pyvrrp check` has.
+The modules for virtual servers and scripts are imported only if the configuration has any.
 """
 
 from __future__ import annotations
@@ -19,17 +20,40 @@ from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import check_machine, read_key_files
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.observe.script_texts import read_script
-from pyvrrp.tools.diagnosis import addresses, definitions, failover, scripts, virtual_servers
+from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
-from pyvrrp.tools.diagnosis.routes import direct_answers, routes
-from pyvrrp.tools.install import KEEPALIVED_INIT, has_init_scripts, has_name_keepalived, leads_to_pyvrrp
 from pyvrrp.tools.outside_checks import check_outside
 
 Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
+
+
+def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
+    if case.config.virtual_servers:
+        from pyvrrp.tools.diagnosis import routes, virtual_servers
+
+        yield from virtual_servers.cut_connections(case)
+        yield from virtual_servers.announced_to_neighbors(case)
+        yield from virtual_servers.missing_addresses(case)
+        yield from virtual_servers.lost_quorums(case)
+        yield from virtual_servers.dead_servers(case)
+        yield from virtual_servers.useless_checks(case)
+        yield from virtual_servers.calls_of_one_proxy(case)
+        yield from routes.direct_answers(case)
+
+
+def _scripts(case: Case) -> Iterator[ConfigProblem]:
+    if case.loaded.scripts:
+        from pyvrrp.tools.diagnosis import scripts
+
+        yield from scripts.other_names(case)
+        yield from scripts.foreign_changes(case)
+        yield from scripts.private_interpreters(case)
+        yield from scripts.useless_scripts(case)
+
 
 EXAMINATIONS: Final[tuple[Examination, ...]] = (
     ports,
@@ -56,18 +80,8 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     failover.units,
     failover.copied_connections,
     failover.cloud_settings,
-    virtual_servers.cut_connections,
-    virtual_servers.announced_to_neighbors,
-    virtual_servers.missing_addresses,
-    virtual_servers.lost_quorums,
-    virtual_servers.dead_servers,
-    virtual_servers.useless_checks,
-    virtual_servers.calls_of_one_proxy,
-    direct_answers,
-    scripts.other_names,
-    scripts.foreign_changes,
-    scripts.private_interpreters,
-    scripts.useless_scripts,
+    _virtual_servers,
+    _scripts,
     master_only,
 )
 
@@ -94,11 +108,16 @@ def diagnose(case: Case, examinations: Iterable[Examination]) -> Iterator[Config
 
 def far_servers(case: Case) -> Iterator[ConfigProblem]:
     """`pyvrrp check` may run on another machine than the director, which may have other routes to the real servers."""
-    return (replace(problem, severity=Severity.NOTICE) for problem in routes(case))
+    if case.config.virtual_servers:
+        from pyvrrp.tools.diagnosis.routes import routes
+
+        yield from (replace(problem, severity=Severity.NOTICE) for problem in routes(case))
 
 
 def _programs() -> Programs:
     """The programs and scripts of this machine."""
+    from pyvrrp.tools.install import KEEPALIVED_INIT, has_init_scripts, has_name_keepalived, leads_to_pyvrrp
+
     named = {
         "process": leads_to_pyvrrp(which("keepalived") or ""),
         "unit": has_name_keepalived(),

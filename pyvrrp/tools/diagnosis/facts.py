@@ -9,14 +9,13 @@ from typing import TYPE_CHECKING, Final, Literal
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
-from pyvrrp.kernel.listeners import Listener as Listener  # noqa: PLC0414
-from pyvrrp.kernel.listeners import Process as Process  # noqa: PLC0414
-from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address, Interface, Network
-from pyvrrp.tools.diagnosis.firewall import Firewall
 
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
+    from pyvrrp.kernel.listeners import Listener, Process
+    from pyvrrp.model.real_server import Forwarding
+    from pyvrrp.tools.diagnosis.firewall import Firewall
 
 NEEDS_ROOT: Final = "needs root"
 FIREWALL: Final = "the firewall"

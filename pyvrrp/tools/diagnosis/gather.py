@@ -20,7 +20,7 @@ from typing import Final, Literal, TypeVar
 from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.listeners import read_listeners, read_programs, read_stat, service_of
+from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, read_stat, service_of
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import own_namespace
@@ -34,9 +34,7 @@ from pyvrrp.tools.diagnosis.facts import (
     Daemon,
     DhcpClient,
     Host,
-    Listener,
     Module,
-    Process,
     Unread,
 )
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall

@@ -13,6 +13,7 @@ from shlex import quote
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
@@ -22,7 +23,6 @@ from pyvrrp.observe.tracked_programs import Target, TrackedPrograms
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
-from pyvrrp.tools.diagnosis.facts import Listener, Process
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Chain, Firewall, Value
 from pyvrrp.tools.diagnosis.openings import UNREADABLE, accept, chain_name, has_unreadable_rules, zone

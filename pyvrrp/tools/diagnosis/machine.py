@@ -12,7 +12,6 @@ from pyvrrp.config.language.arguments import parse_endpoint, read_host
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import ConfigProblem, Span
-from pyvrrp.model.checkers import NetworkCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.vrrp import VrrpInstance
@@ -139,6 +138,10 @@ def _named(config: Config) -> Iterator[tuple[Any, ...]]:
         yield address, "metrics_address", "global_defs", effect
     for session in config.bfd_instances:
         yield session.source_ip, "source_ip", session.name, f"the session {session.name} stays down"
+    if not config.virtual_servers:
+        return
+    from pyvrrp.model.checkers import NetworkCheck
+
     for real in (real for server in config.virtual_servers for real in server.real_servers):
         for check in real.checkers:
             if isinstance(check, NetworkCheck) and check.connect.bindto is not None:

@@ -10,12 +10,13 @@ from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import removal
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, SOCKETS, Device, Host, Listener, Service
+from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, SOCKETS, Device, Host, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 from pyvrrp.tools.diagnosis.openings import accept, zone

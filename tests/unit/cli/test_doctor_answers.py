@@ -10,11 +10,12 @@ import pytest
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.errors import Severity
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.observe.others import Successor
 from pyvrrp.tools.diagnosis.asking import Seen, failures
 from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
 from pyvrrp.tools.diagnosis.doctor import render, to_json
-from pyvrrp.tools.diagnosis.facts import Device, Heard, Host, Listener, Sender
+from pyvrrp.tools.diagnosis.facts import Device, Heard, Host, Sender
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall
 from tests.unit.cli.examined import case_of

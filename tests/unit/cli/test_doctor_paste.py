@@ -16,10 +16,11 @@ import pytest
 
 import pyvrrp
 from pyvrrp.errors import Severity
+from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.observe.others import Successor
 from pyvrrp.tools.diagnosis.doctor import MACHINE, render
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, diagnose
-from pyvrrp.tools.diagnosis.facts import Device, Host, Listener, Process
+from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import finding, inside, with_command
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall
 from tests.unit.cli.examined import case_of

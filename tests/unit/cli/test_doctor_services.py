@@ -13,9 +13,9 @@ from typing import Any
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel.listeners import read_listeners
+from pyvrrp.kernel.listeners import Listener, Process, read_listeners
 from pyvrrp.tools.diagnosis.doctor import render
-from pyvrrp.tools.diagnosis.facts import Listener, Process, Route, SavedSysctl
+from pyvrrp.tools.diagnosis.facts import Route, SavedSysctl
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
