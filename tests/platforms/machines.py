@@ -30,6 +30,8 @@ busybox ln -s /run /var/run
 busybox hostname platform
 cd /job
 """
+FASTER = "norandmaps init_on_alloc=0 audit=0 nosoftlockup"
+"""Options of the guest's kernel. With random addresses, QEMU would translate Python again for each process."""
 ENTER = """mount --bind "$1" "$1"
 mount --bind "$2" "$1/job"
 mount --rbind /dev "$1/dev"
@@ -119,7 +121,7 @@ def run_emulated(system: System, job: Path, command: str, timeout: float) -> str
     qemu = [board.program, *shlex.split(board.options), "-m", "1024", "-accel", "tcg", "-nodefaults", "-no-reboot"]
     qemu += ["-icount", "shift=0,sleep=off", "-rtc", "clock=vm", "-nic", "none", "-display", "none", "-serial", "stdio"]
     qemu += ["-kernel", f"{files}/kernel", "-initrd", f"{files}/initrd", "-device", f"virtio-rng-{board.bus}"]
-    qemu += ["-append", f"console={board.console} quiet panic=-1 mitigations=off cryptomgr.notests"]
+    qemu += ["-append", f"console={board.console} quiet panic=-1 mitigations=off cryptomgr.notests {FASTER}"]
     for name, path in (("system", files / "disk"), ("job", image)):
         qemu += ["-drive", f"id={name},file={path},format=raw,if=none,snapshot=on"]
         qemu += ["-device", f"virtio-blk-{board.bus},drive={name}"]

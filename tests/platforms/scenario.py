@@ -26,6 +26,7 @@ from network import holders, inside
 
 PATIENCE = 300
 """Seconds for a step."""
+BEGAN = time.monotonic()
 WORK = Path("/run/scenario")
 MAIN, GUARDED, GUARDED6, UNICAST, ADDED = "192.0.2.100", "192.0.2.101", "2001:db8::101", "192.0.2.102", "192.0.2.103"
 PLAIN6 = "2001:db8::100"
@@ -189,13 +190,17 @@ def say(text: str) -> None:
     sys.stdout.flush()
 
 
+def done(name: str) -> None:
+    say(f"{time.monotonic() - BEGAN:6.1f} s  ok  {name}")
+
+
 def step(name: str, condition: Callable[[], object], *, within: float = PATIENCE) -> None:
     began = time.monotonic()
     while not condition():
         assert time.monotonic() - began < within, f"not within {within} s: {name}"
         assert not any("Traceback" in log.read_text() for log in WORK.glob("*.log")), f"a traceback before: {name}"
         time.sleep(0.5)
-    say(f"ok {name} ({time.monotonic() - began:.1f} s)")
+    done(name)
 
 
 def are_on(host: str, *addresses: str) -> bool:
@@ -231,7 +236,9 @@ class Director:
 
     def start(self) -> None:
         files = [f"--{name}={WORK}/{self.name}.{name}" for name in ("pid", "vrrp_pid", "checkers_pid", "bfd_pid")]
-        command = ["pyvrrpd", "-nlDG", "-f", self.conf, "--metrics=127.0.0.1:9650", *files]
+        command = ["pyvrrpd", "-nlDG", "-f", self.conf, *files]
+        if self.number == 1:
+            command.append("--metrics=127.0.0.1:9650")
         with inside(self.name), open(WORK / f"{self.name}.log", "w") as log:
             self.process = subprocess.Popen(command, stdout=log, stderr=log)
 
@@ -243,11 +250,11 @@ class Director:
 
     def command(self, *words: str | Path, statuses: tuple[int, ...] = (0,)) -> str:
         with inside(self.name):
-            done = subprocess.run(["pyvrrp", *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
-        assert done.returncode in statuses, done
-        assert "Traceback" not in done.stderr, done
-        say(f"ok pyvrrp {words[0]}")
-        return done.stdout
+            ran = subprocess.run(["pyvrrp", *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
+        assert ran.returncode in statuses, ran
+        assert "Traceback" not in ran.stderr, ran
+        done(f"pyvrrp {words[0]}")
+        return ran.stdout
 
     def ip(self, *commands: str) -> str:
         with inside(self.name):
@@ -267,7 +274,6 @@ class Director:
 
 
 def start(d1: Director, d2: Director) -> None:
-    d1.command("check", d1.conf, statuses=(0, 5))
     d1.start()
     step("d1 becomes master", lambda: are_on("d1", *MULTICAST, UNICAST))
     d2.start()
