@@ -136,12 +136,10 @@ def test_vmac_devices(lab: Lab, listeners: Listeners) -> None:
     assert results(ask(lab, f"{VIP}/32", Port(80), device="vrrp.51")) == ["no answer"]
 
 
+@pytest.mark.uml
 def test_vrf(lab: Lab, listeners: Listeners) -> None:
     for host in lab.hosts.values():
-        try:
-            host.run_ip("link add blue up type vrf table 7", "link set eth0 master blue")
-        except AssertionError:
-            pytest.skip("this kernel has no VRFs")
+        host.run_ip("link add blue up type vrf table 7", "link set eth0 master blue")
         host.set_sysctls("net.ipv4.tcp_l3mdev_accept=1")
     give(lab, f"{VIP}/24")
     listeners.tcp(lab.hosts["d2"], 80)
