@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from pyvrrp.core.vrrp.own_addresses import counts_as_leftover
+from pyvrrp.core.vrrp.own_or_virtual import counts_as_leftover
 from pyvrrp.kernel.timer import monotonic
 
 if TYPE_CHECKING:

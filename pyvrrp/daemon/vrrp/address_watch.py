@@ -1,6 +1,6 @@
 """Compares the addresses in the kernel with those of the instances, and reports the differences as events.
 
-The router decides what follows (`core.vrrp.own_addresses`).
+The router decides what follows (`core.vrrp.own_or_virtual`).
 """
 
 from __future__ import annotations
@@ -10,7 +10,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.messages import AddressAdded, AddressesListed, Event, InterfaceFacts, PrimaryDisplaced
-from pyvrrp.core.vrrp.own_addresses import DeviceAddress, present_addresses
+from pyvrrp.core.vrrp.own_addresses import DeviceAddress
+from pyvrrp.core.vrrp.own_or_virtual import present_addresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.daemon.stray_addresses import CHECK_AFTER_SECONDS, describe_removal, misplaced_addresses
 from pyvrrp.daemon.vrrp.link_reader import RETRY_SECONDS, LinkReader
