@@ -15,7 +15,7 @@ import pytest
 from pyvrrp.core.lvs.snapshot import RouteSnapshot
 from pyvrrp.tools.routing_daemon import with_routes
 from tests.topology.net import Host, Net
-from tests.unit.observe.pictures import ANNOUNCED, ANNOUNCING
+from tests.unit.observe.example_status import ANNOUNCED, ANNOUNCING
 from tests.waiting import until
 
 pytestmark = pytest.mark.root

@@ -15,7 +15,7 @@ from pyvrrp.cli.complete import (
 )
 from pyvrrp.observe.selection import PARTS
 from tests.unit.cli.test_show import PYVRRP
-from tests.unit.observe.pictures import WORST, serving
+from tests.unit.observe.example_status import WORST, serving
 
 
 def test_names_of_the_running_daemon(tmp_path):

@@ -38,7 +38,7 @@ def answer(*ports: PortAnswer, is_here: bool = False, arp: bool = True, vip: str
 
 
 def judged(*answers: VipAnswer, more: str = "", host: Host = HOST) -> list[tuple[str, Severity, str]]:
-    case = case_of(CONF % (more, "\n".join(str(one.vip.address) for one in answers)), host)
+    case = case_of(CONF % (more, "\n".join(str(answer.vip.address) for answer in answers)), host)
     return [(problem.check, problem.severity, problem.machine) for problem in failures(case, Seen(answers))]
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.lvs import diff, differences
-from tests.unit.observe.pictures import PICTURE, WORST, serving
+from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST, serving
 
 
 @pytest.fixture
@@ -38,7 +38,7 @@ def test_differences_are_printed_and_change_the_exit_status(sockets: Path, capsy
 
 
 def test_without_differences(sockets: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    with serving(sockets / "1.sock", PICTURE):
+    with serving(sockets / "1.sock", EXAMPLE_STATUS):
         assert diff(directory=str(sockets)) == 0
     assert capsys.readouterr() == ("", "")
 

@@ -22,7 +22,7 @@ from pyvrrp.observe.reload_changes import compare
 from pyvrrp.observe.reload_plan import Change, How, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.status import Status
 from tests.unit.config.files import source
-from tests.unit.observe.pictures import BACKUP, MASTER, PICTURE, WORST, FakeDaemon
+from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WORST, FakeDaemon
 
 CHANGE = Change(what="virtual_server", name="TCP 192.0.2.10:15000", how=How.REMOVED)
 KEPT = (Kept(what="vrrp_instance", number=3), Kept(what="address", number=1))
@@ -34,7 +34,7 @@ class Reloading:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.daemon = FakeDaemon(directory / "1.sock", PICTURE)
+        self.daemon = FakeDaemon(directory / "1.sock", EXAMPLE_STATUS)
         self.daemon.respond = self.respond
         self.answers: list[ReloadReport | str] = []
         self.asked: list[dict[str, Any]] = []
@@ -262,6 +262,6 @@ def test_a_change_between_multicast_groups() -> None:
 )
 def test_states_after_a_restart(after: tuple[InstanceSnapshot, ...], text: str) -> None:
     def status(instances: tuple[InstanceSnapshot, ...]) -> Status:
-        return replace(PICTURE, vrrp=VrrpSnapshot(instances=instances))
+        return replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=instances))
 
     assert compare_states(status((MASTER, BACKUP)), status(after)) == text

@@ -23,7 +23,7 @@ from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, named
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.selection import AmbiguousError, find_daemon
 from pyvrrp.observe.status import Status, WorkerSnapshot
-from tests.unit.observe.pictures import DAEMON, MASTER, PAIR, PICTURE, WORST, envelope, serving
+from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, PAIR, WORST, envelope, serving
 
 PYVRRP = [sys.executable, "-c", "from pyvrrp.cli.entry import main; main()"]
 NOBODY = 65534
@@ -146,7 +146,7 @@ def test_unknown_names(sockets: Path, capsys: pytest.CaptureFixture[str]) -> Non
 
 
 def test_several_daemons(sockets: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    other = replace(PICTURE, daemon=replace(DAEMON, pid=2, net_namespace="blue", net_namespace_id=1))
+    other = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=2, net_namespace="blue", net_namespace_id=1))
     with serving(sockets / "1.sock"), serving(sockets / "2.sock", other):
         assert show(directory=str(sockets), netns="blue") == 0
         assert "pid 2" in capsys.readouterr().out
@@ -160,7 +160,7 @@ def test_several_daemons(sockets: Path, capsys: pytest.CaptureFixture[str]) -> N
 
 
 def test_the_user_must_choose_one_of_several_daemons(sockets: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    elsewhere = [replace(PICTURE, daemon=replace(DAEMON, pid=i, net_namespace_id=i)) for i in (1, 2)]
+    elsewhere = [replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=i, net_namespace_id=i)) for i in (1, 2)]
     with serving(sockets / "1.sock", elsewhere[0]), serving(sockets / "2.sock", elsewhere[1]):
         assert show(directory=str(sockets)) == 2
     assert "several pyvrrpd are running" in capsys.readouterr().err
@@ -179,7 +179,7 @@ def test_the_advice_is_for_the_network_namespace(
 ) -> None:
     """A daemon that is started without its name would take the addresses of the host's own interfaces."""
     (tmp_path / "blue").touch()
-    status = replace(PICTURE, daemon=replace(DAEMON, net_namespace_id=1))
+    status = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, net_namespace_id=1))
     for others in (False, True):
         if others:
             monkeypatch.setattr("pyvrrp.observe.selection.sockets", lambda _: ["1.sock"])
@@ -268,11 +268,11 @@ def test_help_lists_the_exit_statuses() -> None:
 
 
 def test_closed_pipe(sockets: Path) -> None:
-    assert PICTURE.lvs is not None
-    service = PICTURE.lvs.virtual_servers[0]
+    assert EXAMPLE_STATUS.lvs is not None
+    service = EXAMPLE_STATUS.lvs.virtual_servers[0]
     # More than the 64 KiB that a pipe holds.
     many = replace(service, real_servers=service.real_servers * 1_000)
-    status = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
+    status = replace(EXAMPLE_STATUS, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(many,)))
     with serving(sockets / "1.sock", status):
         arguments = [*PYVRRP, "show", "--socket", str(sockets / "1.sock")]
         with subprocess.Popen(arguments, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
@@ -285,9 +285,9 @@ def test_closed_pipe(sockets: Path) -> None:
 
 
 def state(*states: str) -> Status:
-    assert PICTURE.vrrp is not None
+    assert EXAMPLE_STATUS.vrrp is not None
     instances = tuple(replace(MASTER, name=f"VI_{i}", state=one) for i, one in enumerate(states))
-    return replace(PICTURE, vrrp=replace(PICTURE.vrrp, instances=instances))
+    return replace(EXAMPLE_STATUS, vrrp=replace(EXAMPLE_STATUS.vrrp, instances=instances))
 
 
 @pytest.mark.parametrize(
@@ -317,7 +317,7 @@ def test_whether_somebody_would_take_over_is_another_question(sockets: Path, sta
 def test_the_exit_status_without_a_daemon_or_an_answer(sockets: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert show(directory=str(sockets), exit_code=True) == 3
     worker = WorkerSnapshot(role="vrrp", pid=None, restarts=3, problem="was killed by signal 9")
-    silent = replace(PICTURE, vrrp=None, daemon=replace(DAEMON, workers=(worker,)))
+    silent = replace(EXAMPLE_STATUS, vrrp=None, daemon=replace(DAEMON, workers=(worker,)))
     with serving(sockets / "1.sock", silent):
         assert show(directory=str(sockets), exit_code=True) == 5
     assert "the vrrp worker was killed by signal 9" in capsys.readouterr().err

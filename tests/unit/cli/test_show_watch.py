@@ -23,7 +23,7 @@ from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import DaemonSnapshot
 from pyvrrp.units import SECOND
 from tests.unit.cli.test_show import PYVRRP
-from tests.unit.observe.pictures import DAEMON, MASTER, NOW, PICTURE, serving
+from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, NOW, serving
 
 DEADLINE = 30.0
 
@@ -119,11 +119,13 @@ def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
         watch.until("pyvrrpd 0.3.0", times=2)
         assert "\n\nThis machine has " in watch.text
         assert "NEW/S" in watch.text
-        assert PICTURE.lvs is not None
-        service = PICTURE.lvs.virtual_servers[0]
+        assert EXAMPLE_STATUS.lvs is not None
+        service = EXAMPLE_STATUS.lvs.virtual_servers[0]
         assert service.traffic is not None
         busier = replace(service, traffic=replace(service.traffic, connections=service.traffic.connections + 777))
-        daemon.picture = replace(PICTURE, taken=NOW + SECOND, lvs=replace(PICTURE.lvs, virtual_servers=(busier,)))
+        daemon.picture = replace(
+            EXAMPLE_STATUS, taken=NOW + SECOND, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(busier,))
+        )
         watch.until(" 777 ")
         assert watch.end(signal.SIGINT) == 0
         assert "Traceback" not in watch.text
@@ -145,7 +147,7 @@ def test_watch_continues_when_the_daemon_stops(tmp_path: Path) -> None:
         path.unlink()
         watch.until("waiting for the daemon...", f"no daemon listens at {path}")
         shown = watch.text.count("MASTER")
-        stack.enter_context(serving(path, replace(PICTURE, daemon=replace(DAEMON, pid=99))))
+        stack.enter_context(serving(path, replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=99))))
         watch.until("pid 99")
         watch.until("MASTER", times=shown + 1)
         assert watch.end(signal.SIGINT) == 0
@@ -157,7 +159,7 @@ def test_json_lines(tmp_path: Path) -> None:
         with serving(path) as daemon:
             watch = stack.enter_context(watching(MASTER.name, "--json", "--watch", "0.1", "--socket", str(path)))
             watch.until("\n", times=3)
-            daemon.picture = replace(PICTURE, vrrp=None)
+            daemon.picture = replace(EXAMPLE_STATUS, vrrp=None)
             watch.until(f"called {MASTER.name}")
         path.unlink()
         watch.until("no daemon listens")
@@ -199,12 +201,12 @@ def test_q_ends_a_watch(tmp_path: Path) -> None:
 
 
 def test_output_is_cut_to_the_screen(tmp_path: Path) -> None:
-    assert PICTURE.lvs is not None
-    service = PICTURE.lvs.virtual_servers[0]
+    assert EXAMPLE_STATUS.lvs is not None
+    service = EXAMPLE_STATUS.lvs.virtual_servers[0]
     many = replace(service, real_servers=service.real_servers[:1] * 100)
     path = tmp_path / "1.sock"
     with (
-        serving(path, replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))),
+        serving(path, replace(EXAMPLE_STATUS, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(many,)))),
         watching("lvs", "--watch", "0.1", "--socket", str(path), terminal=True) as watch,
     ):
         watch.until("more lines")
@@ -230,17 +232,17 @@ def test_only_the_same_daemon_is_found_after_a_restart(tmp_path: Path) -> None:
     def look(like: DaemonSnapshot) -> FoundDaemon:
         return find_daemon(like=like, directory=directory, namespaces=directory, timeout=0.2)
 
-    other = replace(PICTURE, daemon=replace(DAEMON, pid=5, config_file="/etc/other.conf"))
+    other = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=5, config_file="/etc/other.conf"))
     with serving(tmp_path / "5.sock", other):
         with serving(tmp_path / "10.sock") as before:
-            stream = statuses(FoundDaemon(f"{directory}/10.sock", PICTURE), look, 0.01)
-            assert next(stream) == PICTURE
-            assert next(stream) == PICTURE
+            stream = statuses(FoundDaemon(f"{directory}/10.sock", EXAMPLE_STATUS), look, 0.01)
+            assert next(stream) == EXAMPLE_STATUS
+            assert next(stream) == EXAMPLE_STATUS
             before.respond = lambda _: b""
             assert isinstance(next(stream), SilentError)
         (tmp_path / "10.sock").unlink()
         assert isinstance(next(stream), NoDaemonError)
-        after = replace(PICTURE, daemon=replace(DAEMON, pid=20))
+        after = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=20))
         with serving(tmp_path / "20.sock", after):
             seen = next(stream)
             assert not isinstance(seen, ControlError)

@@ -27,7 +27,7 @@ from pyvrrp.observe.control import (
     socket_path,
     status_line,
 )
-from tests.unit.observe.pictures import PICTURE
+from tests.unit.observe.example_status import EXAMPLE_STATUS
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.root
@@ -58,7 +58,7 @@ async def answers(group: str, user: str = "nobody") -> list[str]:
     """Answers to a user who is only in their own group. `group` is the group that can use the socket."""
 
     async def picture() -> bytes:
-        return status_line(PICTURE)
+        return status_line(EXAMPLE_STATUS)
 
     async def record(request: RecordRequest) -> str:
         return "recorded"
@@ -104,7 +104,7 @@ async def test_a_group_database_that_does_not_answer(tmp_path: Path, monkeypatch
     """Root can use the socket at once, and the group when the database answers again."""
 
     async def picture() -> bytes:
-        return status_line(PICTURE)
+        return status_line(EXAMPLE_STATUS)
 
     async def record(request: object) -> str:
         raise AssertionError(request)
@@ -119,7 +119,7 @@ async def test_a_group_database_that_does_not_answer(tmp_path: Path, monkeypatch
         patch.setattr(control, "_group_id", wait)
         patch.setattr(control, "_GROUP_TIMEOUT_SECONDS", 0.1)
         await server.open()
-        assert await asyncio.to_thread(read_status, path, 5) == PICTURE
+        assert await asyncio.to_thread(read_status, path, 5) == EXAMPLE_STATUS
         assert not server.is_open
     await server.open()
     assert server.is_open
@@ -133,7 +133,7 @@ async def test_waiting_clients_receive_spaces(tmp_path: Path, monkeypatch: pytes
 
     async def picture() -> bytes:
         await enough.wait()
-        return status_line(PICTURE)
+        return status_line(EXAMPLE_STATUS)
 
     async def record(request: object) -> str:
         raise AssertionError(request)
@@ -146,8 +146,8 @@ async def test_waiting_clients_receive_spaces(tmp_path: Path, monkeypatch: pytes
     writer.write(REQUEST)
     assert await reader.readexactly(3) == b"   "
     enough.set()
-    assert await asked == PICTURE
-    assert (await reader.readline()).lstrip() == status_line(PICTURE)
+    assert await asked == EXAMPLE_STATUS
+    assert (await reader.readline()).lstrip() == status_line(EXAMPLE_STATUS)
     writer.close()
     await writer.wait_closed()
     server.close()
@@ -237,7 +237,7 @@ async def test_root_always_finds_a_place(tmp_path: Path, monkeypatch: pytest.Mon
     """Members of the group hold as many silent connections as they can. Each member has a limit of its own too."""
 
     async def picture() -> bytes:
-        return status_line(PICTURE)
+        return status_line(EXAMPLE_STATUS)
 
     async def record(request: object) -> str:
         raise AssertionError(request)
@@ -257,7 +257,7 @@ async def test_root_always_finds_a_place(tmp_path: Path, monkeypatch: pytest.Mon
         assert all(b"which is the limit" in answer.result() for answer in last if answer.done())
         answers += last
     monkeypatch.undo()
-    assert await asyncio.to_thread(read_status, path, 5) == PICTURE
+    assert await asyncio.to_thread(read_status, path, 5) == EXAMPLE_STATUS
     for answer in answers:
         answer.cancel()
     for writer in writers:

@@ -17,7 +17,7 @@ from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.summary import summarize
 from tests.fakes.worker import FakeWorker
 from tests.unit.config.files import source
-from tests.unit.observe.pictures import PICTURE
+from tests.unit.observe.example_status import EXAMPLE_STATUS
 
 V = VrrpInstance(name="V", interface="eth0", virtual_router_id=1)
 FALSE = Command(("/bin/false",))
@@ -52,7 +52,7 @@ async def test_a_failure_stays_while_the_script_is_configured() -> None:
     first.configure(config(FALSE))
     first.state_changed("GROUP", "G", "BACKUP")
     await first._notifications.finish(60)
-    status = replace(PICTURE, vrrp=VrrpSnapshot(failed_scripts=first.failed_scripts))
+    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(failed_scripts=first.failed_scripts))
     (sentence,) = (sentence for sentence in summarize(status) if sentence.check == "notify")
     assert sentence.text == "The last run of notify_backup of G failed: /bin/false ended with status 1."
     for script, stays in ((FALSE, True), (Command(("/bin/true",)), False), (None, False)):

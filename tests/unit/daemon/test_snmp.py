@@ -19,7 +19,7 @@ from pyvrrp.observe.snmp.mib import Change
 from pyvrrp.observe.snmp.source import subtrees
 from pyvrrp.units import SECOND
 from tests.unit.daemon.samples import VIRTUAL_SERVER, VRRP_INSTANCE
-from tests.unit.observe.pictures import MASTER
+from tests.unit.observe.example_status import MASTER
 from tests.unit.observe.test_snmp_mib import change, source
 from tests.waiting import eventually
 

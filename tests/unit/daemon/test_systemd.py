@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.daemon.systemd import notify, reloading, status_line, take_socket, watchdog_interval
 from pyvrrp.observe.codec import to_json_text
-from tests.unit.observe.pictures import ACTIVE_SORRY, PICTURE, SERVICE, WORST
+from tests.unit.observe.example_status import ACTIVE_SORRY, EXAMPLE_STATUS, SERVICE, WORST
 
 
 @pytest.mark.parametrize("abstract", [False, True])
@@ -41,9 +41,9 @@ def test_a_reload_is_reported_with_its_time() -> None:
 
 
 def test_the_status_line_counts_instances_and_servers() -> None:
-    assert PICTURE.lvs is not None
+    assert EXAMPLE_STATUS.lvs is not None
     service = replace(SERVICE, real_servers=(*SERVICE.real_servers, ACTIVE_SORRY))
-    lvs = replace(PICTURE.lvs, virtual_servers=(service,), ipvs_problem='a text with "alive":true in it')
+    lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,), ipvs_problem='a text with "alive":true in it')
     texts = [to_json_text(WORST.vrrp).encode(), to_json_text(lvs).encode()]
     assert status_line(*texts) == "1 MASTER, 1 FAULT, 1 BACKUP, 1/2 servers up, but no load balancing"
     assert status_line(None, texts[1]) == "1/2 servers up, but no load balancing"

@@ -23,7 +23,7 @@ from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.timeline import HERE, make_timeline
 from pyvrrp.units import SECOND
-from tests.unit.observe.pictures import OTHER, READY, WORST
+from tests.unit.observe.example_status import OTHER, READY, WORST
 
 # Chromium reserves far more address space than it uses.
 LIMITED = resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY

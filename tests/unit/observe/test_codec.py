@@ -14,7 +14,7 @@ from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.codec import MismatchError, from_json, to_json, to_json_chunks
 from pyvrrp.observe.status import DaemonSnapshot, Status
-from tests.unit.observe.pictures import PICTURE, WORST
+from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST
 
 
 class Number(IntEnum):
@@ -78,7 +78,7 @@ def test_complete_statuses() -> None:
 
 def changed(path: str, value: object) -> Any:
     """The picture's JSON with one value replaced; ``del`` removes the key."""
-    document: Any = json.loads(json.dumps(to_json(PICTURE)))
+    document: Any = json.loads(json.dumps(to_json(EXAMPLE_STATUS)))
     *way, last = [int(step) if step.isdigit() else step for step in path.split(".")]
     place = document
     for step in way:
@@ -153,11 +153,11 @@ def test_hints_without_a_json_form_are_refused(value: object) -> None:
 
 
 def test_a_large_status_is_converted_quickly() -> None:
-    assert PICTURE.lvs is not None
-    service = PICTURE.lvs.virtual_servers[0]
+    assert EXAMPLE_STATUS.lvs is not None
+    service = EXAMPLE_STATUS.lvs.virtual_servers[0]
     server = replace(service.real_servers[0], traffic=Traffic(connections=1))
     many = replace(service, real_servers=(server,) * 10_000)
-    status = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(many,)))
+    status = replace(EXAMPLE_STATUS, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(many,)))
     assert from_json(Status, to_json(status)) == status
 
 

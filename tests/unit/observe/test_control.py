@@ -31,15 +31,15 @@ from pyvrrp.observe.control import (
     sockets,
     status_line,
 )
-from tests.unit.observe.pictures import PICTURE, WORST, envelope, serving
+from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST, envelope, serving
 
 
 def test_read_the_status_through_the_socket(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path, WORST) as daemon:
         assert read_status(str(path)) == WORST
-        daemon.picture = PICTURE
-        assert read_status(str(path)) == PICTURE
+        daemon.picture = EXAMPLE_STATUS
+        assert read_status(str(path)) == EXAMPLE_STATUS
 
 
 @pytest.mark.parametrize(
@@ -90,9 +90,9 @@ def test_invalid_recording_options(wish: str) -> None:
 
 def test_the_answer_is_one_line() -> None:
     assert read_request(REQUEST) == "picture"
-    line = status_line(PICTURE)
+    line = status_line(EXAMPLE_STATUS)
     assert line.count(b"\n") == 1
-    assert json.loads(line)["picture"]["daemon"]["pid"] == PICTURE.daemon.pid
+    assert json.loads(line)["picture"]["daemon"]["pid"] == EXAMPLE_STATUS.daemon.pid
 
 
 def test_snapshots_of_workers_are_passed_on_unchanged() -> None:
@@ -102,7 +102,7 @@ def test_snapshots_of_workers_are_passed_on_unchanged() -> None:
 
 
 def without(key: str) -> bytes:
-    message: dict[str, Any] = json.loads(status_line(PICTURE))
+    message: dict[str, Any] = json.loads(status_line(EXAMPLE_STATUS))
     del message["picture"][key]
     return json.dumps(message).encode() + b"\n"
 

@@ -16,14 +16,14 @@ from pyvrrp.observe.dumps.vrrp_data import vrrp_data_text
 from pyvrrp.observe.dumps.vrrp_json import json_text
 from pyvrrp.terminal import printable_lines
 from tests.unit.lvs.samples import RS1, Driver, config, real_server, virtual_server
-from tests.unit.observe.pictures import MASTER, PICTURE
+from tests.unit.observe.example_status import EXAMPLE_STATUS, MASTER
 from tests.unit.simulate.stage import config as vrrp_config
 from tests.unit.simulate.stage import instance
 
 
 def test_each_checker_has_its_options_in_the_format_of_keepalived() -> None:
     configuration = config(virtual_server(real_server(RS1)))
-    status = replace(PICTURE, lvs=Driver(configuration).balancer.snapshot(None))
+    status = replace(EXAMPLE_STATUS, lvs=Driver(configuration).balancer.snapshot(None))
     text = lvs_data_text(configuration, status)
     assert text.partition("------< Health checkers >------\n")[2] == (
         " [192.0.2.10]:tcp:80 -> [10.0.0.1]:tcp:80\n"
@@ -50,7 +50,7 @@ def test_virtual_servers_have_the_lines_of_keepalived() -> None:
     mask = IPv4Address("255.255.255.0")
     service = replace(virtual_server(server), scheduler="sh", flags=ServiceFlag.SCHED_2, persistence_netmask=mask)
     configuration = config(service)
-    status = replace(PICTURE, lvs=Driver(configuration).balancer.snapshot(None))
+    status = replace(EXAMPLE_STATUS, lvs=Driver(configuration).balancer.snapshot(None))
     lines = [line.strip() for line in lvs_data_text(configuration, status).splitlines()]
     for wanted in (
         "Address family = inet",

@@ -27,7 +27,7 @@ from pyvrrp.tools.diagnosis.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.files import source
-from tests.unit.observe.pictures import NOW, OTHER, PICTURE, READY, SERVER, SERVICE
+from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW, OTHER, READY, SERVER, SERVICE
 from tests.unit.observe.test_summary import ALONE, HEARD, of
 
 GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
@@ -206,7 +206,7 @@ def test_a_member_of_a_sync_group_that_hears_no_master() -> None:
 
 
 def test_nat_without_forwarding() -> None:
-    lvs = replace(PICTURE.lvs, disabled_forwarding=("net.ipv4.ip_forward",))
+    lvs = replace(EXAMPLE_STATUS.lvs, disabled_forwarding=("net.ipv4.ip_forward",))
     text, style = first(replace(of(MASTER), lvs=lvs))
     assert text.startswith("Clients get no answer from real servers behind NAT: net.ipv4.ip_forward is 0.")
     assert style is Style.BAD
@@ -217,7 +217,7 @@ def test_nat_without_forwarding() -> None:
 
 def test_the_other_director_has_no_healthy_real_server() -> None:
     down = OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=SERVER.address, is_up=False)
-    status = replace(of(MASTER, other_directors=(replace(OTHER, servers=(down,)),)), lvs=PICTURE.lvs)
+    status = replace(of(MASTER, other_directors=(replace(OTHER, servers=(down,)),)), lvs=EXAMPLE_STATUS.lvs)
     assert first(status)[0].endswith(f"but virtual_server TCP {SERVICE.address} has no healthy real server there.")
     assert takeover_status_of(status) == 13
 

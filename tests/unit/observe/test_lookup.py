@@ -7,17 +7,17 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.selection import Part, UnknownNameError, names, select_part
 from pyvrrp.observe.status import Status
-from tests.unit.observe.pictures import ANNOUNCING, BACKUP, FAULT, GROUP, MASTER, PICTURE, WORST
+from tests.unit.observe.example_status import ANNOUNCING, BACKUP, EXAMPLE_STATUS, FAULT, GROUP, MASTER, WORST
 
 
-def parts(picture: Status) -> list[str]:
+def parts(status: Status) -> list[str]:
     """What is left, by name."""
     left = []
-    if picture.vrrp is not None:
-        left += [f"group {group.name}" for group in picture.vrrp.sync_groups]
-        left += [instance.name for instance in picture.vrrp.instances]
-    if picture.lvs is not None:
-        for service in picture.lvs.virtual_servers:
+    if status.vrrp is not None:
+        left += [f"group {group.name}" for group in status.vrrp.sync_groups]
+        left += [instance.name for instance in status.vrrp.instances]
+    if status.lvs is not None:
+        for service in status.lvs.virtual_servers:
             left += [service.address, *(f"- {server.address}" for server in service.real_servers)]
     return left
 
@@ -111,10 +111,10 @@ def test_unknown_names_bring_suggestions(name: str, message: str) -> None:
 
 
 def test_a_daemon_without_vrrp_or_lvs() -> None:
-    neither = replace(PICTURE, vrrp=None, lvs=None)
+    neither = replace(EXAMPLE_STATUS, vrrp=None, lvs=None)
     assert names(neither) == []
     with pytest.raises(UnknownNameError):
         select_part(neither, "VI_6")
-    only = replace(PICTURE, lvs=None, vrrp=VrrpSnapshot(instances=(MASTER, BACKUP), sync_groups=(GROUP,)))
+    only = replace(EXAMPLE_STATUS, lvs=None, vrrp=VrrpSnapshot(instances=(MASTER, BACKUP), sync_groups=(GROUP,)))
     assert parts(select_part(only, "VI_6")[1]) == ["VI_6"]
     assert select_part(only, "VI_6")[1].lvs is None

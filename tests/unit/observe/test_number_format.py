@@ -10,7 +10,7 @@ from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.observe.layout import Rates, short_number
 from pyvrrp.observe.status import Status
 from pyvrrp.units import SECOND
-from tests.unit.observe.pictures import NOW, PICTURE
+from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW
 
 
 @pytest.mark.parametrize(
@@ -43,12 +43,12 @@ def test_numbers_have_at_most_five_characters(number: float) -> None:
     assert len(short_number(number)) <= 5
 
 
-def picture(at: int, pid: int = 1, traffic: Traffic | None = None) -> Status:
-    assert PICTURE.lvs is not None
-    service = PICTURE.lvs.virtual_servers[0]
+def status_at(at: int, pid: int = 1, traffic: Traffic | None = None) -> Status:
+    assert EXAMPLE_STATUS.lvs is not None
+    service = EXAMPLE_STATUS.lvs.virtual_servers[0]
     service = replace(service, traffic=traffic, real_servers=(replace(service.real_servers[0], traffic=traffic),))
-    lvs = replace(PICTURE.lvs, virtual_servers=(service,))
-    return replace(PICTURE, taken=NOW + at, daemon=replace(PICTURE.daemon, pid=pid), lvs=lvs)
+    lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,))
+    return replace(EXAMPLE_STATUS, taken=NOW + at, daemon=replace(EXAMPLE_STATUS.daemon, pid=pid), lvs=lvs)
 
 
 NAME, SERVER = "[192.0.2.10]:tcp:15000", "10.71.12.69:15000"
@@ -58,22 +58,22 @@ AFTER = Traffic(connections=12, in_packets=24, out_packets=36, in_bytes=1040, ou
 
 @pytest.mark.parametrize("server", [None, SERVER])
 def test_rates_between_two_statuses(server: str | None) -> None:
-    rates = Rates(picture(0, traffic=BEFORE), picture(2 * SECOND, traffic=AFTER))
+    rates = Rates(status_at(0, traffic=BEFORE), status_at(2 * SECOND, traffic=AFTER))
     assert rates.of(NAME, server, AFTER) == (1.0, 2.0, 3.0, 500.0, 0.0)
 
 
 def test_no_rate_without_an_earlier_value() -> None:
-    later = picture(SECOND, traffic=AFTER)
+    later = status_at(SECOND, traffic=AFTER)
     assert Rates(None, later).of(NAME, None, AFTER) is None
-    assert Rates(picture(0), later).of(NAME, None, AFTER) is None
-    rates = Rates(picture(0, traffic=BEFORE), later)
+    assert Rates(status_at(0), later).of(NAME, None, AFTER) is None
+    rates = Rates(status_at(0, traffic=BEFORE), later)
     assert rates.of(NAME, "192.0.2.99:1", AFTER) is None
     assert rates.of(NAME, None, None) is None
 
 
 def test_no_rate_after_a_reset_or_without_elapsed_time() -> None:
-    earlier = picture(0, traffic=BEFORE)
-    assert Rates(earlier, picture(SECOND, pid=2, traffic=AFTER)).of(NAME, None, AFTER) is None
-    assert Rates(earlier, picture(0, traffic=AFTER)).of(NAME, None, AFTER) is None
+    earlier = status_at(0, traffic=BEFORE)
+    assert Rates(earlier, status_at(SECOND, pid=2, traffic=AFTER)).of(NAME, None, AFTER) is None
+    assert Rates(earlier, status_at(0, traffic=AFTER)).of(NAME, None, AFTER) is None
     less = replace(AFTER, out_bytes=49)
-    assert Rates(earlier, picture(SECOND, traffic=less)).of(NAME, None, less) is None
+    assert Rates(earlier, status_at(SECOND, traffic=less)).of(NAME, None, less) is None

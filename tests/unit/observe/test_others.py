@@ -16,8 +16,8 @@ from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.units import MINUTE, SECOND
-from tests.unit.observe.pictures import NOW, READY
-from tests.unit.observe.pictures import OTHER as OTHER_DIRECTOR
+from tests.unit.observe.example_status import NOW, READY
+from tests.unit.observe.example_status import OTHER as OTHER_DIRECTOR
 from tests.unit.observe.test_summary import ALONE, of
 
 HAS = "This machine has 192.0.2.10"

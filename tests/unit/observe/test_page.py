@@ -11,7 +11,7 @@ from pyvrrp.observe.events import Event
 from pyvrrp.observe.page.page import Html, status_page, tag
 from pyvrrp.observe.timeline import HERE, make_timeline
 from pyvrrp.units import SECOND
-from tests.unit.observe.pictures import DEAD, EPOCH, OTHER, PAIR, PICTURE, SERVER, WORST
+from tests.unit.observe.example_status import DEAD, EPOCH, EXAMPLE_STATUS, OTHER, PAIR, SERVER, WORST
 from tests.unit.observe.test_timeline import change
 
 EVENTS = (
@@ -76,7 +76,7 @@ def test_the_pair_comes_first() -> None:
         assert 'class="line bad">no connection' in text
     third = status_page(replace(PAIR, other_directors=(OTHER, OTHER)), EVENTS, 2).decode()
     assert third.count('class="line good">connected for ') == 2
-    assert 'class="pair"' not in status_page(PICTURE, EVENTS, 2, line).decode()
+    assert 'class="pair"' not in status_page(EXAMPLE_STATUS, EVENTS, 2, line).decode()
 
 
 def test_a_long_table_shows_what_has_failed() -> None:
@@ -91,7 +91,7 @@ def test_a_long_table_shows_what_has_failed() -> None:
 
 
 def test_the_answer_comes_first() -> None:
-    text = status_page(PICTURE, (), 2).decode()
+    text = status_page(EXAMPLE_STATUS, (), 2).decode()
     assert (
         '<h1 class="bad">director1</h1><p class="answer good">This machine has 192.0.2.10 and 10.71.12.1.</p>' in text
     )
@@ -99,9 +99,9 @@ def test_the_answer_comes_first() -> None:
 
 
 def test_without_ipvs_title_and_badges_are_red() -> None:
-    assert PICTURE.lvs is not None
-    service = replace(PICTURE.lvs.virtual_servers[0], real_servers=(SERVER,))
-    well = replace(PICTURE, lvs=replace(PICTURE.lvs, virtual_servers=(service,)))
+    assert EXAMPLE_STATUS.lvs is not None
+    service = replace(EXAMPLE_STATUS.lvs.virtual_servers[0], real_servers=(SERVER,))
+    well = replace(EXAMPLE_STATUS, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,)))
     assert 'class="bad"' not in status_page(well, (), 2).decode()
     text = status_page(replace(well, lvs=replace(well.lvs, ipvs_problem="no IPVS")), (), 2).decode()
     assert "<title>director1: 1 MASTER, no load balancing</title>" in text
@@ -112,7 +112,7 @@ def test_without_ipvs_title_and_badges_are_red() -> None:
 
 
 def test_a_worker_without_an_answer_is_in_the_title() -> None:
-    text = status_page(replace(PICTURE, vrrp=None), (), 2).decode()
+    text = status_page(replace(EXAMPLE_STATUS, vrrp=None), (), 2).decode()
     assert "<title>director1: no answer from vrrp, 1/2 servers up</title>" in text
 
 
@@ -129,7 +129,7 @@ import sys
 from dataclasses import replace
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.page.page import status_page
-from tests.unit.observe.pictures import MASTER, WORST
+from tests.unit.observe.example_status import MASTER, WORST
 from tests.unit.observe.test_page import EVENTS
 name = "web\\N{NO-BREAK SPACE}\\x1bmain\\N{RIGHT-TO-LEFT OVERRIDE}\\udc80"
 status = replace(WORST, vrrp=VrrpSnapshot(instances=(replace(MASTER, name=name),)))

@@ -20,7 +20,7 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.selection import AmbiguousError, find_daemon, own_namespace
 from pyvrrp.observe.status import Status
-from tests.unit.observe.pictures import DAEMON, PICTURE, FakeDaemon, serving
+from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, FakeDaemon, serving
 
 
 class Host:
@@ -34,7 +34,7 @@ class Host:
 
     def run(self, pid: int, *, namespace: int, name: str | None = None, config: str = "/etc/a.conf") -> FakeDaemon:
         daemon = replace(DAEMON, pid=pid, net_namespace_id=namespace, net_namespace=name, config_file=config)
-        return self.stack.enter_context(serving(self.sockets / f"{pid}.sock", replace(PICTURE, daemon=daemon)))
+        return self.stack.enter_context(serving(self.sockets / f"{pid}.sock", replace(EXAMPLE_STATUS, daemon=daemon)))
 
     def find(self, netns: str | None = None, like: Status | None = None, path: str | None = None) -> int:
         """Process id of the daemon chosen."""

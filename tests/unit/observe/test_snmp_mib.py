@@ -23,7 +23,7 @@ from pyvrrp.observe.snmp.rfc import STATISTICS3, protocol_errors
 from pyvrrp.observe.snmp.source import KEEPALIVED, Source
 from pyvrrp.wire.agentx import Oid, SearchRange
 from tests.unit.lvs.samples import RS1, real_server, virtual_server
-from tests.unit.observe.pictures import BACKUP, MASTER, PICTURE
+from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER
 
 ROWS = {"a": 1, "b": None, "c": 3}
 COLUMNS = (text(2, "Name", lambda row: row), integer(3, "Number", ROWS.get))
@@ -65,7 +65,7 @@ def change(instance: str, at: int, old: str, new: str, cause: Cause = Cause.STAR
 
 def source(*instances: InstanceSnapshot, services: tuple[VirtualServer, ...] = ()) -> Source:
     group = GroupSnapshot(name="G", state="MASTER", since=30, members=tuple(instance.name for instance in instances))
-    status = replace(PICTURE, vrrp=VrrpSnapshot(instances=instances, sync_groups=(group,)), lvs=None)
+    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=instances, sync_groups=(group,)), lvs=None)
     configured = tuple(
         VrrpInstance(name=instance.name, interface="eth0", virtual_router_id=1) for instance in instances
     )
@@ -110,7 +110,7 @@ def test_the_last_protocol_error_counts() -> None:
 
 def test_a_virtual_server_without_an_address_shows_both_granularities() -> None:
     mark = replace(virtual_server(real_server(RS1)), key=ServiceKey(AF_INET, None, None, fwmark=5))
-    row = Service(mark, None, Rates(None, PICTURE), GlobalDefs())
+    row = Service(mark, None, Rates(None, EXAMPLE_STATUS), GlobalDefs())
     columns = {column.number: column.get(row) for column in VIRTUAL_SERVER if column.number in (15, 51)}
     assert columns == {15: IPv4Address("255.255.255.255"), 51: 0xFFFFFFFF}
 
@@ -125,7 +125,7 @@ def test_a_virtual_server_without_an_address_shows_both_granularities() -> None:
 )
 def test_servers_show_whether_mails_are_sent_about_them(mail: Mail | None, quorum: int, checks: int) -> None:
     definitions = GlobalDefs(mail=mail)
-    service = Service(virtual_server(real_server(RS1)), None, Rates(None, PICTURE), definitions)
+    service = Service(virtual_server(real_server(RS1)), None, Rates(None, EXAMPLE_STATUS), definitions)
     (server,) = servers(service)
     found = [
         column.get(row)
@@ -134,5 +134,5 @@ def test_servers_show_whether_mails_are_sent_about_them(mail: Mail | None, quoru
         if column.name == "SmtpAlert"
     ]
     assert found == [quorum, checks]
-    data = lvs_data_text(Config(global_defs=definitions, virtual_servers=(service.config,)), PICTURE)
+    data = lvs_data_text(Config(global_defs=definitions, virtual_servers=(service.config,)), EXAMPLE_STATUS)
     assert re.findall("Using smtp notification = (.*)", data) == [{1: "yes", 2: "no"}[one] for one in found]

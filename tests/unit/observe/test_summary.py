@@ -14,7 +14,7 @@ from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, S
 from pyvrrp.observe.summary import summarize
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND
-from tests.unit.observe.pictures import DAEMON, DEAD, FAULT, MASTER, NOW, OTHER, PICTURE, SERVER, SERVICE
+from tests.unit.observe.example_status import DAEMON, DEAD, EXAMPLE_STATUS, FAULT, MASTER, NOW, OTHER, SERVER, SERVICE
 
 ADDRESS = replace(MASTER.addresses[0], address="192.0.2.10/24")
 ALONE = replace(MASTER, name="web", sync_group=None, addresses=(ADDRESS,))
@@ -24,7 +24,7 @@ HEARD = {"state": "BACKUP", "addresses": ABSENT, "master_address": "192.0.2.1", 
 
 def of(*instances: InstanceSnapshot, **changes: Any) -> Status:
     daemon = replace(DAEMON, workers=DAEMON.workers[:1])
-    return replace(PICTURE, daemon=daemon, lvs=None, vrrp=VrrpSnapshot(instances=instances), **changes)
+    return replace(EXAMPLE_STATUS, daemon=daemon, lvs=None, vrrp=VrrpSnapshot(instances=instances), **changes)
 
 
 def test_a_backup_shares_its_addresses_with_nobody() -> None:
@@ -130,20 +130,20 @@ def test_an_address_that_the_cloud_has_elsewhere_is_not_here() -> None:
     ],
 )
 def test_load_balancing(servers: tuple[Any, ...], problem: str | None, texts: list[str]) -> None:
-    assert PICTURE.lvs is not None
-    lvs = replace(PICTURE.lvs, ipvs_problem=problem, virtual_servers=(replace(SERVICE, real_servers=servers),))
-    assert [one.text for one in summarize(replace(PICTURE, vrrp=VrrpSnapshot(), lvs=lvs))] == texts
+    assert EXAMPLE_STATUS.lvs is not None
+    lvs = replace(EXAMPLE_STATUS.lvs, ipvs_problem=problem, virtual_servers=(replace(SERVICE, real_servers=servers),))
+    assert [one.text for one in summarize(replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs))] == texts
 
 
 @pytest.mark.parametrize(("age", "news"), [(5, []), (20, ["192.0.2.2 finds a:80 and b:80 up; here they are down."])])
 def test_the_news_of_another_director_need_some_seconds(age: int, news: list[str]) -> None:
     """Shortly after servers have died, the other director still calls them up."""
-    assert PICTURE.lvs is not None
+    assert EXAMPLE_STATUS.lvs is not None
     dead = tuple(replace(DEAD, address=name, since=NOW - age * SECOND) for name in ("a:80", "b:80"))
-    lvs = replace(PICTURE.lvs, virtual_servers=(replace(SERVICE, real_servers=dead),))
+    lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(replace(SERVICE, real_servers=dead),))
     views = [OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=one.address, is_up=True) for one in dead]
     other = replace(OTHER, servers=tuple(views))
-    status = replace(PICTURE, vrrp=VrrpSnapshot(), lvs=lvs, other_directors=(other,))
+    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs, other_directors=(other,))
     assert [one.text for one in summarize(status) if " finds " in one.text] == news
     # It has noticed the end of the fault earlier.
     agreed = replace(lvs, virtual_servers=(replace(SERVICE, real_servers=tuple(replace(d, alive=True) for d in dead)),))

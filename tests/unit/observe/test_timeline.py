@@ -15,7 +15,7 @@ from pyvrrp.observe.layout import plain
 from pyvrrp.observe.timeline import HERE, Timeline, make_timeline, read_timeline, with_present_names
 from pyvrrp.observe.view_timeline import view
 from pyvrrp.units import SECOND
-from tests.unit.observe.pictures import EPOCH
+from tests.unit.observe.example_status import EPOCH
 from tests.unit.observe.test_summary import ALONE
 
 B = "192.0.2.2"

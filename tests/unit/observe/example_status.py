@@ -278,7 +278,7 @@ DAEMON = DaemonSnapshot(
     problems=(),
     own_program=True,
 )
-PICTURE = Status(
+EXAMPLE_STATUS = Status(
     taken=NOW,
     taken_epoch=EPOCH,
     daemon=DAEMON,
@@ -296,7 +296,7 @@ DISAGREEING = replace(
     servers=(OtherServer(virtual_server="TCP 192.0.2.10:15000", real_server="10.71.12.76:15000", is_up=True),),
     differences=("virtual_server [192.0.2.10]:tcp:15000: quorum is 1 here and 2 there", "NC-EXTRA only there"),
 )
-PAIR = replace(PICTURE, other_directors=(OTHER,))
+PAIR = replace(EXAMPLE_STATUS, other_directors=(OTHER,))
 """With the other director of the pair."""
 ANNOUNCED = AnnouncementSnapshot(
     address="192.0.2.10/32",
@@ -317,7 +317,7 @@ WITHDRAWN = replace(
     route=RouteSnapshot(daemon="BIRD", known=False),
 )
 ANNOUNCING = replace(
-    PICTURE,
+    EXAMPLE_STATUS,
     vrrp=None,
     daemon=replace(DAEMON, workers=DAEMON.workers[1:]),
     lvs=LvsSnapshot(
@@ -402,7 +402,7 @@ MARK = replace(
     SERVICE, name="FWM 7", address="FWM 7", protocol="FWM", real_servers=(), traffic=Traffic(), quorum_up=False
 )
 WORST = replace(
-    PICTURE,
+    EXAMPLE_STATUS,
     daemon=replace(
         DAEMON,
         instance="blue",
@@ -456,8 +456,8 @@ WORST = replace(
 class FakeDaemon:
     """Answers at a Unix socket like a supervisor; `respond` may be replaced to misbehave."""
 
-    def __init__(self, path: Path, picture: Status) -> None:
-        self.picture = picture
+    def __init__(self, path: Path, status: Status) -> None:
+        self.picture = status
         self.asked = 0
         self.respond: Callable[[bytes], bytes | None] = lambda request: status_line(self.picture)
         """None: say nothing and keep the connection."""
@@ -497,9 +497,9 @@ class FakeDaemon:
 
 
 @contextmanager
-def serving(path: Path, picture: Status = PICTURE) -> Iterator[FakeDaemon]:
+def serving(path: Path, status: Status = EXAMPLE_STATUS) -> Iterator[FakeDaemon]:
     """A daemon that answers at `path` with `picture`."""
-    daemon = FakeDaemon(path, picture)
+    daemon = FakeDaemon(path, status)
     try:
         yield daemon
     finally:
