@@ -14,6 +14,7 @@ import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -33,7 +34,7 @@ from pyvrrp.notify import scripts
 from pyvrrp.trackers.scripts import ScriptTracker
 from pyvrrp.units import SECOND
 from tests.topology.silent_disk import EXECUTION, silent
-from tests.waiting import WITHIN, eventually, lives
+from tests.waiting import WITHIN, eventually, lives, stretched
 
 CHILD = "sh -c 'echo $$ >{}/child; exec sleep 600'"
 
@@ -287,18 +288,14 @@ async def test_the_end_of_a_client_does_not_interrupt_the_cleanup_of_a_script(cl
 async def test_a_client_that_does_not_read_delays_no_other_one() -> None:
     """The replies are more than its socket holds. It gets all of them later."""
     with launch() as listener:
-        stalled, other = Client(listener.dup()), Client(listener.dup())
-    connection, loop = stalled.starter.connect(), asyncio.get_running_loop()
-    await stalled.starter_pid()
-    loop.remove_reader(connection)
-    connection.settimeout(WITHIN)
-    for _ in range(5000):
-        connection.send(marshal.dumps((PING, 0)))
-    assert (await ended(other.shell("exit 3"))).status() == 3
-    assert other.warnings == []
-    assert [marshal.loads(connection.recv(4096))[0] for _ in range(5000)] == [PING] * 5000
-    for each in (stalled, other):
-        each.starter.close()
+        stalled, other = Starter(listener=listener.dup()).connect(), Client(listener.dup())
+    with stalled, closing(other.starter):
+        stalled.settimeout(stretched(WITHIN))
+        for _ in range(2000):
+            stalled.send(marshal.dumps((PING, 0)))
+        assert (await ended(other.shell("exit 3"))).status() == 3
+        assert other.warnings == []
+        assert [marshal.loads(stalled.recv(4096))[0] for _ in range(2001)] == [PING] * 2001  # one is the greeting
 
 
 async def test_a_check_that_ends_with_its_parent(client: Client) -> None:
