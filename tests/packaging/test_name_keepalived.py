@@ -32,15 +32,16 @@ def director(tmp_path: Path) -> Iterator[Director]:
         yield director
 
 
-def install_as_pip(director: Director, source: Path | str = ROOT) -> None:
-    """Install the program in /opt/pyvrrp, or replace it. Its libraries are those of the tests."""
+def install_as_pip(director: Director, *, release: bool = False) -> None:
+    """Install this checkout in /opt/pyvrrp, or the release in /tmp/files. It uses the libraries of the tests."""
+    copy = "cp -r /tmp/files/pyvrrp .; cp -r /tmp/files/conf pyvrrp" if release else f"echo {ROOT} >>tests.pth"
     director(f"""
         {sys.executable} -m venv --without-pip /opt/pyvrrp
         cd /opt/pyvrrp/lib/*/site-packages
-        echo {sysconfig.get_path("purelib")} >libraries.pth
+        echo "import sys; sys.pycache_prefix = {sys.pycache_prefix!r}" >tests.pth
+        echo {sysconfig.get_path("purelib")} >>tests.pth
         rm -rf pyvrrp
-        cp -r {source}/pyvrrp .
-        cp -r {source}/conf pyvrrp
+        {copy}
         cd /opt/pyvrrp/bin
         printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' main >pyvrrp
         printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' compat >pyvrrpd
@@ -177,7 +178,7 @@ def test_a_running_daemon_gets_the_name_and_gives_it_back(director: Director) ->
 @pytest.mark.parametrize("release", [ALIAS_RELEASE, SHELL_RELEASE])
 def test_upgrade_with_pip(director: Director, release: str, tmp_path: Path) -> None:
     unpack(release, tmp_path / "files", "conf")
-    install_as_pip(director, "/tmp/files")
+    install_as_pip(director, release=True)
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --as-keepalived --yes")
     add_settings(director)
     director.start()
