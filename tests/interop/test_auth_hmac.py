@@ -9,8 +9,7 @@ import socket
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.test_pairs import start_backup, start_master
-from tests.interop.test_protocols import GLOBAL, LINK_LOCAL, own, peer, until_usable
+from tests.interop.pairs import GLOBAL, LINK_LOCAL, own, peer, start_backup, start_master, until_usable
 from tests.topology.daemons import OURS
 from tests.topology.lab import SLACK, VIP, Lab, instance, master_down
 from tests.topology.net import inside

@@ -24,7 +24,7 @@ from pyvrrp.config.language.schema import schema
 from pyvrrp.daemon.configuration import check_machine, read
 from pyvrrp.daemon.options import Options
 from pyvrrp.tools.diagnosis.check import examine
-from tests.interop.test_config_verdict import theirs
+from tests.interop.verdicts import theirs
 from tests.topology.net import Host, inside
 from tests.unit.config.reference import TEXT
 from tests.waiting import until

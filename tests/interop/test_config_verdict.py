@@ -9,7 +9,6 @@ verdicts.txt has most configurations, with the exit status of keepalived. PYVRRP
 from __future__ import annotations
 
 import os
-import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -17,6 +16,7 @@ import pytest
 
 from pyvrrp.config import exit_status
 from pyvrrp.tools.diagnosis.check import examine
+from tests.interop.verdicts import theirs
 from tests.topology.net import Host, inside
 from tests.unit.config.reference import TEXT
 
@@ -132,13 +132,6 @@ DIFFERENT = [
 @pytest.fixture
 def file(tmp_path: Path) -> Path:
     return tmp_path / "keepalived.conf"
-
-
-def theirs(host: Host, file: Path) -> tuple[int, str]:
-    """Exit status and output of keepalived."""
-    command = ["unshare", "--pid", "--fork", "keepalived", "-t", "-l", "-n", "-f", str(file)]
-    done = subprocess.run(host.command(*command), capture_output=True, cwd=file.parent, check=False, timeout=60)
-    return done.returncode, (done.stdout + done.stderr).decode(errors="replace")
 
 
 def ours(host: Host, file: Path) -> tuple[int, list[str]]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.kernel.nftables import LinuxFirewall
+from tests.interop.pairs import reaches, until_reached
 from tests.topology.daemons import KEEPALIVED, OURS, crash
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host, inside
@@ -14,32 +15,6 @@ pytestmark = pytest.mark.root
 EXCLUDED, GLOBAL, LINK_LOCAL = "192.0.2.101", "2001:db8::100", "fe80::55"
 PROGRAMS = [OURS, pytest.param(KEEPALIVED, marks=pytest.mark.keepalived)]
 ANY = pytest.mark.parametrize("program", PROGRAMS)
-
-
-def reaches(host: Host, address: str) -> bool:
-    """Whether the host accepts packets to the address: then it answers that the port is closed."""
-    import socket
-
-    family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    where: tuple[object, ...] = (address, 9)
-    if address.startswith("fe80"):
-        where = (address, 9, 0, host.index("eth0"))
-    with inside(host.namespace), socket.socket(family, socket.SOCK_DGRAM) as asker:
-        asker.settimeout(0.5)
-        asker.connect(where)
-        try:
-            asker.send(b"?")
-            asker.recv(1)
-        except ConnectionRefusedError:
-            return True
-        except TimeoutError:
-            return False
-    raise AssertionError("somebody answered")
-
-
-def until_reached(lab: Lab, address: str) -> None:
-    """Wait until d1 accepts packets of d2 to its address."""
-    lab.until(lambda: reaches(lab.hosts["d2"], address), what=f"{address} answers")
 
 
 def resolved(host: Host, address: str) -> str:

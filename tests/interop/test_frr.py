@@ -19,7 +19,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.test_protocols import own, until_usable
+from tests.interop.pairs import own, until_usable
 from tests.topology.daemons import OURS
 from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down
 from tests.topology.net import Host

@@ -11,7 +11,7 @@ import pytest
 
 from tests.interop.conftest import Pair
 from tests.interop.forging import Forged
-from tests.interop.test_pairs import EARLY, silence, start_backup, start_master
+from tests.interop.pairs import EARLY, silence, start_backup, start_master
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
 from tests.topology.net import inside

@@ -7,40 +7,11 @@ import itertools
 import pytest
 
 from tests.interop.conftest import Pair
+from tests.interop.pairs import EARLY, elect, owner, silence, start_backup, start_master
 from tests.topology.daemons import OURS
 from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down, skew
 
 pytestmark = pytest.mark.root
-
-EARLY = 0.002
-"""Seconds by which the wire's clock may disagree with a daemon's timer."""
-
-
-def start_master(lab: Lab, name: str, program: str, *conf: str) -> None:
-    lab.start(name, program, *conf)
-    lab.until_master(name)
-
-
-def start_backup(lab: Lab, name: str, program: str, *conf: str) -> None:
-    lab.start(name, program, *conf)
-    lab.until_backup(name)
-
-
-def owner(interval: float = 0.1) -> str:
-    """An instance that is master at once."""
-    return instance(priority=255, interval=interval).replace("state BACKUP", "state MASTER")
-
-
-def elect(lab: Lab, pair: Pair, more: str = "", interval: float = 0.1) -> None:
-    """Start both. d1 has the higher priority and becomes master."""
-    start_master(lab, "d1", pair.d1, instance(priority=150, more=more, interval=interval))
-    start_backup(lab, "d2", pair.d2, instance(priority=100, more=more, interval=interval))
-
-
-def silence(lab: Lab, of: str, before: str) -> float:
-    """Seconds between the last advertisement of one director and the next one of the other."""
-    last = lab.adverts(of)[-1].at
-    return lab.adverts(before, since=last)[0].at - last
 
 
 @pytest.mark.parametrize(

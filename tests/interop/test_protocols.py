@@ -2,24 +2,27 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.test_pairs import EARLY, owner, silence, start_backup, start_master
+from tests.interop.pairs import (
+    EARLY,
+    GLOBAL,
+    LINK_LOCAL,
+    own,
+    owner,
+    peer,
+    silence,
+    start_backup,
+    start_master,
+    until_usable,
+)
 from tests.topology.daemons import OURS
 from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
 
 AH = "authentication {\nauth_type AH\nauth_pass ahpasswd\n}\n"
-LINK_LOCAL, GLOBAL = "fe80::55", "2001:db8::100"
-
-
-def peer(lab: Lab, name: str, options: str = "") -> str:
-    other = "d2" if name == "d1" else "d1"
-    return f"unicast_src_ip {lab.address(name)}\nunicast_peer {{\n{lab.address(other)} {options}\n}}\n"
 
 
 def test_ah(peaceful: Lab, pair: Pair) -> None:
@@ -97,20 +100,6 @@ def test_unicast_with_the_checksum_of_old_versions(lab: Lab, pair: Pair) -> None
     start_backup(lab, "d2", pair.d2, instance(priority=100, more=peer(lab, "d2") + more))
     lab.until_master("d1", lasting=4 * master_down(100))  # d2 accepts its advertisements
     assert not any(advert.sound for advert in lab.adverts("d1")), "no RFC knows this checksum"
-
-
-def own(number: int) -> str:
-    return f"fe80::ff:fe00:{number}"
-
-
-def until_usable(lab: Lab, addresses: Sequence[str] = ()) -> None:
-    """Wait until the addresses can be used: the kernel first tests that they are unique."""
-
-    def usable(name: str) -> bool:
-        wanted = own(int(name[1:]))
-        return wanted in lab.hosts[name].run("ip", "-6", "addr", "show", "dev", "eth0", "-tentative")
-
-    lab.until(lambda: all(map(usable, lab.hosts)), what="link-local addresses")
 
 
 def test_unicast_over_ipv6(peaceful: Lab, pair: Pair) -> None:

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.test_pairs import EARLY, elect, silence
+from tests.interop.pairs import EARLY, elect, silence
 from tests.topology.daemons import OURS
 from tests.topology.lab import CALM, SLACK, Lab, instance, master_down
 from tests.waiting import stretched

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.interop.forging import Forged
-from tests.interop.test_firewall import reaches, until_reached
+from tests.interop.pairs import reaches, until_reached
 from tests.topology.daemons import OURS
 from tests.topology.lab import URGENT, VIP, Lab, instance
 

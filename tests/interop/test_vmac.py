@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from tests.interop.conftest import Pair
+from tests.interop.pairs import settings
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import CALM, VIP, Lab, instance
 from tests.topology.net import Host
@@ -35,13 +36,6 @@ def link(host: Host, name: str = NAME) -> dict[str, Any]:
 
 def adverts(lab: Lab, mac: str, since: float = 0) -> list[Advert]:
     return [advert for advert in lab.tap.adverts(VRID, since=since) if advert.mac == mac]
-
-
-def settings(host: Host) -> dict[str, str]:
-    """The kernel settings that are important for a VMAC, from `sysctl`."""
-    words = "arp_ignore|arp_filter|accept_local|rp_filter|promote_secondaries|disable_ipv6|addr_gen_mode"
-    lines = host.run("sysctl", "-a", "--pattern", rf"net\.ipv[46]\.conf\..*\.({words})$").splitlines()
-    return dict(line.split(" = ") for line in lines if " = " in line)
 
 
 def test_the_virtual_mac_address_moves_to_the_other_director(peaceful: Lab, pair: Pair) -> None:

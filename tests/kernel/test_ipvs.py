@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import socket
 import subprocess
 from collections.abc import Iterator
@@ -33,51 +32,23 @@ from pyvrrp.errors import KernelFault
 from pyvrrp.kernel import ipvs_messages
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.netlink import receive_buffers
-from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
-from tests.topology.net import Host, inside
+from tests.kernel.director import VIP, VIP6, Director, at
+from tests.topology.net import inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml
 COST = 30
 
 
-def at(host: str, port: int) -> Endpoint:
-    return Endpoint(ip_address(host), port)
-
-
-VIP = ServiceKey.of(at("10.77.0.1", 80), Protocol.TCP)
-VIP6 = ServiceKey.of(at("fd77::1", 80), Protocol.TCP)
 MARK = ServiceKey(2, None, None, 7)
 MARK6 = ServiceKey(10, None, None, 7)
 
 
 def destination(host: str, port: int, forwarding: Forwarding = Forwarding.NAT, weight: int = 1) -> Destination:
     return Destination(endpoint=at(host, port), forwarding=forwarding, weight=weight)
-
-
-class Director:
-    """A network namespace and its IPVS table, as read by pyvrrp and by ipvsadm."""
-
-    def __init__(self) -> None:
-        self.host = Host("director", f"ipvs-{os.getpid()}")
-        with inside(self.host.namespace):
-            self.ipvs = LinuxIpvs()
-            self.ipvs.ready()
-
-    def ipvsadm(self, *arguments: str) -> list[str]:
-        return [" ".join(line.split()) for line in self.host.run("ipvsadm", *arguments).splitlines()]
-
-    @property
-    def rules(self) -> list[str]:
-        """The table as a list of ipvsadm commands."""
-        return self.ipvsadm("-S", "-n")
-
-    def close(self) -> None:
-        self.ipvs.close()
-        self.host.close()
 
 
 @pytest.fixture

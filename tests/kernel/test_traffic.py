@@ -17,8 +17,8 @@ from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from tests.kernel.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, private, server, virtual
+from tests.topology.commands import events
 from tests.topology.net import inside
-from tests.topology.test_events import events
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 90

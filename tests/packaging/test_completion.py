@@ -10,7 +10,7 @@ from select import select
 
 import pytest
 
-from tests.packaging.test_conf import BIN, CONF
+from tests.packaging.checkout import BIN, CONF
 from tests.unit.observe.example_status import WORST, serving
 from tests.waiting import until
 

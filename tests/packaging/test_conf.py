@@ -11,19 +11,12 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.daemon.exit_status import ExitStatus
+from tests.packaging.checkout import CONF, ROOT, run
 from tests.topology.daemons import BIN
 from tests.topology.net import Host, Net
 
-ROOT = Path(__file__).resolve().parents[2]
-CONF = ROOT / "conf"
 EXPOSURE = 2.7
 """What `systemd-analyze security` may say at most about the hardened service."""
-
-
-def run(*argv: str | Path, stdin: str | None = None) -> str:
-    done = subprocess.run(list(map(str, argv)), input=stdin, capture_output=True, text=True, check=False, timeout=60)
-    assert done.returncode == 0, f"{argv}: {done.returncode}\n{done.stdout}{done.stderr}"
-    return done.stdout + done.stderr
 
 
 @pytest.mark.parametrize("page", sorted((CONF / "man").iterdir()), ids=lambda path: path.name)

@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.test_conf import CONF, ROOT
+from tests.packaging.checkout import CONF, ROOT
 from tests.topology import daemons
+from tests.topology.commands import restart
 from tests.topology.daemons import BIN, OURS
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside
-from tests.topology.test_restart import restart
 
 pytestmark = pytest.mark.root
 

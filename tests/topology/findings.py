@@ -47,3 +47,10 @@ def conf(directory: Path, *blocks: str) -> str:
     path = directory / "doctor.conf"
     path.write_text("".join(blocks))
     return str(path)
+
+
+NFT = (
+    "add table inet f; add chain inet f in { type filter hook input priority 0; policy drop; };"
+    " add rule inet f in icmp type echo-request accept; add rule inet f in ip saddr 203.0.113.7 accept"
+)
+"""It drops VRRP, but accepts pings and an administrator."""

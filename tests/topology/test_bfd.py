@@ -10,25 +10,13 @@ import socket
 import pytest
 
 from pyvrrp.wire.bfd import ControlPacket, SessionState, encode
-from tests.interop.bfd_neighbors import session
+from tests.topology.bfd_blocks import bfd, track
 from tests.topology.daemons import OURS, PROGRAMS, Daemon
 from tests.topology.lab import VIP, VIP_2, Lab, instance, sync_group
 from tests.topology.net import Net, inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
-
-INTERVAL = 200
-"""Milliseconds: a busy machine must not make a session flap."""
-MULTIPLIER = 15
-
-
-def bfd(neighbor: str, name: str = "S", more: str = "") -> str:
-    return session(neighbor, INTERVAL, MULTIPLIER, more, name)
-
-
-def track(*lines: str) -> str:
-    return "\n        ".join(("track_bfd {", *lines)) + "\n    }"
 
 
 def until_session(lab: Lab, name: str, state: str, of: str = "S") -> None:

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.topology.daemons import OURS
+from tests.topology.findings import NFT
 from tests.topology.lab import VIP_2, Lab, instance
-from tests.topology.test_doctor import NFT
 
 pytestmark = pytest.mark.root
 

@@ -13,11 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.topology import daemons
+from tests.topology.commands import insert, program, restart
 from tests.topology.daemons import OURS
 from tests.topology.lab import CALM, VIP, Lab, instance
 from tests.topology.process_limit import ProcessLimit
-from tests.topology.test_restart import insert, program, restart
-from tests.unit.daemon.test_supervisor import alive
+from tests.unit.daemon.samples import alive
 
 pytestmark = pytest.mark.root
 

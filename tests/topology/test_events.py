@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.topology.daemons import BIN, OURS, Daemon, pyvrrp
+from tests.topology.commands import events
+from tests.topology.daemons import BIN, OURS
 from tests.topology.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
@@ -39,12 +40,6 @@ SERVICE = f"""virtual_server {VIP} 80 {{
     }}
 }}
 """
-
-
-def events(daemon: Daemon, *arguments: str) -> list[dict[str, Any]]:
-    said = pyvrrp("events", "--json", "--socket", f"/run/pyvrrp/{daemon.pid}.sock", *arguments)
-    assert said.returncode in (0, 1, 3), said.stderr
-    return [json.loads(line) for line in said.stdout.splitlines()]
 
 
 def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:

@@ -3,50 +3,22 @@
 from __future__ import annotations
 
 import json
-import re
 import socket
 import subprocess
-from contextlib import ExitStack, closing
-from http.client import HTTPConnection, HTTPException, HTTPResponse
+from contextlib import ExitStack
 
 import pytest
 
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
+from tests.topology.metrics import ADDRESS, request, serves, value
 from tests.topology.net import Host, inside
 
 pytestmark = pytest.mark.root
 
-ADDRESS = "127.0.0.1:9165"
 NAME = "<img/src=x/onerror=alert(1)>"
 SERVER = "127.0.0.1:9090"
 """Of Prometheus."""
-
-
-def request(
-    host: Host, path: str = "/metrics", address: str = ADDRESS, headers: dict[str, str] | None = None
-) -> tuple[HTTPResponse, str]:
-    """The response and its text. OSError if no server listens."""
-    with closing(HTTPConnection(address, timeout=20)) as client:
-        with inside(host.namespace):
-            client.connect()
-        client.request("GET", path, headers=headers or {})
-        response = client.getresponse()
-        return response, response.read().decode()
-
-
-def serves(host: Host, address: str = ADDRESS) -> bool:
-    try:
-        return request(host, address=address)[0].status == 200
-    except (OSError, HTTPException):  # the server can end during the answer
-        return False
-
-
-def value(text: str, metric: str) -> float:
-    """The value of a metric with its labels."""
-    found = re.search(rf"^{re.escape(metric)} (.+)$", text, re.MULTILINE)
-    assert found is not None, f"no {metric} in:\n{text}"
-    return float(found[1])
 
 
 def test_a_master_and_many_idle_clients(lab: Lab) -> None:

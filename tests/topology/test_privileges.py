@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.kernel.rights import NUMBERS
+from tests.topology.commands import watched_address
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
-from tests.topology.test_restart import watched_address
 
 pytestmark = pytest.mark.root
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 
+from tests.topology.commands import until_reloaded
 from tests.topology.daemons import OURS
 from tests.topology.lab import URGENT, VIP, Lab, instance, master_down
 
@@ -28,11 +29,6 @@ def elect(lab: Lab) -> None:
     lab.until_master("d1")
     lab.start("d2", OURS, urgent(priority=100))
     lab.until_backup("d2")
-
-
-def until_reloaded(lab: Lab, name: str, result: str = "complete") -> None:
-    daemon = lab.daemons[name]
-    lab.until(lambda: result in str(daemon.show()["daemon"]["last_reload"]), what=f"{name} says: reload {result}")
 
 
 def test_a_master_stays_master_and_takes_a_new_address(lab: Lab) -> None:

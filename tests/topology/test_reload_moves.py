@@ -10,10 +10,10 @@ import re
 
 import pytest
 
+from tests.topology.commands import until_reloaded
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import URGENT, VIP, Lab, instance, sync_group
 from tests.topology.net import monitored
-from tests.topology.test_reload import until_reloaded
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 

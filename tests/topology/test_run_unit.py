@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from tests.topology.daemons import OURS, Daemon, crash, pyvrrp
+from tests.topology.fake_systemd import Systemd, bus
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.private_bus import Bus
-from tests.topology.test_track_unit import Systemd, bus
 
 pytestmark = pytest.mark.root
 

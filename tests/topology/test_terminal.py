@@ -18,9 +18,9 @@ from typer.main import get_command
 from pyvrrp.cli.parser import app
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import Log, LogFile
+from tests.topology.commands import events
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
-from tests.topology.test_events import events
 
 pytestmark = pytest.mark.root
 

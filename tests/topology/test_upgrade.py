@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import shutil
 import subprocess
 import sys
 import zipfile
@@ -19,11 +18,11 @@ from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
 from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
+from tests.topology.commands import install_program, replace_files, restart, watched_address
 from tests.topology.daemons import BIN, OURS, crash, pyvrrp
 from tests.topology.lab import VIP_2, Lab, instance
+from tests.topology.metrics import ADDRESS, serves
 from tests.topology.net import monitored
-from tests.topology.test_metrics import ADDRESS, serves
-from tests.topology.test_restart import install_program, restart, watched_address
 from tests.waiting import lives
 
 # On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced.
@@ -49,12 +48,6 @@ for command in {commands!r}:
     done = subprocess.run([sys.executable, "-P", "-c", code], capture_output=True, text=True, timeout=100)
     assert done.returncode == status, done.stdout + done.stderr
     return " ".join((done.stdout + done.stderr).split())
-
-
-def replace_files(site: Path, source: Path) -> None:
-    """Replace the files of the program in place, as `apt upgrade` and `pip install -U` do."""
-    shutil.rmtree(site / "pyvrrp", ignore_errors=True)
-    shutil.copytree(source / "pyvrrp", site / "pyvrrp", ignore=shutil.ignore_patterns("__pycache__"))
 
 
 def kill_worker(lab: Lab, role: str = "vrrp") -> None:

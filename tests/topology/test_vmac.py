@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.interop.test_vmac import settings
+from tests.interop.pairs import settings
 from tests.topology.daemons import OURS, crash
 from tests.topology.lab import VIP, Lab, instance
 

@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 PACKAGE = Path(__file__).parents[2] / "pyvrrp"
+TESTS = Path(__file__).parents[1]
 
 
 def imports(source: str, modules: set[str]) -> set[str]:
@@ -61,3 +62,11 @@ def test_no_modules_import_each_other() -> None:
 def test_a_circle_is_found(back: str) -> None:
     assert set(find_circle({"a": "from b.c import y", "b": "", "b.c": back})) == {"a", "b.c"}
     assert not find_circle({"a": "from b import c", "b.c": "", "b": "from a import x"})
+
+
+def test_no_test_imports_another_test() -> None:
+    """Shared helpers belong in a module without the prefix `test_`."""
+    paths = {".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts): path for path in TESTS.rglob("*.py")}
+    tests = {name for name, path in paths.items() if path.name.startswith("test_")}
+    found = {name: imports(path.read_text(), tests) for name, path in paths.items()}
+    assert {name: imported for name, imported in found.items() if imported} == {}

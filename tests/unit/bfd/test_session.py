@@ -7,22 +7,8 @@ from dataclasses import replace
 
 from pyvrrp.core.bfd.messages import StopRequested
 from pyvrrp.units import MILLISECOND, SECOND
-from pyvrrp.wire.bfd import ControlPacket, Diagnostic, SessionState, encode
-from tests.unit.bfd.link import A, B, connected, pair, session
-
-
-def packet(host, state=SessionState.UP, **fields) -> bytes:
-    """A packet of the neighbor for the host's session."""
-    given = {
-        "state": state,
-        "multiplier": 3,
-        "my_discriminator": host.view().remote.discriminator or 7,
-        "your_discriminator": host.view().discriminator,
-        "desired_min_tx": 50 * MILLISECOND,
-        "required_min_rx": 50 * MILLISECOND,
-        **fields,
-    }
-    return encode(ControlPacket(**given))
+from pyvrrp.wire.bfd import Diagnostic, SessionState
+from tests.unit.bfd.link import A, B, connected, packet, pair, session
 
 
 def test_a_session_comes_up_and_speeds_up() -> None:

@@ -11,8 +11,7 @@ from pyvrrp.core.bfd.messages import SendFailed, TimePassed
 from pyvrrp.core.bfd.sessions import minimum_ttl
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import SessionState
-from tests.unit.bfd.link import A, B, Link, connected, pair, session
-from tests.unit.bfd.test_session import packet
+from tests.unit.bfd.link import A, B, Link, connected, packet, pair, session
 
 C = ip_address("192.0.2.3")
 A6, B6 = ip_address("2001:db8::1"), ip_address("2001:db8::2")

@@ -7,8 +7,7 @@ import pytest
 from pyvrrp.core.bfd.transitions import STATE_NAMES, TABLE, TRIGGERS, Trigger, describe_diagnostic
 from pyvrrp.units import SECOND
 from pyvrrp.wire.bfd import SessionState
-from tests.unit.bfd.link import pair
-from tests.unit.bfd.test_session import packet
+from tests.unit.bfd.link import packet, pair
 
 WAYS = {
     SessionState.DOWN: (),

@@ -13,7 +13,7 @@ from pyvrrp.tools.diagnosis.case import Programs
 from pyvrrp.tools.diagnosis.definitions import unused_fifo_scripts
 from pyvrrp.tools.diagnosis.scripts import private_interpreters, useless_scripts
 from tests.unit.cli.examined import case_of, examine
-from tests.unit.cli.test_doctor import web
+from tests.unit.cli.hosts import web
 
 COUNT = '#!/bin/sh\nn=$(%s)\nif [ "$n" -eq 0 ]; then\n  exit 1\nfi\n'
 STATUS = "#!/bin/sh\n%s >/dev/null 2>&1 || exit 1\n"

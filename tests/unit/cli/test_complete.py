@@ -14,7 +14,7 @@ from pyvrrp.cli.complete import (
     complete_virtual_servers,
 )
 from pyvrrp.observe.selection import PARTS
-from tests.unit.cli.test_show import PYVRRP
+from tests.unit.cli.commands import PYVRRP
 from tests.unit.observe.example_status import WORST, serving
 
 

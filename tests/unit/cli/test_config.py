@@ -5,7 +5,7 @@ from pathlib import Path
 
 from pyvrrp.config import load
 from pyvrrp.kernel.config_files import expand_pattern
-from tests.unit.cli.test_show import PYVRRP, run
+from tests.unit.cli.commands import PYVRRP, run
 
 CONFIG = """\
 vrrp_instance V {

@@ -23,7 +23,7 @@ from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.openings import accept, openings
 from pyvrrp.tools.diagnosis.openings import firewall as judge
-from tests.unit.cli.test_doctor import pool, web
+from tests.unit.cli.hosts import pool, web
 from tests.unit.config.files import source
 
 VRRP: dict[str, Value] = {

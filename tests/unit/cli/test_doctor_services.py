@@ -22,7 +22,7 @@ from pyvrrp.tools.diagnosis.local_services import local_services, stopped_servic
 from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from tests.unit.cli.examined import examine
-from tests.unit.cli.test_doctor import ETH0, HOST, pool, web
+from tests.unit.cli.hosts import ETH0, HOST, pool, web
 
 HAPROXY = Process(name="haproxy", pid=7, unit="haproxy.service", command="/usr/sbin/haproxy\0-f\0/etc/lb.cfg\0")
 OTHER = Process(name="exporter", pid=8, command="exporter\0")

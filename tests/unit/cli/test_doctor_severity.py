@@ -16,7 +16,7 @@ from pyvrrp.tools.diagnosis.answers import judge_return_path
 from pyvrrp.tools.diagnosis.facts import Route
 from pyvrrp.tools.diagnosis.scripts import useless_scripts
 from tests.unit.cli.examined import case_of, examine
-from tests.unit.cli.test_doctor import ETH0, ETH1, HOST, pool, web
+from tests.unit.cli.hosts import ETH0, ETH1, HOST, pool, web
 
 SCRIPT = "vrrp_script chk {\nscript /bin/check\n%s\n}\n"
 TRACK = "track_script {\n%s\n}"

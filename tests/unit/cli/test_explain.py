@@ -16,7 +16,7 @@ from pyvrrp.tools.explain import (
     render_all,
     suggestions,
 )
-from tests.unit.cli.test_show import PYVRRP, run
+from tests.unit.cli.commands import PYVRRP, run
 
 
 def test_a_keyword_is_explained() -> None:

@@ -3,16 +3,12 @@
 from __future__ import annotations
 
 import json
-import os
 import re
 import subprocess
 from pathlib import Path
-from typing import Any
 
 import pytest
-from typer.testing import CliRunner
 
-from pyvrrp.cli.parser import app
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.model.config import Config
@@ -20,26 +16,8 @@ from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.tools.diagnosis.check import against_other
 from pyvrrp.units import SECOND
-from tests.unit.cli.test_show import PYVRRP
+from tests.unit.cli.commands import COMMAND, VIP, in_namespace, init
 from tests.unit.config.files import source
-
-VIP = ("--interface", "eth0", "--vip", "192.0.2.10/24")
-
-
-def init(*arguments: object, answers: str = "") -> Any:
-    return CliRunner().invoke(app, ["init", *map(str, arguments)], input=answers)
-
-
-COMMAND = f"{' '.join(PYVRRP[:2])} '{PYVRRP[2]}'"
-
-
-def in_namespace(script: str, directory: Path) -> subprocess.CompletedProcess[str]:
-    """Run a shell script in a network namespace of its own, where no daemon can be found."""
-    environment = os.environ | {"PYTHONPATH": os.getcwd(), "PATH": f"{os.environ['PATH']}:/usr/sbin:/sbin"}
-    command = ["unshare", "-nm", "sh", "-c", f"mount -t tmpfs tmpfs /run; {script}"]
-    return subprocess.run(
-        command, cwd=directory, env=environment, capture_output=True, text=True, timeout=300, check=False
-    )
 
 
 def written(path: Path) -> VrrpInstance:

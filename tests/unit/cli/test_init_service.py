@@ -12,7 +12,7 @@ from pyvrrp.config import load
 from pyvrrp.model.config import Config
 from pyvrrp.tools import init_service
 from pyvrrp.tools.diagnosis.check import against_other, examine
-from tests.unit.cli.test_init import COMMAND, VIP, in_namespace, init
+from tests.unit.cli.commands import COMMAND, VIP, in_namespace, init
 from tests.unit.config.files import source
 
 SYSTEMCTL = """#!/bin/sh

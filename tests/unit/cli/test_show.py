@@ -1,10 +1,8 @@
 from __future__ import annotations
 
-import io
 import json
 import os
 import subprocess
-import sys
 import tempfile
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -15,7 +13,6 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.cli.entry import main
 from pyvrrp.cli.output import STATUS, print_control_error
 from pyvrrp.cli.show import needed_part, show
 from pyvrrp.observe.codec import from_json
@@ -23,9 +20,9 @@ from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, named
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.selection import AmbiguousError, find_daemon
 from pyvrrp.observe.status import Status, WorkerSnapshot
+from tests.unit.cli.commands import PYVRRP, run
 from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, PAIR, WORST, envelope, serving
 
-PYVRRP = [sys.executable, "-c", "from pyvrrp.cli.entry import main; main()"]
 NOBODY = 65534
 
 
@@ -236,18 +233,6 @@ def test_not_permitted(what: str, capsys: pytest.CaptureFixture[str]) -> None:
     out, err = capsys.readouterr()
     assert out == ""
     assert err.count("Only root and the group pyvrrp can use it: run the command as root") == 2
-
-
-def run(*arguments: str) -> subprocess.CompletedProcess[str]:
-    """Run `pyvrrp` in this process. A new one would need ten times as long, mostly to load its modules."""
-    output, errors = (io.TextIOWrapper(io.BytesIO(), "utf-8", write_through=True) for _ in range(2))
-    with pytest.MonkeyPatch.context() as patch:
-        for name, value in {"argv": ["pyvrrp", *arguments], "stdout": output, "stderr": errors}.items():
-            patch.setattr(sys, name, value)
-        with pytest.raises(SystemExit) as ended:
-            main()
-    written = (stream.buffer.getvalue().decode() for stream in (output, errors))
-    return subprocess.CompletedProcess(arguments, ended.value.code or 0, *written)
 
 
 @pytest.mark.parametrize(

@@ -22,7 +22,7 @@ from pyvrrp.observe.control import ControlError, NoDaemonError, SilentError
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import DaemonSnapshot
 from pyvrrp.units import SECOND
-from tests.unit.cli.test_show import PYVRRP
+from tests.unit.cli.commands import PYVRRP
 from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, NOW, serving
 
 DEADLINE = 30.0

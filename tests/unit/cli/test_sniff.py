@@ -12,8 +12,8 @@ import pytest
 
 from pyvrrp.tools.sniff.command import dissected, sniff
 from tests.golden.pcap import CAPTURES, frames
-from tests.unit.sniff.test_captures import pcap
-from tests.unit.wire.test_frames import carp
+from tests.unit.sniff.capture_files import pcap
+from tests.unit.wire.samples import carp
 
 CAPTURE = str(CAPTURES / "auth-mismatch.pcap")
 

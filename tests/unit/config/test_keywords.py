@@ -6,11 +6,10 @@ its LVS part both read are there twice. The block `(lexer)` has words that are n
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from pathlib import Path
 
-from pyvrrp.config.language.schema import ROOT, Keyword, schema
-from pyvrrp.errors import ProblemClass
+from pyvrrp.config.language.schema import ROOT
+from tests.unit.config.keyword_table import known, walk
 
 LIST = Path(__file__).with_name("keywords.txt")
 LEXER = "(lexer)"
@@ -21,20 +20,6 @@ FORMS = {(ROOT, "virtual_server fwmark"), (ROOT, "virtual_server group")}
 def listed() -> list[tuple[str, str]]:
     rows = [line.split("\t") for line in LIST.read_text().splitlines()]
     return [(block, word) for block, word in rows]
-
-
-def known() -> dict[tuple[str, str], Keyword]:
-    """Every keyword of the schema, by the blocks around it."""
-    return {place: row for place, row, _ in walk(ROOT, ROOT)}
-
-
-def walk(path: str, block: str, *, ours: bool = False) -> Iterator[tuple[tuple[str, str], Keyword, bool]]:
-    """The last value is true if the keyword or a block around it is marked as one that keepalived does not have."""
-    for word, row in schema()[block].items():
-        marked = ours or row.ours or row.says is ProblemClass.UNKNOWN_KEYWORD
-        yield (path, word), row, marked
-        if row.opens:
-            yield from walk(word if path == ROOT else f"{path}/{word}", row.opens, ours=marked)
 
 
 def test_the_table_has_the_keywords_of_keepalived() -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv4Interface
+from pathlib import Path
 
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.endpoint import Endpoint
@@ -18,3 +19,11 @@ VRRP_INSTANCE = VrrpInstance(
 )
 BFD_INSTANCE = BfdInstance(name="B", neighbor_ip=IPv4Address("192.0.2.126"))
 VIRTUAL_SERVER = VirtualServer(key=ServiceKey.of(Endpoint(IPv4Address("192.0.2.10"), 80), Protocol.TCP))
+
+
+def alive(pid: int) -> bool:
+    """Whether a process runs. A zombie does not."""
+    try:
+        return "State:\tZ" not in Path(f"/proc/{pid}/status").read_text()
+    except (FileNotFoundError, ProcessLookupError):
+        return False

@@ -38,7 +38,7 @@ from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.observe.codec import from_json, to_json_chunks
 from tests.unit.config.files import loaded
-from tests.unit.config.test_repeated_blocks import SERVERS, text
+from tests.unit.config.repeated_blocks import SERVERS, text
 from tests.unit.daemon.samples import VIRTUAL_SERVER, VRRP_INSTANCE
 
 CONFIG = Config(vrrp_instances=(VRRP_INSTANCE,), virtual_servers=(VIRTUAL_SERVER,))

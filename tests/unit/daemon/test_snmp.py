@@ -20,7 +20,7 @@ from pyvrrp.observe.snmp.source import subtrees
 from pyvrrp.units import SECOND
 from tests.unit.daemon.samples import VIRTUAL_SERVER, VRRP_INSTANCE
 from tests.unit.observe.example_status import MASTER
-from tests.unit.observe.test_snmp_mib import change, source
+from tests.unit.observe.snmp_sources import change, source
 from tests.waiting import eventually
 
 CONFIG = Config(vrrp_instances=(VRRP_INSTANCE, replace(VRRP_INSTANCE, name="other")))

@@ -4,35 +4,20 @@ from __future__ import annotations
 
 from dataclasses import replace
 from ipaddress import IPv4Address, ip_address
-from typing import Any
 
 from pyvrrp.core.lvs.ipvs_table import AddDestination, AddService, RemoveDestination, RemoveService, SetService
 from pyvrrp.core.lvs.messages import AddressesChanged, StartCheck, TableRead, TimePassed, TrackedValueChanged
 from pyvrrp.model.checkers import FileCheck
-from pyvrrp.model.lvs import AddressRange, GroupMark, Protocol, ServiceKey, VirtualServer, VirtualServerGroup
+from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.model.tracked import TrackFile
 from pyvrrp.net import AF_INET
 from pyvrrp.units import SECOND
 from tests.fakes.ipvs import FakeIpvs
+from tests.unit.lvs.groups import addresses, group, served
 from tests.unit.lvs.samples import RS1, RS2, SORRY, VIP, Driver, config, endpoint, real_server, virtual_server
 
 MARK = ServiceKey(AF_INET, None, None, 7)
-
-
-def addresses(first: str, last: str, port: int = 80) -> AddressRange:
-    return AddressRange(ip_address(first), ip_address(last), port)
-
-
-def group(*ranges: AddressRange, marks: tuple[int, ...] = (), name: str = "G") -> VirtualServerGroup:
-    return VirtualServerGroup(name=name, ranges=ranges, marks=tuple(GroupMark(mark, AF_INET) for mark in marks))
-
-
-def served(
-    group: VirtualServerGroup, *servers: RealServer, protocol: Protocol = Protocol.TCP, ordinal: int = 0, **options: Any
-) -> VirtualServer:
-    key = ServiceKey(0, protocol, None, group=group.name, ordinal=ordinal)
-    return virtual_server(*servers, key=key, group=group, **options)
 
 
 def tcp(address: str, port: int = 80) -> ServiceKey:

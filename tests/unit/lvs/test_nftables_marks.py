@@ -16,8 +16,8 @@ from pyvrrp.model.globals import Firewall
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.net import AF_INET, AF_INET6
 from tests.fakes.ipvs import FakeIpvs
+from tests.unit.lvs.groups import addresses, group, served
 from tests.unit.lvs.samples import RS1, RS2, Driver, config, real_server, virtual_server
-from tests.unit.lvs.test_groups import addresses, group, served
 
 FIREWALL = Firewall(nftables_ipvs="keepalived_ipvs")
 PAIR = addresses("192.0.2.10", "192.0.2.11")

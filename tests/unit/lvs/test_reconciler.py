@@ -29,7 +29,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import IpvsGlobals, IpvsTimeouts, SyncDaemon
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.units import SECOND
-from tests.unit.docs.test_pages import wrong
+from tests.unit.docs.pages import wrong
 from tests.unit.lvs.samples import RS1, RS2, RS3, VIP, Driver, config, real_server, virtual_server
 
 SERVED = virtual_server(real_server(RS1, checks=0), real_server(RS2, checks=0))

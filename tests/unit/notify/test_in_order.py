@@ -7,7 +7,7 @@ from pathlib import Path
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.in_order import ScriptQueues
 from pyvrrp.units import MINUTE, SECOND
-from tests.unit.notify.test_scripts import Bed
+from tests.unit.notify.bed import Bed
 from tests.waiting import eventually
 
 

@@ -28,7 +28,7 @@ from pyvrrp.tools.diagnosis.running import shown
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.files import source
 from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW, OTHER, READY, SERVER, SERVICE
-from tests.unit.observe.test_summary import ALONE, HEARD, of
+from tests.unit.observe.samples import ALONE, HEARD, of
 
 GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
 BAD = replace(GOOD, failure="fails", detail="exit status 1")

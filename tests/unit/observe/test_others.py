@@ -18,7 +18,7 @@ from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.observe.example_status import NOW, READY
 from tests.unit.observe.example_status import OTHER as OTHER_DIRECTOR
-from tests.unit.observe.test_summary import ALONE, of
+from tests.unit.observe.samples import ALONE, of
 
 HAS = "This machine has 192.0.2.10"
 DAY = 24 * 60 * MINUTE

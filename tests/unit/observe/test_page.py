@@ -12,7 +12,7 @@ from pyvrrp.observe.page.page import Html, status_page, tag
 from pyvrrp.observe.timeline import HERE, make_timeline
 from pyvrrp.units import SECOND
 from tests.unit.observe.example_status import DEAD, EPOCH, EXAMPLE_STATUS, OTHER, PAIR, SERVER, WORST
-from tests.unit.observe.test_timeline import change
+from tests.unit.observe.samples import change
 
 EVENTS = (
     Event(at=EPOCH, kind="tracker", subject="fit", text="script fails", causes=("exit status 3",), state="fails"),

@@ -8,11 +8,10 @@ from ipaddress import IPv4Address
 
 import pytest
 
-from pyvrrp.core.vrrp.snapshot import Cause, GroupSnapshot, InstanceSnapshot, Stats, Transition, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import Cause, Stats
 from pyvrrp.model.config import Config, GlobalDefs
-from pyvrrp.model.globals import Mail, Observers
-from pyvrrp.model.lvs import ServiceKey, VirtualServer
-from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.model.globals import Mail
+from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.net import AF_INET
 from pyvrrp.observe.dumps.lvs_data import lvs_data_text
 from pyvrrp.observe.layout import Rates
@@ -20,10 +19,11 @@ from pyvrrp.observe.snmp.lvs import REAL_SERVER, VIRTUAL_SERVER, Service, server
 from pyvrrp.observe.snmp.mib import END_OF_MIB_VIEW, NO_SUCH_INSTANCE, NO_SUCH_OBJECT, Table, View, integer, text
 from pyvrrp.observe.snmp.notifications import Changes
 from pyvrrp.observe.snmp.rfc import STATISTICS3, protocol_errors
-from pyvrrp.observe.snmp.source import KEEPALIVED, Source
+from pyvrrp.observe.snmp.source import KEEPALIVED
 from pyvrrp.wire.agentx import Oid, SearchRange
 from tests.unit.lvs.samples import RS1, real_server, virtual_server
 from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER
+from tests.unit.observe.snmp_sources import change, source
 
 ROWS = {"a": 1, "b": None, "c": 3}
 COLUMNS = (text(2, "Name", lambda row: row), integer(3, "Number", ROWS.get))
@@ -57,20 +57,6 @@ def test_one_object() -> None:
     assert VIEW.get((9, 1, 3, 2)).value == NO_SUCH_INSTANCE
     assert VIEW.get((9, 1, 3)).value == NO_SUCH_INSTANCE
     assert VIEW.get((9, 1, 4, 1)).value == NO_SUCH_OBJECT
-
-
-def change(instance: str, at: int, old: str, new: str, cause: Cause = Cause.STARTUP) -> Transition:
-    return Transition(instance=instance, at=at, old=old, new=new, cause=cause, priority=100)
-
-
-def source(*instances: InstanceSnapshot, services: tuple[VirtualServer, ...] = ()) -> Source:
-    group = GroupSnapshot(name="G", state="MASTER", since=30, members=tuple(instance.name for instance in instances))
-    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=instances, sync_groups=(group,)), lvs=None)
-    configured = tuple(
-        VrrpInstance(name=instance.name, interface="eth0", virtual_router_id=1) for instance in instances
-    )
-    config = Config(vrrp_instances=configured, virtual_servers=services)
-    return Source(config, status, {}, Observers(enable_snmp_vrrp=True, enable_traps=True))
 
 
 def test_a_sync_group_reports_each_state_although_it_has_changed_again() -> None:

@@ -7,24 +7,15 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherServer
-from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, Status
+from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND
-from tests.unit.observe.example_status import DAEMON, DEAD, EXAMPLE_STATUS, FAULT, MASTER, NOW, OTHER, SERVER, SERVICE
-
-ADDRESS = replace(MASTER.addresses[0], address="192.0.2.10/24")
-ALONE = replace(MASTER, name="web", sync_group=None, addresses=(ADDRESS,))
-ABSENT = (replace(ADDRESS, present=False),)
-HEARD = {"state": "BACKUP", "addresses": ABSENT, "master_address": "192.0.2.1", "last_advert": NOW - SECOND}
-
-
-def of(*instances: InstanceSnapshot, **changes: Any) -> Status:
-    daemon = replace(DAEMON, workers=DAEMON.workers[:1])
-    return replace(EXAMPLE_STATUS, daemon=daemon, lvs=None, vrrp=VrrpSnapshot(instances=instances), **changes)
+from tests.unit.observe.example_status import DEAD, EXAMPLE_STATUS, FAULT, NOW, OTHER, SERVER, SERVICE
+from tests.unit.observe.samples import ABSENT, ADDRESS, ALONE, HEARD, of
 
 
 def test_a_backup_shares_its_addresses_with_nobody() -> None:

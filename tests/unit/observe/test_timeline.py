@@ -16,15 +16,10 @@ from pyvrrp.observe.timeline import HERE, Timeline, make_timeline, read_timeline
 from pyvrrp.observe.view_timeline import view
 from pyvrrp.units import SECOND
 from tests.unit.observe.example_status import EPOCH
-from tests.unit.observe.test_summary import ALONE
+from tests.unit.observe.samples import ALONE, change
 
 B = "192.0.2.2"
 SILENT = "no advertisement from the master: the last one came 3.61 s before, from 192.0.2.1 (priority 100)"
-
-
-def change(second: float, state: str, *causes: str, name: str = "web", names: tuple[str, ...] = ()) -> Event:
-    at = EPOCH + round(second * SECOND)
-    return Event(at=at, kind="state", subject=name, text=f"to {state}", causes=causes, state=state, names=names)
 
 
 def drawn(here: list[Event], there: list[Event], lost: float | None = None) -> Timeline:

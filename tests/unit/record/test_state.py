@@ -24,9 +24,9 @@ from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
 from tests.unit.bfd.link import connected
+from tests.unit.lvs.announcing import OTHER_PORT, Announcing, announced
 from tests.unit.lvs.samples import RS1, RS2, RS3, config, real_server, virtual_server
-from tests.unit.lvs.test_announcements import OTHER_PORT, Announcing, announced
-from tests.unit.record.test_secrets import KINDS, SECRETS
+from tests.unit.record.samples import KINDS, SECRETS
 from tests.unit.simulate.stage import config as vrrp_config
 from tests.unit.simulate.stage import instance, steps
 

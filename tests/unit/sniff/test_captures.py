@@ -6,14 +6,9 @@ import pytest
 
 from pyvrrp.tools.sniff.captures import CaptureError, Frame, read
 from tests.golden.pcap import CAPTURES, timed
+from tests.unit.sniff.capture_files import FRAME, pcap
 
-FRAME = bytes(12) + b"\x08\x00" + b"payload!"
 DATA = b"\0" * 20
-
-
-def pcap(order: str = "<", magic: int = 0xA1B2C3D4, fraction: int = 5, link: int = 1, data: bytes = FRAME) -> bytes:
-    header = pack(f"{order}IHHIIII", magic, 2, 4, 0, 0, 65535, link)
-    return header + pack(f"{order}4I", 7, fraction, len(data), len(data)) + data
 
 
 def block(order: str, kind: int, body: bytes) -> bytes:

@@ -19,18 +19,11 @@ from pyvrrp.model.routing import Route, Rule, RuleAction
 from pyvrrp.model.tracked import Tracked, TrackFile
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.codec import to_json_text
-from tests.conformance.play import Director, instance, us, vip
+from tests.conformance.play import Director, instance, us
 from tests.linear import Life, assert_linear
+from tests.unit.vrrp.samples import addresses, texts
 
 pytestmark = pytest.mark.slow
-
-
-def texts(number: int) -> list[str]:
-    return [f"10.{one // 250}.{one % 250}.1/32" for one in range(number)]
-
-
-def addresses(number: int, dev: str = "eth0") -> tuple[VirtualAddress, ...]:
-    return tuple(vip(text, dev) for text in texts(number))
 
 
 def routes(number: int) -> tuple[Route, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ipaddress import IPv4Address, ip_address
+from ipaddress import ip_address
 from typing import Any
 
 import pytest
@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.frames import Advert, Announcement, Carp, TruncatedPacket, decode, is_virtual_mac
-from pyvrrp.wire.ip import encode_ipv4_header
 from tests.golden.pcap import CAPTURES, frames, gratuitous_arps, vrrp4, vrrp6
+from tests.unit.wire.samples import carp
 
 NAMES = sorted(path.stem for path in CAPTURES.glob("*.pcap"))
 
@@ -99,13 +99,6 @@ def test_a_packet_that_the_capture_has_cut() -> None:
     seen = decode(frame[:40])
     assert isinstance(seen, TruncatedPacket)
     assert seen.cut
-
-
-def carp(virtual_host_id: int, skew: int = 0, base: int = 1) -> bytes:
-    """A frame as pfSense sends it."""
-    message = bytes([0x21, virtual_host_id, skew, 7, 0, base, 0, 0]) + bytes(range(28))
-    header = encode_ipv4_header(IPv4Address("192.0.2.9"), IPv4Address("224.0.0.18"), 1, len(message))
-    return bytes(6) + b"\0\0\x5e\0\1" + bytes([virtual_host_id]) + b"\x08\0" + header + message
 
 
 @pytest.mark.parametrize("length", [None, 60])

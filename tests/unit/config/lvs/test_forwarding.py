@@ -11,6 +11,7 @@ from pyvrrp.config.lvs.forwarding import Method, is_server_address, read_forward
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelChecksum, TunnelType
 from tests.unit.config.files import loaded, only, source
+from tests.unit.config.lvs.samples import ADDRESSES, THRESHOLDS
 
 
 def read(text: str) -> tuple[Method | None, list[ConfigProblem]]:
@@ -56,11 +57,6 @@ def test_methods_in_small_letters_are_recognised() -> None:
 
 # ---- What IPVS refuses. tests/kernel/test_kernel_limits.py asks a kernel for the same.
 
-ADDRESSES = {
-    **dict.fromkeys(("10.0.0.1", "127.0.0.1", "169.254.1.1", "240.0.0.1", "fd77::5", "2001:db8::5", "::1"), True),
-    **dict.fromkeys(("0.0.0.0", "224.0.0.5", "239.1.1.1", "255.255.255.255", "fe80::5", "ff02::1", "::"), False),
-}
-THRESHOLDS = {(0, 0): True, (10, 5): True, (5, 5): True, (5, 0): True, (4, 5): False, (0, 5): False}
 SERVER = """\
 virtual_server %s 80 {
 protocol TCP

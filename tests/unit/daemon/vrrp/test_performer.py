@@ -14,7 +14,7 @@ from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.model.addresses import VirtualAddress
 from tests.fakes.worker import FakeWorker
 from tests.linear import Life, assert_linear
-from tests.unit.vrrp.test_many import addresses
+from tests.unit.vrrp.samples import addresses
 
 REFUSED = KernelError(1, "add it", KernelFault.DENIED, "no")
 
