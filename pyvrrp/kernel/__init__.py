@@ -25,7 +25,7 @@
 | **Firewall and load balancing** | |
 | changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
 | connection tracking | `conntrack` |
-| the IPVS table; its messages | `ipvs`, `ipvs_messages` |
+| the IPVS table; its messages; clients that wait for an answer | `ipvs`, `ipvs_messages`, `ipvs_clients` |
 | copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
 | **Processes** | |
 | running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |

@@ -12,7 +12,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS
 from pyvrrp.tools.diagnosis.finding import finding, write_file
-from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.distribution import install_python_package, this_distribution
 from pyvrrp.tools.install import KEEPALIVED
 
 
@@ -111,7 +111,7 @@ def clock(case: Case) -> Iterator[ConfigProblem]:
     effect = "the logs of two directors cannot be compared"
     if signed:
         effect = f"{signed[0].name} refuses advertisements (auth_hmac) when the clocks of the directors differ"
-    hint = "if there is no NTP support, install chrony; in a container, run this on its host"
+    hint = f"if there is no NTP support, {this_distribution().advise('chrony')}; in a container, run this on its host"
     message, severity = (
         "the clock is not synchronized with a time server",
         Severity.WARNING if signed else Severity.NOTICE,
@@ -131,7 +131,7 @@ def units(case: Case) -> Iterator[ConfigProblem]:
     )
     if found and not host.has_dbus:
         message, effect = "the Python package dbus-fast is missing", "run_unit does nothing"
-        yield finding("run-unit", message, effect, "pip install dbus-fast")
+        yield finding("run-unit", message, effect, install_python_package("dbus-fast"))
     for unit in found:
         template = re.sub(r"@[^.]*\.", "@.", unit)
         idle = "it does not run on the master"
