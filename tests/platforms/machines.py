@@ -115,7 +115,7 @@ def run_emulated(system: System, job: Path, command: str, timeout: float) -> str
     need(board.program)
     files = system.disk(board.kernel)
     system.compile(_packages(job, system))
-    (job / "boot").write_text(f"{BOOT}modprobe -a ip_vs nf_conntrack\n{command} 2>&1 | cat\nbusybox reboot -f\n")
+    (job / "boot").write_text(f"{BOOT}modprobe -a ip_vs nf_conntrack\n{command}\nbusybox sleep 1\nbusybox reboot -f\n")
     image = job.with_suffix(".disk")
     make_disk(job, image)
     qemu = [board.program, *shlex.split(board.options), "-m", "1024", "-accel", "tcg", "-nodefaults", "-no-reboot"]
