@@ -21,6 +21,7 @@ import fcntl
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from struct import Struct
 from typing import Final, TypeAlias
 
@@ -278,8 +279,8 @@ class Netlink(_Socket):
         return refused, answered
 
     def _discard_answers(self) -> None:
-        """Make room: an error may have left answers to an earlier request."""
-        for _ in self._answers():
+        """Make room: an error may have left answers to an earlier request. The rest of a list may have no end."""
+        for _ in islice(self._answers(), _BATCH_MESSAGES + 1):
             pass
 
     def _answers(self) -> Iterator[memoryview]:
