@@ -10,7 +10,8 @@ from select import select
 
 import pytest
 
-from tests.packaging.checkout import BIN, CONF
+from tests.packaging.checkout import CONF
+from tests.topology.daemons import BIN
 from tests.unit.observe.example_status import WORST, serving
 from tests.waiting import until
 
