@@ -204,12 +204,16 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        refusal = run_commands(old, ["restart"], socket, status=1)
-        assert "0.1.0, which cannot take over metrics_address. Stop the daemon and start it again" in refusal
-        lab.reload("d1", CONF)
-        lab.until_logged("d1", "Reload complete")
-        lab.until(lambda: "pyvrrp.daemon.web" not in children(lab), what="the helper has ended")
-        assert "pyvrrpd 0.1.0 runs instead of" in run_commands(old, ["restart"], socket)
+        if commit == "949b8bc4":  # it can take over the helper
+            assert "pyvrrpd 0.2.0 (commit 949b8bc4) runs instead of" in run_commands(old, ["restart"], socket)
+            lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
+        else:
+            refusal = run_commands(old, ["restart"], socket, status=1)
+            assert "0.1.0, which cannot take over metrics_address. Stop the daemon and start it again" in refusal
+            lab.reload("d1", CONF)
+            lab.until_logged("d1", "Reload complete")
+            lab.until(lambda: "pyvrrp.daemon.web" not in children(lab), what="the helper has ended")
+            assert "pyvrrpd 0.1.0 runs instead of" in run_commands(old, ["restart"], socket)
     assert not is_present(lab)
     assert lab.holders() == ["d1"]
 
