@@ -18,7 +18,7 @@ COMMANDS = {
     "status": ("status", "`pyvrrp status`, `pyvrrp show` = 1", 1.5),
     "events": ("events", "`pyvrrp events`", 1.5),
     "reload": ("reload", "`pyvrrp reload`", 1.5),
-    "check": ("check {file}", "`pyvrrp check`", None),
+    "check": ("check {file}", "`pyvrrp check`", 1),
     "help": ("--help", "`pyvrrp --help`", 2.5),
     "tab": ("", "the Tab key after the first letters of a command", 2.5),
 }

@@ -20,7 +20,7 @@ from tests.bench.usage import processor_time
 from tests.topology.daemons import Daemon
 
 ROWS = (
-    Row(name="notify-down", what="1,000 servers die: the last one is out later with `notify_down`", unit="s", limit=1),
+    Row(name="notify-down", what="1,000 servers die: `notify_down` delays their removal by", unit="s", limit=1),
     Row(name="misc-check", what="200 `MISC_CHECK`s, each every second: CPU time of one", unit="ms", ratio=2.5),
 )
 PERIOD = 10.0

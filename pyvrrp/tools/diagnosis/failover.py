@@ -7,7 +7,6 @@ from shlex import quote
 from typing import Final
 
 from pyvrrp.config.vrrp.authentication import UNSIGNED
-from pyvrrp.core.vrrp.unit_checks import START_TIME
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.clouds import PROVIDERS
 from pyvrrp.model.config import Config
@@ -188,6 +187,8 @@ def units(case: Case) -> Iterator[ConfigProblem]:
         for kind, track in instance.tracked if runs else ():
             line = case.line(instance, kind)
             if (kind, track.name) in instance.unit_checks:
+                from pyvrrp.core.vrrp.unit_checks import START_TIME  # it loads the state machine
+
                 message = f"{kind} {track.name} checks what run_unit starts"
                 time = START_TIME // SECOND
                 effect = f"it counts only while {instance.name} is MASTER, and the unit has {time} s to start"
