@@ -31,6 +31,7 @@ SHOWN = (
     "slow-advert",
     "slow-garp",
     "moves-1000-vip",
+    "moves-1000-memory",
     "vips-stop",
     "trackers",
     "notify-down",
