@@ -73,7 +73,9 @@ def kernel_state(host: Host) -> set[str]:
             for path in Path("/proc/sys/net").glob(pattern):
                 with contextlib.suppress(OSError):  # some can only be written
                     found.add(f"setting: {path.relative_to('/proc/sys/net')} {path.read_text()}")
-    return {" ".join(re.sub(r"link-netns\S* \S+|(?<=LISTEN) +\d+", "", line).split()) for line in found}
+    # The kernel gives ip6tnl0 a random permaddr in each namespace. It exists if an earlier test has used a tunnel.
+    own = r"link-netns\S* \S+|(?<=LISTEN) +\d+|(?<=:: )permaddr \S+"
+    return {" ".join(re.sub(own, "", line).split()) for line in found}
 
 
 @contextlib.contextmanager
