@@ -18,10 +18,10 @@ from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import log_refused
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.saved_settings import SavedSettings, saved_files
+from pyvrrp.kernel.saved_settings import IPVS, SavedSettings, saved_files
 from pyvrrp.model.globals import IpvsTimeouts
 
-SUFFIX: Final = ".ipvs"
+SUFFIX: Final = IPVS
 """The end of the names of the files."""
 _TIMEOUTS: Final = "timeouts"
 _SYNC: Final = "synchronisation"

@@ -17,7 +17,7 @@ from pyvrrp.daemon.log import Log, log_refused, report_bug
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.orphaned_addresses import static_resources
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.saved_settings import ANNOUNCED, TABLES, saved_files
+from pyvrrp.kernel.saved_settings import ANNOUNCED, IPVS, TABLES, saved_files
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -134,9 +134,10 @@ class KernelCleanup:
             VmacDevices(self._worker, lambda name: None).stop()
 
     def _remove_left_services(self) -> None:
-        from pyvrrp.daemon.checkers.ipvs_record import remove_left
+        if saved_files(suffix=IPVS):
+            from pyvrrp.daemon.checkers.ipvs_record import remove_left
 
-        remove_left(self._log)
+            remove_left(self._log)
 
     def _remove_left_routes(self, namespace: str | None) -> None:
         if saved_files(suffix=ANNOUNCED):
