@@ -89,6 +89,9 @@ def test_the_page(section: str, tmp_path: Path) -> None:
 
         machines.run("director1", "ip link set eth0 up")
         until(lambda: "BACKUP" in machines.run("director1", "pyvrrp show"), "director1 stays backup")
+        # `failover` refuses until the health checks of director1 have recovered, and director2 has heard of it.
+        until(lambda: "2/2 up" in machines.run("director1", "pyvrrp show"), "director1 reaches the servers", within=60)
+        until(lambda: machines.run("director2", "pyvrrp status --takeover >&2; echo $?") == "0\n", "director2 knows")
         for where, block in played("Test it"):
             machines.play(where, block)
         until(lambda: "192.0.2.10/" in machines.run("director1", "ip -o addr show dev eth0"), "the planned failover")

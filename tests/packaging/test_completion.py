@@ -45,6 +45,13 @@ class Terminal:
             if select([self.descriptor], [], [], 0.1)[0]:
                 self.text += os.read(self.descriptor, 65536).decode(errors="replace")
 
+    def complete(self, line):
+        """Type a line and Tab. Returns the line as the shell has completed it."""
+        self.text = ""
+        self.type(f"{line}\tEN''D\x01echo BEG''IN\n")  # Ctrl-A moves to the beginning
+        self.until(r"BEGIN.*END")
+        return re.search(r"BEGIN(.*)END", self.text)[1]
+
     def close(self):
         os.kill(self.pid, signal.SIGKILL)
         os.waitpid(self.pid, 0)
@@ -61,10 +68,14 @@ def test_names_of_the_running_daemon(shell, tmp_path):
         try:
             terminal.type(f"{setup}; echo rea''dy\n")
             terminal.until("ready")
+            show = "pyvrrp show --socket 1.sock "
             for typed, completed in (("VI", "VI_6 "), ("192.0.2.10:15", "192.0.2.10:15000 "), ("lv", "lvs ")):
-                terminal.type(f"pyvrrp show --socket 1.sock {typed}\t")
-                terminal.until(re.escape(f"1.sock {completed}"))
-                terminal.type("\x15")  # delete the line
+                # The completion has a timeout of one second. On a busy machine, a user presses Tab again.
+                until(
+                    lambda typed=typed, completed=completed: terminal.complete(show + typed) == show + completed,
+                    f"{typed} becomes {completed}",
+                    describe=lambda: terminal.text,
+                )
         finally:
             terminal.close()
 

@@ -16,9 +16,17 @@ from pyvrrp.cli.complete import (
 from pyvrrp.observe.selection import PARTS
 from tests.unit.cli.commands import PYVRRP
 from tests.unit.observe.example_status import WORST, serving
+from tests.waiting import until
 
 
-def test_names_of_the_running_daemon(tmp_path):
+@pytest.fixture
+def long_timeouts(monkeypatch):
+    """A busy machine needs more time than a completion has."""
+    monkeypatch.setattr("pyvrrp.cli.complete._ANSWER_TIMEOUT_SECONDS", 60)
+    monkeypatch.setattr("pyvrrp.cli.complete._TOTAL_TIMEOUT_SECONDS", 60)
+
+
+def test_names_of_the_running_daemon(tmp_path, long_timeouts):
     with serving(tmp_path / "1.sock", WORST):
         found = complete_names("", directory=str(tmp_path))
         assert {"vrrp", "lvs", "VI_6", "NC-MAIN-API", "192.0.2.10:15000", "10.71.12.69:15000"} <= set(found)
@@ -28,7 +36,7 @@ def test_names_of_the_running_daemon(tmp_path):
         assert complete_subjects("", directory=str(tmp_path)) == [name for name in found if name not in PARTS]
 
 
-def test_names_for_failover_and_drain(tmp_path):
+def test_names_for_failover_and_drain(tmp_path, long_timeouts):
     with serving(tmp_path / "1.sock", WORST):
         electors = complete_electors("", directory=str(tmp_path))
         assert {"NC-MAIN-API", "VI_6"} <= set(electors)
@@ -69,9 +77,13 @@ def test_through_the_command(tmp_path, shell, command, begun, expected):
         "_TYPER_COMPLETE_ARGS": " ".join(words),
         "_TYPER_COMPLETE_FISH_ACTION": "get-args",
     }
-    with serving(path, WORST):
+
+    def completions():
         done = subprocess.run(
             PYVRRP, env={**os.environ, **environment}, capture_output=True, text=True, check=False, timeout=60
         )
-    assert expected in done.stdout
-    assert done.stderr == ""
+        assert done.stderr == ""
+        return done.stdout
+
+    with serving(path, WORST):
+        until(lambda: expected in completions(), "a completion ends before its timeout")

@@ -43,11 +43,11 @@ async def test_a_file_has_the_state_of_its_signal(tmp_path: Path, monkeypatch: p
 
 async def test_a_master_does_not_wait_for_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
-    monkeypatch.setattr(dump_files, "_WRITE_TIMEOUT_SECONDS", 0.1)
     d, lines = director(instance()), list[str]()
     d.start()
     files = dump_files_of(d, lines)
     with monkeypatch.context() as patch:
+        patch.setattr(dump_files, "_WRITE_TIMEOUT_SECONDS", 0.1)
         patch.setattr(dump_files, "write_text", lambda path, text: time.sleep(600))
         files.write(Request.DATA)
         await eventually(lambda: len(lines) == 2)
