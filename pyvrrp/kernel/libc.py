@@ -14,7 +14,7 @@ def memfd_create(name: str, flags: int) -> int:
 def real_time_priority() -> int:
     """The real-time priority of this thread; 0 with ordinary scheduling. OSError."""
     try:
-        return os.sched_getparam(0).sched_priority
+        return os.sched_getparam(0).sched_priority  # noqa: TID251
     except OSError as error:
         if error.errno != errno.ENOSYS:
             raise
@@ -24,7 +24,7 @@ def real_time_priority() -> int:
 def set_scheduler(policy: int, priority: int) -> None:
     """Set the scheduling policy and the real-time priority of this thread. OSError."""
     try:
-        os.sched_setscheduler(0, policy, os.sched_param(priority))
+        os.sched_setscheduler(0, policy, os.sched_param(priority))  # noqa: TID251
     except OSError as error:
         if error.errno != errno.ENOSYS:
             raise

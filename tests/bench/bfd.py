@@ -193,7 +193,7 @@ def main() -> None:
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     if options.real_time:
-        os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))
+        os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))  # noqa: TID251
     programs = [OURS, KEEPALIVED, *([BFDD] if (FRR / "bfdd").exists() else [])]
     print(f"ms beyond {MULTIPLIER} x {options.interval} ms: median (range); load {os.getloadavg()[0]:.1f}")
     for program in programs:

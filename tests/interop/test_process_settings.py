@@ -32,7 +32,7 @@ def standing(pid: int) -> dict[str, Any]:
     return {
         "name": status["Name"].strip(),
         "policy": os.sched_getscheduler(pid) & ~os.SCHED_RESET_ON_FORK,
-        "real-time": os.sched_getparam(pid).sched_priority,
+        "real-time": os.sched_getparam(pid).sched_priority,  # noqa: TID251
         "nice": os.getpriority(os.PRIO_PROCESS, pid),
         "processors": os.sched_getaffinity(pid),
         "locked": int(status["VmLck"].split()[0]) > 0,

@@ -5,6 +5,8 @@ from __future__ import annotations
 import ctypes
 import errno
 import os
+import socket
+import struct
 import threading
 from unittest.mock import Mock
 
@@ -13,6 +15,7 @@ import pytest
 from pyvrrp.kernel import libc
 from pyvrrp.kernel.process_settings import ProcessSettings, apply, raise_priority
 from pyvrrp.kernel.system import unsupported_platform
+from pyvrrp.kernel.timestamps import read_timestamp
 
 
 def pretend(monkeypatch: pytest.MonkeyPatch, machine: str, release: str = "6.1.0") -> None:
@@ -36,6 +39,13 @@ def test_scheduling_with_musl(monkeypatch: pytest.MonkeyPatch) -> None:
     thread.start()
     thread.join()
     assert seen == [os.SCHED_BATCH, None, "refused"]
+
+
+def test_timestamps_have_no_sign() -> None:
+    """With 32 bits, the highest bit of the seconds is set from the year 2038 on."""
+    seconds, so_timestampns = 1 << 8 * struct.calcsize("@L") - 1, 35
+    message = (socket.SOL_SOCKET, so_timestampns, struct.pack("@2L", seconds, 7))
+    assert read_timestamp([message]) == seconds * 10**9 + 7
 
 
 @pytest.mark.parametrize(("machine", "flags"), [("x86_64", 3), ("s390x", 3), ("ppc64le", 0x6000), ("ppc", 0x6000)])
