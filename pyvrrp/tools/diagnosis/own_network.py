@@ -21,7 +21,6 @@ from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
 from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
-_IFLA_MASTER: Final = 10
 _SINGLE_LOOKUPS: Final = 200
 """Listing the routes of a BGP router takes far longer than this many lookups."""
 K = TypeVar("K")
@@ -93,8 +92,8 @@ def read_network() -> Host:
             carrier=bool(link.flags & rt.IFF_RUNNING),
             loopback=bool(link.flags & rt.IFF_LOOPBACK),
             arp=not link.flags & rt.IFF_NOARP,
-            kind=attributes(more.get(rt.IFLA_LINKINFO, b"")).get(rt.IFLA_INFO_KIND, b"").rstrip(b"\0").decode(),
-            master=names.get(int.from_bytes(more.get(_IFLA_MASTER, b""), sys.byteorder), ""),
+            kind=rt.link_info(more)[0],
+            master=names.get(int.from_bytes(more.get(rt.IFLA_MASTER, b""), sys.byteorder), ""),
             mtu=link.mtu,
             mac=link.mac.hex(":"),
             addresses=tuple(held.get(link.index, ())),
