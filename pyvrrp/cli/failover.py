@@ -103,7 +103,7 @@ def try_failover(
         return print_error(text, REFUSED, "Replace it by the installed version, without a failover: pyvrrp restart")
     name = _only_name(status) if name is None else name
     if sys.stdout.isatty() and any(
-        name == (one.sync_group or one.name) for one in status.instances if one.state == "MASTER"
+        name == (instance.sync_group or instance.name) for instance in status.instances if instance.state == "MASTER"
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:

@@ -199,8 +199,8 @@ class LinuxIpvs:
             return []
         self._has_tunnel_types = ip_vs.has_tunnel_type(_inner(bodies[0], ip_vs.DEST))
         return [
-            (one, KernelError(errno.EOPNOTSUPP, ip_vs.describe(one), KernelFault.UNSUPPORTED, _ONLY_IPIP))
-            for one in tunnels
+            (tunnel, KernelError(errno.EOPNOTSUPP, ip_vs.describe(tunnel), KernelFault.UNSUPPORTED, _ONLY_IPIP))
+            for tunnel in tunnels
             if not self._has_tunnel_types
         ]
 

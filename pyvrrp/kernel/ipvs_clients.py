@@ -79,14 +79,14 @@ def _waiting(
     if waiting and len(waiting) < len(connections):
         timeouts = read_timeouts()
 
-        def idle(one: _Connection) -> int:
+        def idle(connection: _Connection) -> int:
             """Seconds since its last packet; 0 if that is not known."""
-            return timeouts[one.state] - int(one.expires) if one.state in timeouts else 0
+            return timeouts[connection.state] - int(connection.expires) if connection.state in timeouts else 0
 
         served = min(idle(connection) for connection in connections if connection.state != HALF_OPEN)
-        waiting = [one for one in waiting if _IN_FLIGHT < idle(one) < served]
+        waiting = [connection for connection in waiting if _IN_FLIGHT < idle(connection) < served]
     own = read_own() if waiting else ()
-    return sum(_address(one.client) not in own for one in waiting)
+    return sum(_address(connection.client) not in own for connection in waiting)
 
 
 def _timeouts() -> dict[str, int]:

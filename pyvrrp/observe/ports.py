@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
+from itertools import chain
 from typing import Final
 
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs
@@ -70,7 +71,11 @@ def find_ports(config: Config, listeners: Collection[Listener], read: Read) -> d
     for listener in services(listeners):
         (wildcards if listener.address.is_unspecified else bound.setdefault(listener.address, [])).append(listener)
     # A program such as ntpd binds all addresses of the machine one by one, and a VIP is only one of them.
-    everywhere = {(one.protocol, one.port, program_of(one)) for one in listeners if one.address.is_loopback}
+    everywhere = {
+        (listener.protocol, listener.port, program_of(listener))
+        for listener in listeners
+        if listener.address.is_loopback
+    }
 
     @cache
     def wildcards_of(target: Target) -> list[Listener]:
@@ -78,12 +83,12 @@ def find_ports(config: Config, listeners: Collection[Listener], read: Read) -> d
 
     def ports_of(instance: VrrpInstance, vip: VirtualAddress, targets: list[Target]) -> Iterator[Port]:
         yield from balanced.get(vip.address, ())
-        for one in bound.get(vip.address, ()):
-            if not _is_helper(one, everywhere) or _belongs_to(one, targets):
-                yield _port(vip, one, Origin.BOUND)
-        for one in (one for target in targets for one in wildcards_of(target)):
-            if one.accepts(vip.address) and one.device in ("", vip.dev, instance.interface):
-                yield _port(vip, one, Origin.TRACKED)
+        for listener in bound.get(vip.address, ()):
+            if not _is_helper(listener, everywhere) or _belongs_to(listener, targets):
+                yield _port(vip, listener, Origin.BOUND)
+        for listener in chain.from_iterable(map(wildcards_of, targets)):
+            if listener.accepts(vip.address) and listener.device in ("", vip.dev, instance.interface):
+                yield _port(vip, listener, Origin.TRACKED)
 
     found: dict[str, list[Port]] = {}
     for instance in config.vrrp_instances:

@@ -78,8 +78,8 @@ class Loans:
 
     def configure(self, config: Config) -> None:
         silences = [
-            master_down_interval(one.version, LOWEST_PRIORITY, one.advert_int, one.down_timer_adverts)
-            for one in config.vrrp_instances
+            master_down_interval(instance.version, LOWEST_PRIORITY, instance.advert_int, instance.down_timer_adverts)
+            for instance in config.vrrp_instances
         ]
         self._silence = max(_PAUSE + SECOND, *silences, 0)
         # With very short intervals, another director would take over while the kernel makes a renewal wait.
@@ -88,7 +88,7 @@ class Loans:
 
     def add(self, addresses: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
         # From an address with mngtmpaddr, the kernel derives others, which would expire with it.
-        lasting = [one for one in addresses if self._without or one.mngtmpaddr]
+        lasting = [address for address in addresses if self._without or address.mngtmpaddr]
         refused: list[tuple[VirtualAddress, KernelError]] = self._addresses.add(lasting) if lasting else []
         if len(lasting) == len(addresses):
             return refused
@@ -96,7 +96,7 @@ class Loans:
         if self._timer is None:
             self._ends = monotonic() + loan * SECOND
             self._timer = asyncio.get_running_loop().call_later(seconds(self._pause), self._begin)
-        return [*refused, *self._addresses.add([one for one in addresses if one not in lasting], loan)]
+        return [*refused, *self._addresses.add([address for address in addresses if address not in lasting], loan)]
 
     @property
     def have_expired(self) -> bool:

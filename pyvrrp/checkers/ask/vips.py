@@ -183,7 +183,7 @@ class _Asker:
         if self._direct is not None and paths:
             asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
             # A client can get any of the MAC addresses.
-            seen = max(await asyncio.gather(*asked), key=lambda one: _BEST_FIRST.index(one.result))
+            seen = max(await asyncio.gather(*asked), key=lambda attempt: _BEST_FIRST.index(attempt.result))
             is_answered, is_neighbor = seen.result is Result.ANSWERED, way.has_arp and way.source_device == way.device
             if port.protocol == "udp" if is_answered else is_neighbor:
                 return seen

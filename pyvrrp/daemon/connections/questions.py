@@ -89,7 +89,9 @@ class Questions:
         self._publish({QUESTIONS: to_json_text(_Question(self._token, tuple(wanted)))})
         try:
             await self._wait(lambda: bool(self._replies), wait_seconds)
-            await self._wait(lambda: all(one.answers is not None for one in self._replies.values()), _ANSWER_SECONDS)
+            await self._wait(
+                lambda: all(reply.answers is not None for reply in self._replies.values()), _ANSWER_SECONDS
+            )
         finally:
             self._token = ""
             self._publish({QUESTIONS: ""})  # a director that connects later would get it
@@ -148,13 +150,21 @@ class Questions:
 
     def _allowed(self, maker: VipMaker, peer: str, places: set[Place], snapshot: bytes | None) -> list[Vip]:
         """The ports that this director asks for that peer."""
-        states = {one["name"]: one for one in json.loads(snapshot)["instances"]} if snapshot else {}
-        instances = [(one, states[one.name]) for one in self._config().vrrp_instances if one.name in states]
+        states = {state["name"]: state for state in json.loads(snapshot)["instances"]} if snapshot else {}
+        instances = [
+            (instance, states[instance.name]) for instance in self._config().vrrp_instances if instance.name in states
+        ]
         followed = {
-            one.name for one, state in instances if (state["state"], state["master_address"]) == ("BACKUP", peer)
+            instance.name
+            for instance, state in instances
+            if (state["state"], state["master_address"]) == ("BACKUP", peer)
         }
         # The link has the address of one instance. The master of that one has other addresses in other instances.
-        is_master = any(one.name in followed for one, _ in instances if one.options and one.options.keep_connections)
+        is_master = any(
+            instance.name in followed
+            for instance, _ in instances
+            if instance.options and instance.options.keep_connections
+        )
         former, granted, at = self._granted
         again = places & granted if former == peer and time.monotonic() - at < _WINDOW_SECONDS else set()
         vips: list[Vip] = []

@@ -166,8 +166,12 @@ def _neighbor_protocol(answer: VipAnswer) -> str:
 
 def _listener(case: Case, answer: VipAnswer, port: Port) -> Listener | None:
     """The socket of this machine for the port. A backup probably runs the same program as the master."""
-    same = (one for one in case.host.listeners if (one.port, one.protocol) == (port.number, port.protocol))
-    return next((one for one in same if one.accepts(answer.vip.address.ip)), None)
+    same = (
+        listener
+        for listener in case.host.listeners
+        if (listener.port, listener.protocol) == (port.number, port.protocol)
+    )
+    return next((listener for listener in same if listener.accepts(answer.vip.address.ip)), None)
 
 
 def _program(case: Case, answer: VipAnswer, port: Port) -> str:

@@ -58,9 +58,9 @@ def own_rules(case: Case) -> Iterator[ConfigProblem]:
     for rules, cause in _missing(case, wanted):
         by_command.setdefault(cause.command, (cause, []))[1].append(rules)
     for cause, missing in by_command.values():
-        message = f"the nftables rules for {' and '.join(dict.fromkeys(one.what for one in missing))} {cause.text}"
-        effect = "; ".join(dict.fromkeys(one.effect for one in missing))
-        severity = Severity.WARNING if any(one.is_needed for one in missing) else Severity.NOTICE
+        message = f"the nftables rules for {' and '.join(dict.fromkeys(rules.what for rules in missing))} {cause.text}"
+        effect = "; ".join(dict.fromkeys(rules.effect for rules in missing))
+        severity = Severity.WARNING if any(rules.is_needed for rules in missing) else Severity.NOTICE
         yield finding("nftables", message, effect, cause.command, severity, cause.hint)
 
 

@@ -24,7 +24,7 @@ def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Ite
     if host.saved_sysctls is None or not host.sysctls.get(setting):
         return
     names, name = (setting, _OTHER_NAMES.get(setting, setting)), setting.replace("/", ".")
-    saved = [one for one in host.saved_sysctls() if any(fnmatchcase(path, one.pattern) for path in names)]
+    saved = [entry for entry in host.saved_sysctls() if any(fnmatchcase(path, entry.pattern) for path in names)]
     severity = Severity.WARNING if is_sure and host.is_enabled else Severity.NOTICE
     if not saved:
         command = f"echo {quote(f'{name}=1')} >> {SYSCTL_FILE}"
