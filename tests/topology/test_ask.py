@@ -122,8 +122,9 @@ def test_reactions(lab: Lab, listeners: Listeners) -> None:
 
 def test_vmac_devices(lab: Lab, listeners: Listeners) -> None:
     for host in lab.hosts.values():
+        # As the daemons do. After an IPv6 packet of the backup's device, the switch would send it the master's frames.
+        host.set_sysctls("net.ipv6.conf.default.disable_ipv6=1", "net.ipv4.conf.all.arp_ignore=1")
         host.run_ip("link add vrrp.51 link eth0 address 00:00:5e:00:01:33 up type macvlan mode private")
-        host.set_sysctls("net.ipv4.conf.all.arp_ignore=1")
     give(lab, f"{VIP}/32", device="vrrp.51")
     listeners.tcp(lab.hosts["d2"], 80)
     answer = ask(lab, f"{VIP}/32", Port(80), device="vrrp.51")
