@@ -8,6 +8,7 @@ import subprocess
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
+from importlib.util import cache_from_source
 from pathlib import Path
 from typing import Any
 
@@ -85,3 +86,8 @@ def replace_files(site: Path, source: Path) -> None:
     """Replace the files of the program in place, as `apt upgrade` and `pip install -U` do."""
     shutil.rmtree(site / "pyvrrp", ignore_errors=True)
     shutil.copytree(source / "pyvrrp", site / "pyvrrp", ignore=shutil.ignore_patterns("__pycache__"))
+    for module in source.glob("pyvrrp/**/*.py"):  # they install bytecode too
+        if (compiled := Path(cache_from_source(module))).exists():
+            copy = Path(cache_from_source(site / module.relative_to(source)))
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(compiled, copy)
