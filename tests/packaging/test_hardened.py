@@ -6,6 +6,7 @@ import os
 import re
 import sys
 import urllib.request
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -92,15 +93,14 @@ virtual_server 192.0.2.50 80 {{
     with inside(lab.hosts["d1"].namespace):
         lab.until(lambda: b"keepalived" in read_metrics(), what="metrics are served")
 
-    def users() -> dict[bytes, int]:
+    def users() -> dict[str, int]:
         """Of the processes that talk to other machines."""
-        return {
-            name: int(re.findall(r"Uid:\t(\d+)", status)[0])
-            for pid in lab.hosts["d1"].processes()
-            for status in [Path(f"/proc/{pid}/status").read_text()]
-            for name in (b"daemon.web", b"daemon.connections")
-            if name in Path(f"/proc/{pid}/cmdline").read_bytes()
-        }
+        found = {}
+        for name in ("daemon.web", "daemon.connections"):
+            for pid in lab.hosts["d1"].processes(name):
+                with suppress(OSError):  # a child process has ended
+                    found[name] = int(re.findall(r"Uid:\t(\d+)", Path(f"/proc/{pid}/status").read_text())[0])
+        return found
 
     lab.until(lambda: list(users().values()) == [65534, 65534], what="they have become nobody")
 
