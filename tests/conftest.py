@@ -136,7 +136,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
     finally:
         found = new_tracebacks()
     expected = [text for marker in item.iter_markers("traceback") for text in marker.args]
-    if unexpected := [one for one in found if not any(text in one for text in expected)]:
+    if unexpected := [traceback for traceback in found if not any(text in traceback for text in expected)]:
         pytest.fail("A daemon has logged a traceback in " + "\n\n".join(unexpected), pytrace=False)
 
 

@@ -45,5 +45,5 @@ def new_tracebacks() -> list[str]:
         if path.exists():
             text = path.read_bytes()[log.checked :]
             log.checked += len(text)
-            found += [f"{path}:\n{one}" for one in find_tracebacks(text.decode(errors="replace"))]
+            found += [f"{path}:\n{traceback}" for traceback in find_tracebacks(text.decode(errors="replace"))]
     return found

@@ -105,7 +105,9 @@ def scripts(directory: Path, runs: Collection[str]) -> set[str]:
 
 def differences(keepalived: set[str], pyvrrpd: set[str]) -> list[str]:
     """The lines that only one daemon has, except for the KNOWN ones. Each begins with the name of the daemon."""
-    lines = [f"keepalived {one}" for one in keepalived - pyvrrpd] + [f"pyvrrpd {one}" for one in pyvrrpd - keepalived]
+    lines = [f"keepalived {fact}" for fact in keepalived - pyvrrpd] + [
+        f"pyvrrpd {fact}" for fact in pyvrrpd - keepalived
+    ]
     unknown = [line for line in lines if not any(re.match(pattern, line) for pattern in KNOWN)]
     return sorted(unknown, key=lambda line: line.split()[1:])
 

@@ -87,7 +87,9 @@ def type_name(text: str, hint: Any) -> str:
 
 def meaning(cls: Any, name: str) -> str:
     """Return what the docstring below the field says, or the words of a counter or metric."""
-    text = docstrings(cls).get(name) or next(one.metadata.get("words", "") for one in fields(cls) if one.name == name)
+    text = docstrings(cls).get(name) or next(
+        field.metadata.get("words", "") for field in fields(cls) if field.name == name
+    )
     text = " ".join(text.replace("None", "null").split())
     return text[:1].upper() + text[1:].removesuffix(".")
 

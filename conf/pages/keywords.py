@@ -225,7 +225,7 @@ def contents(blocks: list[Block]) -> Iterator[str]:
             yield f"- {topic}"
         for block in dict.fromkeys(outer):
             name = block_names()[block][0]
-            inner = [link(one, short=True) for one in blocks if block_names()[one][0].startswith(f"{name}/")]
+            inner = [link(block, short=True) for block in blocks if block_names()[block][0].startswith(f"{name}/")]
             yield f"  - {link(block)}" + (f": {', '.join(inner)}" if inner else "")
     yield from (f"- {link(block)}" for block in blocks if block.path in TITLES)
 

@@ -121,9 +121,9 @@ def serve(victims: list[str]) -> None:
             elif descriptor == sys.stdin.fileno():
                 if not sys.stdin.readline():
                     return
-                for one in mortal:
-                    del listening[one.fileno()]
-                    one.close()
+                for sock in mortal:
+                    del listening[sock.fileno()]
+                    sock.close()
                 mortal.clear()
             else:
                 with talking.pop(descriptor) as connection:

@@ -33,7 +33,7 @@ def memory(pid: int) -> tuple[int, int]:
 
 
 def connection(number: int) -> Connection:
-    client, server, outside = (bytes(map(int, one.split("."))) for one in ("10.0.0.0", SERVER, OUTSIDE))
+    client, server, outside = (bytes(map(int, text.split("."))) for text in ("10.0.0.0", SERVER, OUTSIDE))
     client = (int.from_bytes(client) + number).to_bytes(4)
     return Connection(
         6, 0, 0, Way(client, server, 4000, 443), Way(server, outside, 443, 1024 + number % 60_000), 3, (0, 0), 7
@@ -41,7 +41,7 @@ def connection(number: int) -> Connection:
 
 
 def main() -> None:
-    given = [int(one) for one in sys.argv[1:]]
+    given = [int(argument) for argument in sys.argv[1:]]
     number, seconds = (*given, *(10_000, 60)[len(given) :])
     with tempfile.TemporaryDirectory() as directory:
         lab = Lab(Path(directory), segments=2)
@@ -52,7 +52,7 @@ def main() -> None:
             gateways.start("d2")
             until(lambda: "connections: copied from" in lab.daemons["d2"].log())
             with inside(lab.hosts["d1"].namespace):
-                assert not Conntrack().add([connection(one) for one in range(number)], 86_400)
+                assert not Conntrack().add([connection(index) for index in range(number)], 86_400)
             took = until(lambda: len(gateways.connections("d2")) == number, within=120)
             print(f"{number:,} connections: all copied after {took:.0f} s")
             pids = {name: helper(lab, name) for name in ("d1", "d2")}

@@ -42,13 +42,13 @@ def configuration(lab: Lab, name: str, instances: int, servers: int, flag: Path)
             f"    virtual_ipaddress {{\n        10.{device}.1.{vrid + 1}/32\n    }}\n}}\n"
         )
     for pool in range(servers // IN_A_POOL):
-        real = "".join(f"    real_server 10.9.{pool}.{one + 1} 80 {{\n    }}\n" for one in range(IN_A_POOL))
+        real = "".join(f"    real_server 10.9.{pool}.{index + 1} 80 {{\n    }}\n" for index in range(IN_A_POOL))
         parts.append(f"virtual_server 10.8.0.{pool + 1} 80 {{\n    protocol TCP\n{real}}}\n")
     return "".join(parts)
 
 
 def main() -> None:
-    given = [int(one) for one in sys.argv[1:]]
+    given = [int(argument) for argument in sys.argv[1:]]
     instances, servers, seconds = (*given, *(1000, 10_000, 30)[len(given) :])
     with tempfile.TemporaryDirectory() as directory:
         lab = Lab(Path(directory), segments=1)

@@ -123,7 +123,7 @@ class Service:
     def entries(self, weights: dict[int, int], up: set[int], drained: set[int]) -> Iterator[str]:
         """What IPVS must have, as lines of `ipvsadm -Sn`."""
         alive = weights.keys() & up
-        total = sum(weights[one] for one in alive) if alive - drained or not weights.keys() & drained else 0
+        total = sum(weights[entry] for entry in alive) if alive - drained or not weights.keys() & drained else 0
         has_quorum = total >= max(1, min(self.quorum, sum(weights.values())))
         pool = {}
         for server, weight in weights.items():
@@ -344,7 +344,7 @@ class Balancer:
         if not (self.machine.runs or self.machine.may_end):
             return ["the daemon has ended by itself"]
         if self.is_known and not self.machine.suspended and (found := self._settle()):
-            return [f"before the repair: {one}" for one in found]
+            return [f"before the repair: {entry}" for entry in found]
         self.do_continue()
         self.do_start()
         self._apply("reload")
@@ -376,15 +376,15 @@ class Balancer:
 
     def _problems(self) -> list[str]:
         wanted, present = {*FOREIGN, *self._wanted()}, set(self._table())
-        found = [f"missing: {one}" for one in sorted(wanted - present)]
-        found += [f"too much: {one}" for one in sorted(present - wanted)]
+        found = [f"missing: {entry}" for entry in sorted(wanted - present)]
+        found += [f"too much: {entry}" for entry in sorted(present - wanted)]
         if not found and self.machine.runs and self.machine.daemon is not None:
             try:
                 status = self.machine.daemon.part("lvs")
             except (AssertionError, ControlError) as error:  # it may end at this moment
                 return [f"no status: {str(error)[:200]}"]
             for virtual in status["virtual_servers"]:
-                found += [f"{virtual['name']}: show says {one}" for one in virtual["drift"]]
+                found += [f"{virtual['name']}: show says {difference}" for difference in virtual["drift"]]
         return found
 
     def _wanted(self) -> Iterator[str]:

@@ -32,7 +32,7 @@ class Director:
         self.cluster = cluster
         self.model = cluster.model.directors[name]
         self.host: Host = cluster.net.add_host(name)
-        self.host.set_sysctls(*(f"net.ipv4.conf.{one}.promote_secondaries=1" for one in ("all", "default")))
+        self.host.set_sysctls(*(f"net.ipv4.conf.{scope}.promote_secondaries=1" for scope in ("all", "default")))
         for device in SEGMENTS:
             self.plug(device)
         self.daemon: Daemon | None = None

@@ -306,8 +306,8 @@ class Cluster:
 
     def judge(self) -> list[str]:
         is_known = not self.cuts and not any(
-            one.suspended or one.starved or one.model.has_leftovers or self.model.needs_file(one.name)
-            for one in self.directors.values()
+            member.suspended or member.starved or member.model.has_leftovers or self.model.needs_file(member.name)
+            for member in self.directors.values()
         )
         for name in () if is_known else DIRECTORS:  # commands may wait for what steps have taken away
             self.do_continue(name)
@@ -319,8 +319,8 @@ class Cluster:
             if not (director.runs or director.may_end) and director.daemon is not None:
                 status = director.daemon.process.poll()
                 return [f"{director.name}: the daemon has ended by itself with status {status}"]
-        if is_known and not any(one.is_outdated for one in self.directors.values()) and (found := self.settle()):
-            return [f"before the repair: {one}" for one in found]
+        if is_known and not any(member.is_outdated for member in self.directors.values()) and (found := self.settle()):
+            return [f"before the repair: {item}" for item in found]
         self.repair()
         return self.settle() or [
             f"{director.name}: {line}"
@@ -350,10 +350,12 @@ class Cluster:
         """After a command without an answer, only the daemon knows whether it is in effect."""
         if not director.model.is_unsure or director.daemon is None or not director.runs:
             return
-        names = {self.model.directors[director.name].names[one]: one for one in self.model.routers}
+        names = {
+            self.model.directors[director.name].names[router_name]: router_name for router_name in self.model.routers
+        }
         with contextlib.suppress(AssertionError, ControlError):  # it may end at this moment
             found = director.daemon.part("vrrp")["instances"]
-            held = {names[one["name"]] for one in found if one["failover"] != "off" and one["name"] in names}
+            held = {names[shown["name"]] for shown in found if shown["failover"] != "off" and shown["name"] in names}
             director.model.held = held
 
     def settle(self) -> list[str]:

@@ -59,7 +59,7 @@ class VirtualRouter:
     @property
     def possible_vips(self) -> list[str]:
         host = 100 + 10 * self.number
-        return [address(self.interface, self.family, host + one) for one in range(3)]
+        return [address(self.interface, self.family, host + index) for index in range(3)]
 
     @property
     def route_text(self) -> str:
@@ -116,7 +116,7 @@ class Model:
             f"v{number}": VirtualRouter(number, 10 + number, number, SEGMENTS[number % 2]) for number in range(4)
         }
         self.directors = {
-            name: State(dict.fromkeys(self.routers, 200 - 40 * place), {one: one for one in self.routers})
+            name: State(dict.fromkeys(self.routers, 200 - 40 * place), {member: member for member in self.routers})
             for place, name in enumerate(DIRECTORS)
         }
 
@@ -128,7 +128,11 @@ class Model:
 
     def group(self, router: str) -> list[str]:
         """The members of its sync group; itself without one."""
-        return [name for name, one in self.routers.items() if one.grouped] if self.routers[router].grouped else [router]
+        return (
+            [name for name, router in self.routers.items() if router.grouped]
+            if self.routers[router].grouped
+            else [router]
+        )
 
     def leader(self, router: str) -> str:
         """The member whose priority, mode and trackers all members of the sync group have."""
@@ -140,7 +144,7 @@ class Model:
 
     def members(self, director: str, router: str) -> list[str]:
         """Those of the group that the file of this director has."""
-        return [one for one in self.group(router) if one not in self.directors[director].removed]
+        return [member for member in self.group(router) if member not in self.directors[director].removed]
 
     def own_address(self, director: str, interface: str, family: int) -> str:
         return address(interface, family, DIRECTORS.index(director) + 1)
@@ -241,7 +245,9 @@ class Model:
     def teams(self, router: str) -> dict[str, list[str]]:
         """The members of its sync group on each director that can be master of them."""
         teams = {name: self.members(name, router) for name, here in self.directors.items() if here.runs}
-        return {name: team for name, team in teams.items() if team and all(self.is_able(name, one) for one in team)}
+        return {
+            name: team for name, team in teams.items() if team and all(self.is_able(name, member) for member in team)
+        }
 
     def is_split(self, router: str) -> bool:
         """Whether its sync group has other members on another director. Then perhaps none can be master of all."""
@@ -259,23 +265,23 @@ class Model:
         """What the kernels of the directors should have, or should not. This also finds who is master."""
         self.masters: dict[str, str | None] = {}
         wanted: dict[str, set[str]] = {name: set() for name in DIRECTORS}
-        for name, one in self.routers.items():
-            vip = f"address {one.vips[0]} on "
+        for name, router in self.routers.items():
+            vip = f"address {router.vips[0]} on "
             masters = [each for each in DIRECTORS if any(item.startswith(vip) for item in kernels[each])]
             able, best = self.candidates(name), self.best(name)
             if len(masters) != bool(able) and not (self.is_split(name) and not masters):
-                yield f"{name}: {one.vips[0]} is on {masters}, and must be on one of {able}"
+                yield f"{name}: {router.vips[0]} is on {masters}, and must be on one of {able}"
             elif best and masters != [best]:
                 yield f"{name}: {masters} is master, and {best} must be"
             self.masters[name] = masters[0] if masters else None
             for each in masters:
-                wanted[each] |= {f"address {vip} on {one.place}" for vip in one.vips}
-                wanted[each] |= {f"route {one.route_text.split()[0]}"} if one.route else set()
-                wanted[each] |= {f"rule {one.rule_text.split()[1]}"} if one.rule else set()
+                wanted[each] |= {f"address {vip} on {router.place}" for vip in router.vips}
+                wanted[each] |= {f"route {router.route_text.split()[0]}"} if router.route else set()
+                wanted[each] |= {f"rule {router.rule_text.split()[1]}"} if router.rule else set()
             for each, here in self.directors.items():
-                if here.runs and name not in here.removed and one.has_vmac:
-                    there = here.links[one.interface] not in ("deleted", "renamed")
-                    wanted[each] |= {f"device {one.vmac_name}"} if there else set()
+                if here.runs and name not in here.removed and router.has_vmac:
+                    there = here.links[router.interface] not in ("deleted", "renamed")
+                    wanted[each] |= {f"device {router.vmac_name}"} if there else set()
         for each, kernel in kernels.items():
             ours = {item for item in kernel if self._is_ours(item)}
             renamed = "renamed" in self.directors[each].links.values()  # a VMAC may stay on its card
@@ -293,16 +299,16 @@ class Model:
             return False
         value = ip_address(text)
         if kind == "address":
-            return any(text in one for one in self._all_vips())
+            return any(text in address for address in self._all_vips())
         return value in (
             ip_address(network(value.version, (kind == "rule" and 2) or 1, n).partition("/")[0]) for n in range(4)
         )
 
     def _all_vips(self) -> Iterator[Collection[str]]:
-        for one in self.routers.values():
+        for router in self.routers.values():
             for interface in SEGMENTS:
                 for family in (4, 6):
-                    yield [address(interface, family, 100 + 10 * one.number + each) for each in range(3)]
+                    yield [address(interface, family, 100 + 10 * router.number + each) for each in range(3)]
 
     def wrong_claims(self, director: str, status: dict[str, Any], kernel: set[str]) -> Iterator[str]:
         """What `pyvrrp show` says otherwise than the kernel or the file."""
@@ -315,7 +321,7 @@ class Model:
         if found.keys() != wanted.keys():
             yield f"{director}: show has the instances {sorted(found)}, and the file {sorted(wanted)}"
             return
-        for name, one in found.items():
+        for name, shown in found.items():
             router = wanted[name]
             able = all(self.is_able(director, member) for member in self.members(director, router))
             is_master = self.masters[router] == director
@@ -326,13 +332,13 @@ class Model:
                 "second_master": None,
             }
             for key, value in expected.items():
-                if one[key] != value:
-                    yield f"{director} {name}: show says {key} {one[key]!r}, and it must be {value!r}"
-            for each in one["addresses"]:
+                if shown[key] != value:
+                    yield f"{director} {name}: show says {key} {shown[key]!r}, and it must be {value!r}"
+            for each in shown["addresses"]:
                 there = f"address {each['address'].partition('/')[0]} on {each['dev']}" in kernel
                 if each["present"] is not there:
                     yield f"{director} {name}: show says present {each['present']} for {each['address']}"
-            for each in one["routing"]:
+            for each in shown["routing"]:
                 if each["present"] is not is_master:
                     yield f"{director} {name}: show says present {each['present']} for {each['text']}"
         for worker in status["daemon"]["workers"]:

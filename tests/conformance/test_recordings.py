@@ -32,7 +32,9 @@ def test_the_same_decisions_again(name: str) -> None:
     written = [lines[0].decode()]
     for entry in recording.entries():
         actions = recording.header.machine.handle(entry.event)
-        written.append(json.dumps({"event": to_graph(entry.event), "actions": [to_graph(one) for one in actions]}))
+        written.append(
+            json.dumps({"event": to_graph(entry.event), "actions": [to_graph(action) for action in actions]})
+        )
         if not REWRITE:
             assert entry.actions is not None
             then = [tell(from_graph(action)) for action in entry.actions]

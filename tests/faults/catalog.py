@@ -301,7 +301,7 @@ FAULTS = (
     fault("stop-and-carrier", "`kill -STOP` of the master's VRRP process, and its cable is out for 10 s",
           both(lambda s: s.suspend("d1", "vrrp"), away(10))),
 )  # fmt: skip
-BY_NAME = {one.name: one for one in FAULTS}
+BY_NAME = {known.name: known for known in FAULTS}
 
 SUDDEN = (
     "kill-vrrp", "kill-backup", "stop-vrrp", "stop-backup", "stop-daemon", "vip", "mac", "overrun", "reloads",
@@ -321,6 +321,6 @@ def pair(one: Fault, other: Fault) -> Fault:
 
 
 def random_pairs(count: int, seed: int) -> list[Fault]:
-    others = [one for one in FAULTS if not one.in_guest and not one.ends_alone]
+    others = [known for known in FAULTS if not known.in_guest and not known.ends_alone]
     every = [pair(BY_NAME[name], other) for name in SUDDEN for other in others if other.name != name]
     return random.Random(seed).sample(every, min(count, len(every)))

@@ -223,7 +223,8 @@ def figures(samples: list[Sample]) -> list[str]:
         ("the latest of a hundred advertisements is late by, ms", "delay", 1),
     ):
         first, last = (
-            statistics.median(getattr(one, name) for one in some) for some in (samples[1 : part + 1], samples[-part:])
+            statistics.median(getattr(sample, name) for sample in some)
+            for some in (samples[1 : part + 1], samples[-part:])
         )
         lines.append(f"| {text} | {first:.{digits}f} | {last:.{digits}f} |")
     return lines

@@ -68,7 +68,7 @@ def run_daemon(lab: Lab, bus: Bus, name: str, program: str, monkeypatch: pytest.
     def until_signals(path: str, *states: int) -> None:
         lab.until(
             lambda: (
-                [one for one in bus.signals() if path in one][-len(states) :]
+                [received for received in bus.signals() if path in received][-len(states) :]
                 == [f"{path} VrrpStatusChange {state}" for state in states]
             ),
             what=f"{path} has the states {states}; it has {bus.signals()}",
@@ -105,8 +105,8 @@ def run_daemon(lab: Lab, bus: Bus, name: str, program: str, monkeypatch: pytest.
     files = sorted(path.name for path in directory.iterdir() if "parent" not in path.name)
     # The first signal has the state at the time when the service begins: INIT (0), or BACKUP already. The order of the
     # instances does not matter.
-    known = [one for one in signals if not one.endswith("VrrpStatusChange 0")]
-    return [*seen, files, [[one for one in known if one.startswith(path)] for path in ("Vrrp", *paths)]]
+    known = [received for received in signals if not received.endswith("VrrpStatusChange 0")]
+    return [*seen, files, [[received for received in known if received.startswith(path)] for path in ("Vrrp", *paths)]]
 
 
 def test_objects_and_signals_are_the_same_as_in_keepalived(lab: Lab, bus: Bus, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -162,10 +162,10 @@ def test_the_same_files(lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
 
     mine, other = (json.loads((directory / "keepalived.json").read_text()) for directory in (ours, theirs))
     assert mine[0]["data"].pop("track_process") == ["idle"]  # keepalived 2.4 has it
-    assert [list(one["data"]) for one in mine] == [list(one["data"]) for one in other]
-    for one in (*mine, *other):
-        assert one["data"].pop("last_transition") > 1e9
-        one["data"].pop("auth_data", None)  # ours never shows a password
+    assert [list(entry["data"]) for entry in mine] == [list(entry["data"]) for entry in other]
+    for entry in (*mine, *other):
+        assert entry["data"].pop("last_transition") > 1e9
+        entry["data"].pop("auth_data", None)  # ours never shows a password
     for one, two in zip(mine, other, strict=True):
         assert {key: (value, two["data"][key]) for key, value in one["data"].items() if value != two["data"][key]} == {}
     for one, two in zip(mine, other, strict=True):

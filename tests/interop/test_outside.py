@@ -196,26 +196,28 @@ def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple
     with contextlib.ExitStack() as stack:
         probes = stack.enter_context(probe_directory())
         theirs, ours = (Director(tmp_path / program, probes / program, stack) for program in (KEEPALIVED, OURS))
-        for one in (theirs, ours):
-            one.lab.start("d2", KEEPALIVED, configuration(is_peer=True))
-        for one, program in ((theirs, KEEPALIVED), (ours, OURS)):
-            one.until_state("d2", "MASTER")
-            monkeypatch.setenv("PROBES", str(one.probes))
-            one.lab.start("d1", program, (GLOBALS + configuration(is_peer=False)).replace("PROBE", f"{probes}/probe"))
+        for director in (theirs, ours):
+            director.lab.start("d2", KEEPALIVED, configuration(is_peer=True))
+        for director, program in ((theirs, KEEPALIVED), (ours, OURS)):
+            director.until_state("d2", "MASTER")
+            monkeypatch.setenv("PROBES", str(director.probes))
+            director.lab.start(
+                "d1", program, (GLOBALS + configuration(is_peer=False)).replace("PROBE", f"{probes}/probe")
+            )
         yield theirs, ours
 
 
 def compare_in_state(state: str, theirs: Director, ours: Director) -> None:
     """Compare the kernels, and the reports and packets while nothing happens."""
-    for one in (theirs, ours):
-        one.until_state("d1", state)
+    for director in (theirs, ours):
+        director.until_state("d1", state)
     adverts: dict[Director, set[str]] = {theirs: set(), ours: set()}
     noise: list[str] = []
 
     def is_quiet() -> bool:
         found = []
-        for one, seen in adverts.items():
-            activity = one.activity()
+        for director, seen in adverts.items():
+            activity = director.activity()
             seen |= {line for line in activity if line.startswith("advertisement")}
             found.append(activity - seen)
         if not found[0] and not differences(*found):
@@ -235,23 +237,23 @@ def compare_in_state(state: str, theirs: Director, ours: Director) -> None:
 @pytest.mark.keepalived
 def test_master_backup_and_stop_look_the_same(directors: tuple[Director, Director]) -> None:
     theirs, ours = directors
-    for one in directors:
-        one.until_state("d1", "BACKUP")
-        one.lab.stop("d2")
+    for side in directors:
+        side.until_state("d1", "BACKUP")
+        side.lab.stop("d2")
     until(lambda: any(line.startswith("report: [ADDR]") for line in ours.activity()), "the monitor sees the takeover")
     compare_in_state("MASTER", theirs, ours)
 
     assert differences(scripts(theirs.probes, PROBES), scripts(ours.probes, PROBES)) == []
 
-    for one in directors:
-        one.lab.start("d2", KEEPALIVED, configuration(is_peer=True))
+    for side in directors:
+        side.lab.start("d2", KEEPALIVED, configuration(is_peer=True))
     compare_in_state("BACKUP", theirs, ours)
 
-    for one in directors:
-        one.lab.stop("d2")
-    for one in directors:
-        one.until_state("d1", "MASTER")
-        one.lab.stop("d1")
+    for side in directors:
+        side.lab.stop("d2")
+    for side in directors:
+        side.until_state("d1", "MASTER")
+        side.lab.stop("d1")
     stopped = ({f"stopped, {line}" for line in director.state()} for director in directors)
     assert differences(*stopped) == []
 

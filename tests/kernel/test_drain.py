@@ -77,8 +77,8 @@ def test_a_drained_server_keeps_its_connections(bed: TrafficBed, run: Run) -> No
     assert run(undrain, RS1) == (0, f"{RS1} gets new connections again\n", "")
     assert weights_of(bed) == [1, 2, 1]
     assert run(undrain, RS1) == (0, f"{RS1} was not drained\n", "")
-    for one in connections:
-        one.close()
+    for opened in connections:
+        opened.close()
 
     for name, limit, message in (
         ("10.71.12.99:80", None, f"there is no real server 10.71.12.99:80; the configuration has {RS1}, {RS2}"),

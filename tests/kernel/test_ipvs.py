@@ -168,7 +168,7 @@ def test_nat_direct_routing_and_tunnel(director: Director) -> None:
 
 def test_the_kernel_returns_the_same_table(director: Director) -> None:
     wanted: Table = {
-        key: (Service(key=key, scheduler="rr"), {one.endpoint: one for one in pool})
+        key: (Service(key=key, scheduler="rr"), {real_server.endpoint: real_server for real_server in pool})
         for key, pool in {
             VIP: [destination("10.71.12.69", 8080), destination("10.71.12.76", 8080, weight=3)],
             VIP6: [destination("fd71::69", 80), destination("fd71::76", 80, Forwarding.DR)],
@@ -259,7 +259,9 @@ def test_adoption_corrects_own_services_and_keeps_those_of_others(director: Dire
     foreign = [rule for rule in director.rules if "10.77.9.9" in rule]
     assert len(foreign) == 2
     pool = [destination("10.71.12.69", 80), destination("10.71.12.76", 80)]
-    wanted: Table = {VIP: (Service(key=VIP, scheduler="rr"), {one.endpoint: one for one in pool})}
+    wanted: Table = {
+        VIP: (Service(key=VIP, scheduler="rr"), {real_server.endpoint: real_server for real_server in pool})
+    }
     assert director.ipvs.apply(plan(wanted, director.ipvs.table(), {VIP})) == []
     assert sorted(rule for rule in director.rules if rule not in foreign) == [
         "-A -t 10.77.0.1:80 -s rr",

@@ -96,7 +96,9 @@ def test_only_the_named_namespace_gets_the_table_and_changes_there_are_undone(
 
     def seen() -> bool:
         table.run("ipvsadm", "-e", "-t", "10.77.0.1:80", "-r", "10.71.12.11:80", "-m", "-w", "9")
-        return [(one["wanted"], one["present"]) for one in drift()] == [("NAT weight 3", "NAT weight 9")]
+        return [(difference["wanted"], difference["present"]) for difference in drift()] == [
+            ("NAT weight 3", "NAT weight 9")
+        ]
 
     assert drift() == []
     until(seen, "the difference is logged")

@@ -55,7 +55,7 @@ def test_connections_continue_after_a_takeover(tmp_path: Path) -> None:
         bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 12, what="d1 balances")
         with contextlib.ExitStack() as stack:
             opened = [stack.enter_context(contextlib.closing(bed.connect(family))) for family in 2 * ["inet", "inet6"]]
-            questions = [one.ask for one in opened[:2]]  # the others are silent
+            questions = [connection.ask for connection in opened[:2]]  # the others are silent
             questions += [stack.enter_context(bed.datagrams()) for _ in range(3)]
             before = [ask() for ask in questions]
             bed.start(configuration(100), "d2")  # long after the connections

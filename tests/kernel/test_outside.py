@@ -140,21 +140,21 @@ def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[
             monkeypatch.setenv("PROBES", str(probes / program))
             both.append(Director(program, net, tmp_path, probes))
         yield both
-        for one in both:
-            one.set_servers(up=False)
-            one.daemon.kill()
+        for director in both:
+            director.set_servers(up=False)
+            director.daemon.kill()
 
 
 def switch_servers(directors: list[Director], *, up: bool) -> list[list[float]]:
     """Start or stop all servers. Returns for each daemon the seconds after which each server entered or left."""
     began = time.monotonic()
     times: list[list[float]] = [[] for _ in directors]
-    for one in directors:
-        one.set_servers(up=up)
+    for director in directors:
+        director.set_servers(up=up)
 
     def is_done() -> bool:
-        for one, seconds in zip(directors, times, strict=True):
-            changed = one.servers_in_table() if up else SERVERS - one.servers_in_table()
+        for director, seconds in zip(directors, times, strict=True):
+            changed = director.servers_in_table() if up else SERVERS - director.servers_in_table()
             seconds += [time.monotonic() - began] * (changed - len(seconds))
         return all(len(seconds) == SERVERS for seconds in times)
 

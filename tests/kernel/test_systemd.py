@@ -357,7 +357,7 @@ def test_units_that_never_start(systemd: Systemd, device: str) -> None:
 
     def have_started_again() -> bool:
         shown = json.loads(systemd.run(BIN / "pyvrrp", "show", "--json").stdout)["units"]
-        attempts.update(one["unit"] for one in shown if "starts again" in one["text"] and not one["is_well"])
+        attempts.update(unit["unit"] for unit in shown if "starts again" in unit["text"] and not unit["is_well"])
         return attempts == units.keys()
 
     try:

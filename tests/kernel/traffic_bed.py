@@ -124,9 +124,9 @@ class Answers:
     def die(self, name: str, family: str) -> None:
         """Refuse new connections. Existing ones continue."""
         with self._lock:
-            for one in self._sockets.pop((name, family)):
-                self._selector.unregister(one)
-                one.close()
+            for sock in self._sockets.pop((name, family)):
+                self._selector.unregister(sock)
+                sock.close()
 
     def _accept(self, listener: socket.socket, name: str) -> None:
         accepted, _ = listener.accept()

@@ -73,7 +73,7 @@ class Containers:
         self._processes: dict[str, subprocess.Popen[bytes]] = {}
 
     def start(self, name: str) -> None:
-        folders = {one["name"]: self._lab.directory / name / one["name"] for one in POD["spec"]["volumes"]}
+        folders = {volume["name"]: self._lab.directory / name / volume["name"] for volume in POD["spec"]["volumes"]}
         for folder in folders.values():
             folder.mkdir(parents=True)
         (folders["config"] / "keepalived.conf").write_text(self._conf)
@@ -100,7 +100,7 @@ class Containers:
         security = CONTAINER["securityContext"]
         assert security["capabilities"]["drop"] == ["ALL"]
         assert security["allowPrivilegeEscalation"] is False
-        kept = "".join(f",+{one.lower()}" for one in security["capabilities"]["add"])
+        kept = "".join(f",+{capability.lower()}" for capability in security["capabilities"]["add"])
         return f"setpriv --bounding-set=-all{kept} --no-new-privs"
 
     def _first(self, name: str) -> int:

@@ -28,9 +28,9 @@ TOOLS = re.compile("aiosmtpd|hypothesis|pytest|scapy")
 @pytest.mark.timeout(900)
 def test_the_lowest_versions_work(tmp_path: Path) -> None:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
-    lowest = [re.sub(r">=([\d.]+).*", r"==\1", one) for one in project["dependencies"]]
-    assert all("==" in one for one in lowest)
-    tools = [one for one in project["optional-dependencies"]["test"] if TOOLS.match(one)]
+    lowest = [re.sub(r">=([\d.]+).*", r"==\1", requirement) for requirement in project["dependencies"]]
+    assert all("==" in requirement for requirement in lowest)
+    tools = [requirement for requirement in project["optional-dependencies"]["test"] if TOOLS.match(requirement)]
     programs = tmp_path / "venv/bin"
     subprocess.run([sys.executable, "-m", "venv", programs.parent], check=True)
     pip = [programs / "python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]

@@ -229,7 +229,7 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
 def test_doctor_names_the_package_keepalived_and_its_command_repairs_it(director: Director) -> None:
     def findings() -> list[dict[str, str]]:
         found = json.loads(director("pyvrrp doctor --listen 0 --json", None))["findings"]
-        return [one for one in found if one["check"] in ("service", "other-program")]
+        return [finding for finding in found if finding["check"] in ("service", "other-program")]
 
     director("cp /usr/sbin/keepalived /tmp; rm -f /var/lib/man-db/auto-update")
     take_name(director)

@@ -289,7 +289,7 @@ def start(d1: Director, d2: Director) -> None:
     step("a notify script runs", (WORK / "notified-d1").exists)
     status = Path(f"/proc/{d1.pid('bfd')}/status")
     step("memory is locked", lambda: int(status.read_text().partition("VmLck:")[2].split()[0]))
-    step("BFD is up", lambda: all("Entering Up state" in one.log() for one in (d1, d2)))
+    step("BFD is up", lambda: all("Entering Up state" in director.log() for director in (d1, d2)))
     step("metrics", lambda: "vrrp_state" in d1.metrics())
     assert "MASTER" in d1.command("show")
     findings = json.loads(d1.command("doctor", "--json", "--listen", "0", statuses=(0, 1)))["findings"]

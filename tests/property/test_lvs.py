@@ -52,7 +52,7 @@ destinations = st.builds(
 def services(key: ServiceKey) -> st.SearchStrategy[tuple[Service, Mapping[Endpoint, Destination]]]:
     return st.tuples(
         st.builds(Service, key=st.just(key), scheduler=st.sampled_from(["rr", "wlc"])),
-        st.lists(destinations, max_size=4).map(lambda some: {one.endpoint: one for one in some}),
+        st.lists(destinations, max_size=4).map(lambda some: {real.endpoint: real for real in some}),
     )
 
 
@@ -93,7 +93,7 @@ def test_a_plan_never_leaves_a_wanted_service_without_destinations(wanted: Table
 def test_a_plan_has_no_unnecessary_operations(wanted: Table, present: Table) -> None:
     def facts(table: Table) -> set[object]:
         return {service for service, _ in table.values()} | {
-            (key, one) for key, (_, pool) in table.items() for one in pool.values()
+            (key, real) for key, (_, pool) in table.items() for real in pool.values()
         }
 
     # Each operation changes one entry. The removal of a service removes its destinations too.
@@ -211,19 +211,19 @@ class World:
 
     def check_invariants(self, config: Config) -> None:
         wanted = self.balancer.wanted()
-        assert list(wanted) == [one.key for one in config.virtual_servers]
-        shown = {one.name: one for one in self.balancer.snapshot(None).virtual_servers}
-        for one in config.virtual_servers:
-            pool = wanted[one.key][1]
-            servers = [server for server in shown[str(one.key)].real_servers if not server.sorry]
+        assert list(wanted) == [virtual.key for virtual in config.virtual_servers]
+        shown = {virtual.name: virtual for virtual in self.balancer.snapshot(None).virtual_servers}
+        for virtual in config.virtual_servers:
+            pool = wanted[virtual.key][1]
+            servers = [server for server in shown[str(virtual.key)].real_servers if not server.sorry]
             alive = {server.address for server in servers if server.alive}
             serving = {str(at) for at, destination in pool.items() if destination.weight}
-            if one.sorry_server and not shown[str(one.key)].quorum_up:
-                assert serving == {str(one.sorry_server.endpoint)}
+            if virtual.sorry_server and not shown[str(virtual.key)].quorum_up:
+                assert serving == {str(virtual.sorry_server.endpoint)}
             else:
                 assert serving == {
                     str(server.endpoint)
-                    for server in one.real_servers
+                    for server in virtual.real_servers
                     if str(server.endpoint) in alive and server.weight
                 }
             for server in servers:
@@ -317,7 +317,7 @@ def test_shared_checks_have_the_same_results_and_times_as_separate_ones(
     )
 
     def shown() -> list[CheckerSnapshot]:
-        return [one.real_servers[0].checkers[0] for one in world.balancer.snapshot(None).virtual_servers]
+        return [virtual.real_servers[0].checkers[0] for virtual in world.balancer.snapshot(None).virtual_servers]
 
     failures = [0] * len(timed)
     for dead in story:

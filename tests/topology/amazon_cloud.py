@@ -37,7 +37,7 @@ def _assign(self: Any) -> Any:
     for eni in self.ec2_backend.enis.values():
         taken = [address for address in eni.private_ip_addresses if address["PrivateIpAddress"] in wanted]
         if taken and eni.id != own:
-            if any(one["Primary"] for one in taken) or str(parameters.get("AllowReassignment")).lower() != "true":
+            if any(entry["Primary"] for entry in taken) or str(parameters.get("AllowReassignment")).lower() != "true":
                 self.ec2_backend.raise_error("InvalidParameterValue", f"{wanted} is already assigned")
             eni.private_ip_addresses[:] = [address for address in eni.private_ip_addresses if address not in taken]
     return _assign_by_moto(self)
@@ -99,7 +99,7 @@ class AwsCloud(Cloud):
         return [
             name
             for name, eni in self.interfaces.items()
-            if any(one["PrivateIpAddress"] == address for one in eni.private_ip_addresses)
+            if any(entry["PrivateIpAddress"] == address for entry in eni.private_ip_addresses)
         ]
 
     def take(self, address: str, name: str) -> None:

@@ -94,7 +94,7 @@ class HetznerCloud(Cloud):
 
     def holders(self) -> list[int | None]:
         """The server of each floating IP."""
-        return [one["server"] for one in self.floating_ips]
+        return [floating["server"] for floating in self.floating_ips]
 
     @property
     def api(self) -> App:

@@ -59,13 +59,13 @@ def check_schema(value: Any, about: dict[str, Any], where: str) -> None:
     python = {"object": dict, "array": list, "string": str, "integer": int, "number": (int, float), "boolean": bool}
     assert kind == "any" or isinstance(value, python[kind]), f"{where} is no {kind}: {value!r}"
     if kind == "array":
-        for one in value:
-            check_schema(one, about["items"], where)
+        for item in value:
+            check_schema(item, about["items"], where)
     elif kind == "object":
-        for key, one in value.items():
+        for key, item in value.items():
             known = about.get("properties", {}).get(key) or about.get("additionalProperties")
             assert known, f"{where} has no {key}"
-            check_schema(one, known, f"{where}.{key}")
+            check_schema(item, known, f"{where}.{key}")
 
 
 class GoogleCloud(Cloud):
@@ -120,7 +120,7 @@ class GoogleCloud(Cloud):
 
         def holder() -> str:
             self._settle()
-            routes = [one for one in self.routes.values() if one["destRange"] == destination]
+            routes = [entry for entry in self.routes.values() if entry["destRange"] == destination]
             best: str = min(routes, key=lambda one: one["priority"])["nextHopInstance"]
             return best.rpartition("/")[2]
 
@@ -128,7 +128,7 @@ class GoogleCloud(Cloud):
 
     def _aliases(self, name: str) -> list[str]:
         (interface,) = self.instances[name]["networkInterfaces"]
-        return [one["ipCidrRange"] for one in interface.get("aliasIpRanges", []) if interface["network"] == NETWORK]
+        return [alias["ipCidrRange"] for alias in interface.get("aliasIpRanges", []) if interface["network"] == NETWORK]
 
     def _add_route(self, route: dict[str, Any]) -> None:
         link = f"{BASE}/{PROJECT}/global/routes/{route['name']}"
@@ -198,7 +198,7 @@ class GoogleCloud(Cloud):
                 following = {"nextPageToken": str(page + 1)} if page + 1 < len(names) else {}
                 return {"items": {names[page]: zones[names[page]]}, **following}
             case "instances.testIamPermissions":
-                return {"permissions": [one for one in body["permissions"] if one in self.rights]}
+                return {"permissions": [permission for permission in body["permissions"] if permission in self.rights]}
             case "instances.getEffectiveFirewalls":
                 return {"firewalls": self.firewalls}
             case "instances.updateNetworkInterface":
@@ -225,7 +225,7 @@ class GoogleCloud(Cloud):
         raise AssertionError(f"{name} is not simulated")
 
     def _update(self, instance: str, name: str, body: dict[str, Any]) -> dict[str, Any] | Response:
-        (interface,) = (one for one in self.instances[instance]["networkInterfaces"] if one["name"] == name)
+        (interface,) = (nic for nic in self.instances[instance]["networkInterfaces"] if nic["name"] == name)
         if "fingerprint" not in body:
             return _error(400, "Invalid value for field 'resource.fingerprint': ''.")
         if body["fingerprint"] != interface["fingerprint"]:
@@ -237,7 +237,7 @@ class GoogleCloud(Cloud):
                 own = "10.7.0.0/24" if alias.get("subnetworkRangeName") == "vips" else "192.0.2.0/24"
                 if not ip_network(alias["ipCidrRange"]).subnet_of(ip_network(own)):  # type: ignore[arg-type]
                     raise ValueError(f"{alias['ipCidrRange']} is not in {own}")
-                others = [one for name in self.instances if name != instance for one in self._aliases(name)]
+                others = [alias for name in self.instances if name != instance for alias in self._aliases(name)]
                 if alias["ipCidrRange"] in {*others, *self.own_addresses}:
                     raise ValueError(f"IP '{alias['ipCidrRange']}' is already being used by another resource.")
             interface["aliasIpRanges"] = body["aliasIpRanges"]

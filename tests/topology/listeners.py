@@ -29,8 +29,8 @@ class Listeners:
 
     def tcp(self, host: Host, *ports: int, address: str = "::") -> list[socket.socket]:
         opened = [self._open(host, socket.SOCK_STREAM, address, port) for port in ports]
-        for one in opened:
-            one.listen(1024)
+        for sock in opened:
+            sock.listen(1024)
         return opened
 
     def udp(self, host: Host, port: int, address: str = "::") -> socket.socket:

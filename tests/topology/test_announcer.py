@@ -49,7 +49,7 @@ def test_addresses_expire_and_those_of_others_stay(host: Host) -> None:
     assert (renewal.added, renewal.foreign) == ((FOUR, SIX), ())
     ((refused, error),) = renewal.refused
     assert (refused, "add 192.0.2.11/32 to dummy0" in str(error)) == (LATER, True)
-    assert {int(lifetime(host, one).removesuffix("sec")) <= LIFETIME for one in (FOUR, SIX)} == {True}
+    assert {int(lifetime(host, address).removesuffix("sec")) <= LIFETIME for address in (FOUR, SIX)} == {True}
     assert addresses.renew([FOUR, SIX]).added == ()
     host.run("ip", "address", "change", "192.0.2.10/32", "dev", "lo")
     assert addresses.renew([FOUR, SIX]).foreign == (FOUR,)

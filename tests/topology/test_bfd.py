@@ -28,7 +28,7 @@ def test_a_master_without_its_session_gives_up_the_address(lab: Lab) -> None:
     lab.start("d2", OURS, bfd(lab.address("d1")), instance(priority=100))
     lab.start("d1", OURS, bfd(lab.address("d2")), instance(priority=150, more=track("S")))
     lab.until_master("d1")
-    worker = next(one["pid"] for one in lab.daemons["d2"].show()["daemon"]["workers"] if one["role"] == "bfd")
+    worker = next(worker["pid"] for worker in lab.daemons["d2"].show()["daemon"]["workers"] if worker["role"] == "bfd")
     os.kill(worker, signal.SIGSTOP)
     lab.until_master("d2")
     view = lab.daemons["d1"].instance("VI_1")
@@ -85,7 +85,7 @@ def test_killed_workers_cause_no_failover(lab: Lab) -> None:
     lab.start("d1", OURS, bfd(lab.address("d2")), instance(more=track("S")))
     lab.until_master("d1")
     before = lab.daemons["d1"].session("S")
-    worker = {one["role"]: one["pid"] for one in lab.daemons["d1"].show()["daemon"]["workers"]}
+    worker = {worker["role"]: worker["pid"] for worker in lab.daemons["d1"].show()["daemon"]["workers"]}
     os.kill(worker["bfd"], signal.SIGKILL)
     lab.until(lambda: "bfd worker was killed" in lab.daemons["d1"].log(), what="it is replaced")
     until_session(lab, "d1", "Up")
@@ -109,8 +109,8 @@ def test_a_reload_keeps_sessions_and_a_new_session_causes_no_failover(lab: Lab) 
     lab.reload("d1", bfd(lab.address("d2")), bfd("192.0.2.99", "T"), instance(more=track("S")))
     lab.until(lambda: lab.daemons["d1"].log().count("Reload complete") == 2, what="another session")
     after = lab.daemons["d1"].session("S")
-    for one in (before, after):
-        for transition in one["transitions"]:
+    for snapshot in (before, after):
+        for transition in snapshot["transitions"]:
             del transition["at_time"]  # made from `at` with the present clocks, so the microseconds can differ
     assert (after["since"], after["transitions"]) == (before["since"], before["transitions"])
     assert "FAULT" not in lab.daemons["d1"].log()

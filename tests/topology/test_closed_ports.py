@@ -21,7 +21,12 @@ def test_no_failover_while_the_backup_lacks_a_port(lab: Lab) -> None:
 
     def reported() -> list[str]:
         others = lab.daemons["d1"].show()["other_directors"] or ()
-        return [failure["name"] for other in others for one in other["instances"] for failure in one["failed_trackers"]]
+        return [
+            failure["name"]
+            for other in others
+            for counterpart in other["instances"]
+            for failure in counterpart["failed_trackers"]
+        ]
 
     with closing(Listeners()) as listeners:
         listeners.tcp(lab.hosts["d1"], 80, 443, address=VIP)

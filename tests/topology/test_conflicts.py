@@ -28,7 +28,7 @@ def test_machines_that_have_the_addresses_too(lab: Lab, device: str) -> None:
     daemon = lab.daemons["d1"]
 
     def found() -> dict[str, str]:
-        return {one["instance"]: one["text"] for one in daemon.show()["conflicts"]}
+        return {conflict["instance"]: conflict["text"] for conflict in daemon.show()["conflicts"]}
 
     lab.until(lambda: len(found()) == 3, within=60, what="three conflicts")
     mac = lab.mac("d2")

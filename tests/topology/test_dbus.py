@@ -82,7 +82,7 @@ def test_a_restart_is_no_stop(lab: Lab, bus: Bus) -> None:
     lab.until(lambda: bus.state(VI_1) == MASTER, what="the state is on the bus")
     bus.watch()
     assert pyvrrp("restart", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").returncode == 0
-    lab.until(lambda: any("VrrpStarted" in one for one in bus.signals()), what="the new program")
+    lab.until(lambda: any("VrrpStarted" in received for received in bus.signals()), what="the new program")
     lab.until(lambda: bus.state(VI_1) == MASTER, what="the state is on the bus again")
     bus.unwatch()
     state = "Instance/eth0/51/IPv4 VrrpStatusChange 2"

@@ -31,7 +31,7 @@ def asked(lab: Lab, name: str, *arguments: str) -> tuple[dict[str, str], list[tu
     whole = report(lab.hosts[name], *arguments)
     ports = [(vip["address"], port) for vip in whole["asked"] for port in vip["ports"]]
     results = {f"{address} {port['port']}/{port['protocol']}": port["result"] for address, port in ports}
-    return results, sorted((one["check"], one["severity"]) for one in of(whole["findings"], *ASKING))
+    return results, sorted((finding["check"], finding["severity"]) for finding in of(whole["findings"], *ASKING))
 
 
 def test_both_directors_ask(lab: Lab, listeners: Listeners, tmp_path: Path) -> None:
@@ -95,7 +95,7 @@ def test_answers_that_go_into_a_vpn(
     for route in routes:
         host.run(*ip, *route.split())
     if address not in routes[-1]:  # a backup cannot ask for the route from the VIP
-        assert [one["severity"] for one in found()] == ["problem"]
+        assert [finding["severity"] for finding in found()] == ["problem"]
     host.run_ip(f"addr add {vip} dev eth0{' nodad' * (':' in vip)}")
     (problem,) = found()
     assert "leave through vpn0" in problem["message"]

@@ -43,7 +43,11 @@ def test_rules_that_come_after_a_deny(lab: Lab, tmp_path: Path) -> None:
 
     with closing(Listeners()) as listeners:
         listeners.tcp(host, 80, 81, 82, 83, address=VIP)
-        (found,) = (one for one in of(doctor(host, path, "--listen", "0"), "firewall") if "port 80" in one["message"])
+        (found,) = (
+            finding
+            for finding in of(doctor(host, path, "--listen", "0"), "firewall")
+            if "port 80" in finding["message"]
+        )
         assert found["command"].count("prepend") == 3, "the others keep their place after rules that block a client"
         run(host, tmp_path, found["command"])
         assert [is_served(port) for port in (80, 81, 82, 83)] == [True] * 4
@@ -65,9 +69,9 @@ def test_outgoing_advertisements(lab: Lab, tmp_path: Path) -> None:
     ways = ((socket.AF_INET, "224.0.0.18"), (socket.AF_INET6, "fd00::2"))
     assert [can_send(*way) for way in ways] == [False, False]
     found = of(doctor(host, path, "--listen", "0"), "firewall")
-    assert [(one["severity"], "OUTPUT" in one["message"], one["command"][:13]) for one in found] == [
+    assert [(finding["severity"], "OUTPUT" in finding["message"], finding["command"][:13]) for finding in found] == [
         ("problem", True, "ufw allow out")
     ] * 2
-    run(host, tmp_path, "; ".join(one["command"] for one in found))
+    run(host, tmp_path, "; ".join(finding["command"] for finding in found))
     assert [can_send(*way) for way in ways] == [True, True]
     assert of(doctor(host, path, "--listen", "0"), "firewall") == []

@@ -51,7 +51,7 @@ def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:
     broken.touch()
     lab.until_master("d2")
     daemon = lab.daemons["d1"]
-    lab.until(lambda: [one["state"] for one in events(daemon, "VI_1")][-1:] == ["BACKUP"], what="the event")
+    lab.until(lambda: [event["state"] for event in events(daemon, "VI_1")][-1:] == ["BACKUP"], what="the event")
     states = [event for event in events(daemon, "VI_1") if event["kind"] == "state"]
     assert [event["text"] for event in states] == ["INIT to BACKUP", "BACKUP to MASTER", "MASTER to BACKUP"]
     because = states[-1]["causes"]
@@ -64,7 +64,7 @@ def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:
     assert because[-1].startswith("exit status 3 after")
 
     def last_quorum() -> dict[str, Any]:
-        return [{}, *(one for one in events(daemon, VIP) if one["kind"] == "quorum")][-1]
+        return [{}, *(event for event in events(daemon, VIP) if event["kind"] == "quorum")][-1]
 
     lab.until(lambda: last_quorum().get("state") == "DOWN", what="the first check fails")
     quorum = last_quorum()
@@ -102,10 +102,10 @@ def test_changes_by_a_reload_stand_between_its_beginning_and_its_end(lab: Lab) -
     lab.reload("d1", instance(priority=120))
     lab.until(lambda: "reload complete" in [event["text"] for event in events(daemon)], what="events")
     found = events(daemon)
-    assert [one["at"] for one in found] == sorted(one["at"] for one in found)
-    texts = [one["text"] for one in found]
+    assert [event["at"] for event in found] == sorted(event["at"] for event in found)
+    texts = [event["text"] for event in found]
     begin, end = texts.index("reload begins"), texts.index("reload complete")
-    (change,) = (place for place, one in enumerate(found) if one["kind"] == "priority")
+    (change,) = (place for place, event in enumerate(found) if event["kind"] == "priority")
     assert begin < change < end
     assert "reload begins" in found[change]["causes"]
 
@@ -124,7 +124,7 @@ def test_the_daemon_works_with_a_full_disk(lab: Lab, tmp_path: Path, monkeypatch
         lab.until(lambda: problem in daemon.log(), what="the log line")
         (disk / "other").unlink()
         daemon.reload()
-        lab.until(lambda: any(one["kind"] == "reload" for one in events(daemon)), what="events")
+        lab.until(lambda: any(event["kind"] == "reload" for event in events(daemon)), what="events")
         assert [event["state"] for event in events(daemon, "VI_1")] == ["BACKUP", "MASTER"]
         assert daemon.log().count(problem) == 1
     finally:

@@ -68,10 +68,10 @@ def give(cloud: Local, name: str, *addresses: Address) -> dict[str, Any]:
 async def move(*addresses: Address) -> list[Any]:
     """Move them to d1 at the same moment. Returns the errors."""
     here = google.Google()
-    done = await asyncio.gather(*(here.move(one, "d1") for one in addresses), return_exceptions=True)
+    done = await asyncio.gather(*(here.move(address, "d1") for address in addresses), return_exceptions=True)
     for address, error in zip(addresses, done, strict=True):
         assert await here.is_here(address, "d1") is (error is None)
-    return [one for one in done if one is not None]
+    return [future for future in done if future is not None]
 
 
 async def test_aliases_move_together_and_others_stay(cloud: Local) -> None:
@@ -81,7 +81,7 @@ async def test_aliases_move_together_and_others_stay(cloud: Local) -> None:
     elsewhere["network"] = f"{BASE}/demo/global/networks/another"
     assert await move(VIP, SECOND) == []
     assert before["aliasIpRanges"] == [{"ipCidrRange": f"{other}/32"}]
-    assert [one["ipCidrRange"] for one in here["aliasIpRanges"]] == ["192.0.2.55/32", f"{VIP}/32", f"{SECOND}/32"]
+    assert [alias["ipCidrRange"] for alias in here["aliasIpRanges"]] == ["192.0.2.55/32", f"{VIP}/32", f"{SECOND}/32"]
     assert (before["fingerprint"], here["fingerprint"]) == ("1", "1"), "one change of each interface"
     assert elsewhere["fingerprint"] == "0", "another network may use the same addresses"
     assert cloud.wrong == []
@@ -117,7 +117,7 @@ async def test_there_is_always_a_route(cloud: Local) -> None:
     assert list(cloud.routes.values()) == [route]
     route |= {"priority": 0, "nextHopInstance": cloud.instances["d2"]["selfLink"]}
     assert await move(ROUTED) == []
-    assert [one["priority"] for one in cloud.routes.values()] == [1000]
+    assert [route["priority"] for route in cloud.routes.values()] == [1000]
 
 
 @pytest.mark.parametrize(

@@ -62,5 +62,5 @@ def test_other_processes_cannot_send_to_the_group(host: Host) -> None:
     user.sendto(b"after", (GROUP, PORT))
     assert arrived(b"4") == [b"after", b"4"]
     assert "ingress" not in host.run("tc", "qdisc", "show", "dev", "lo")
-    for one in (receiver, user, ours):
-        one.close()
+    for sock in (receiver, user, ours):
+        sock.close()

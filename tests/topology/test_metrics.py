@@ -80,7 +80,7 @@ def check_prometheus(lab: Lab, host: Host) -> None:
     def result(query: str) -> list[str]:
         try:
             text = request(host, f"/api/v1/query?query={query}", SERVER)[1]
-            return [one["value"][1] for one in json.loads(text)["data"]["result"]]
+            return [sample["value"][1] for sample in json.loads(text)["data"]["result"]]
         except (OSError, ValueError):  # it is not ready yet
             return []
 

@@ -48,7 +48,7 @@ def test_each_of_three_directors_knows_the_others(lab: Lab) -> None:
         return json.loads(said[-1])["owners"] if said else []
 
     lab.until(lambda: owners() == [lab.address("d3")], within=40, what="d2 knows the events of d3")
-    lab.reload("d2", *(one.replace("192.0.2.102/24", "192.0.2.102/24\n 192.0.2.109") for one in configurations["d2"]))
+    lab.reload("d2", *(conf.replace("192.0.2.102/24", "192.0.2.102/24\n 192.0.2.109") for conf in configurations["d2"]))
     lab.until(lambda: owners("192.0.2.109") == ["this machine"], what="it knows the new address")
     assert pyvrrp("events", "192.0.2.109", "--socket", socket).stdout
 
@@ -63,7 +63,7 @@ def test_a_new_director_with_a_fault_finds_the_master(lab: Lab) -> None:
     lab.until(lambda: text in first_lines(lab, "d1"), within=40, what=f"d1 says: {text}")
 
     def known() -> list[tuple[str, bool]]:
-        return [(one["address"], one["is_there"]) for one in lab.daemons["d2"].show()["other_directors"] or ()]
+        return [(other["address"], other["is_there"]) for other in lab.daemons["d2"].show()["other_directors"] or ()]
 
     lab.until(lambda: known() == [(lab.address("d1"), True)], within=40, what="d2 knows d1")
 

@@ -90,7 +90,7 @@ def routes(host: Host) -> list[RouteSnapshot | None]:
     )
     lvs = with_routes(status).lvs
     assert lvs is not None
-    return [one.route for one in lvs.announcements]
+    return [announcement.route for announcement in lvs.announcements]
 
 
 def expected(daemon: str, first: tuple[str, ...], last: tuple[str, ...]) -> list[RouteSnapshot]:

@@ -123,7 +123,7 @@ def test_a_new_server_is_checked_before_it_gets_connections(lab: Lab, run: Run) 
 
     def alive(server: str) -> bool:
         (service,) = lab.daemons["d1"].part("lvs")["virtual_servers"]
-        return next(bool(one["alive"]) for one in service["real_servers"] if one["address"] == server)
+        return next(bool(real["alive"]) for real in service["real_servers"] if real["address"] == server)
 
     with inside(lab.hosts["d1"].namespace):
         listener = socket.create_server(("127.0.0.2", 8080))

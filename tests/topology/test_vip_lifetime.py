@@ -23,12 +23,12 @@ STATIC = "static_ipaddress {\n 192.0.2.200/24 dev eth0\n 2001:db8:2::200/64 dev 
 
 def addresses(host: Host) -> dict[str, dict[str, Any]]:
     (link,) = json.loads(host.run("ip", "-j", "addr", "show", "dev", "eth0"))
-    return {one["local"]: one for one in link["addr_info"] if one["scope"] == "global"}
+    return {entry["local"]: entry for entry in link["addr_info"] if entry["scope"] == "global"}
 
 
 def lifetimes(host: Host) -> dict[str, int]:
     """The seconds that each address has left. Permanent ones are missing."""
-    return {name: one["valid_life_time"] for name, one in addresses(host).items() if one.get("dynamic")}
+    return {name: entry["valid_life_time"] for name, entry in addresses(host).items() if entry.get("dynamic")}
 
 
 def test_a_killed_director_loses_its_virtual_addresses(lab: Lab) -> None:
@@ -42,7 +42,7 @@ def test_a_killed_director_loses_its_virtual_addresses(lab: Lab) -> None:
     lab.until(lambda: lifetimes(host).keys() == ALL, what="only our virtual addresses have a lifetime")
     lab.kill("d1")
     lab.until(lambda: not lifetimes(host), what="the kernel removes them")
-    assert all(host.holds(one) for one in ("192.0.2.101", "192.0.2.200", "2001:db8:2::200"))
+    assert all(host.holds(address) for address in ("192.0.2.101", "192.0.2.200", "2001:db8:2::200"))
 
 
 def test_a_reload_or_restart_adds_changes_and_removes_the_lifetime(lab: Lab) -> None:
@@ -55,7 +55,10 @@ def test_a_reload_or_restart_adds_changes_and_removes_the_lifetime(lab: Lab) -> 
 
     def reload(seconds: int) -> None:
         lab.reload("d1", instance(more=f"{VIPS6} vip_lifetime {seconds}"))
-        lab.until(lambda: {one for one, left in lifetimes(host).items() if 0 <= seconds - left < 99} == ALL, what="set")
+        lab.until(
+            lambda: {address for address, left in lifetimes(host).items() if 0 <= seconds - left < 99} == ALL,
+            what="set",
+        )
 
     reload(5000)
     reload(100)

@@ -19,8 +19,8 @@ def test_the_next_deadline_is_the_earliest_one() -> None:
     random = Random(1)
     known = [Timed(random.randrange(1000)) for _ in range(20)]
     deadlines: Deadlines[Timed] = Deadlines()
-    for one in known:
-        deadlines.update(one)
+    for entry in known:
+        deadlines.update(entry)
     for _ in range(2000):
         one = random.choice(known)
         match random.randrange(5):

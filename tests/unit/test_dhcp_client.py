@@ -226,8 +226,8 @@ def has_identifier(packet: Packet) -> bool:
 def test_without_an_answer_the_client_asks_otherwise() -> None:
     provider = Provider()
     asked = [provider.wait() for _ in range(4)]
-    assert [is_to_all(one) for one in asked] == [False, True, True, True]
-    assert [has_identifier(one) for one in asked] == [True, True, False, True]
+    assert [is_to_all(request) for request in asked] == [False, True, True, True]
+    assert [has_identifier(request) for request in asked] == [True, True, False, True]
 
 
 def test_for_the_next_director_the_customer_is_the_same() -> None:
@@ -334,15 +334,15 @@ def test_the_request_for_an_offer_keeps_the_identifier() -> None:
     provider = Provider()
     provider.answer(provider.wait(), Kind.OFFER)
     asked = [provider.wait() for _ in range(3)]
-    assert [(kind(one), has_identifier(one)) for one in asked] == [(Kind.REQUEST, True)] * 3
+    assert [(kind(request), has_identifier(request)) for request in asked] == [(Kind.REQUEST, True)] * 3
 
 
 @pytest.mark.parametrize("unnamed", [Kind.OFFER, Kind.ACK, Kind.NAK])
 def test_a_server_that_does_not_always_name_itself(unnamed: Kind) -> None:
     provider = Provider()
-    for one in (Kind.OFFER, Kind.NAK if unnamed is Kind.NAK else Kind.ACK):
-        message = answer(one, int.from_bytes(provider.wait().message[4:8], "big"))
-        if one is unnamed:
+    for answer_kind in (Kind.OFFER, Kind.NAK if unnamed is Kind.NAK else Kind.ACK):
+        message = answer(answer_kind, int.from_bytes(provider.wait().message[4:8], "big"))
+        if answer_kind is unnamed:
             message = message.replace(b"\x36\x04" + SERVER.packed, b"")
         provider.client.receive(provider.now, message)
     refused = f"the provider offers {ADDRESS}, but then refuses it"

@@ -22,8 +22,8 @@ WAYS = {
 def test_each_trigger_in_each_state(state, kind) -> None:
     link, a, _ = pair()
     a.start()
-    for one in WAYS[state]:
-        a.receive(packet(a, one))
+    for step in WAYS[state]:
+        a.receive(packet(a, step))
     assert a.view().state == STATE_NAMES[state]
     since = len(a.actions)
     if kind is Trigger.STOPPED:

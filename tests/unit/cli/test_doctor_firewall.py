@@ -207,7 +207,7 @@ def test_nft_accepts_each_rule_that_is_printed(conf: str) -> None:
         assert chain is not None, opening.what
         commands.append(accept(chain, opening.packet))
     opened = run(*commands)
-    assert [one.what for one in needed if opened.dropped_by(one.direction, one.packet)] == []
+    assert [need.what for need in needed if opened.dropped_by(need.direction, need.packet)] == []
 
 
 def test_firewalld() -> None:
@@ -343,7 +343,7 @@ def test_finished_connections_stay_if_the_firewall_drops_invalid_packets(kind: s
     firewall = Firewall(tuple(read_iptables(f"*filter\n:INPUT ACCEPT [0:0]\n{rules}\nCOMMIT\n", "ip")))
     group = f"virtual_server_group shop {{\n192.0.2.10-11 80\n}}\n{pool(kind)}".replace("192.0.2.10 80", "group shop")
     found = list(judge(Case("k.conf", load(source(group)), Host(firewall=firewall))))
-    assert ["--dport 80 -j ACCEPT && iptables -I INPUT" in one.command for one in found] == [True] * named
+    assert ["--dport 80 -j ACCEPT && iptables -I INPUT" in finding.command for finding in found] == [True] * named
 
 
 def real_rules(*commands: str) -> Firewall:

@@ -85,7 +85,7 @@ def port(**changes: Any) -> dict[str, dict[str, Device]]:
     ],
 )
 def test_what_is_missing_or_disturbs(changes: dict[str, Any], messages: list[str]) -> None:
-    assert [one.message for one in found(**changes)] == messages
+    assert [finding.message for finding in found(**changes)] == messages
 
 
 def test_a_hypervisor_must_allow_the_mac_address() -> None:
@@ -118,5 +118,5 @@ def test_network_manager_gives_up_the_interface() -> None:
     ],
 )
 def test_the_firewall_must_forward(forwards: tuple[tuple[str, str], ...], command: str | None) -> None:
-    found_commands = [one.command for one in found(firewall=firewall(forwards=forwards))]
+    found_commands = [finding.command for finding in found(firewall=firewall(forwards=forwards))]
     assert found_commands == ([command] if command else [])

@@ -177,7 +177,7 @@ def test_an_internet_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
         assert options is not None
         assert options.keep_connections
         assert options.dhcp_address == DhcpAddress("eth1", "52:54:00:12:34:56")
-        assert [one.name for one in written(path).track_interface] == ["eth1"]
+        assert [tracked.name for tracked in written(path).track_interface] == ["eth1"]
     for wrong, reason in (("eth7", "no Ethernet interface eth7"), ("eth0", "")):
         refused = init(tmp_path / "c.conf", *VIP, "--uplink", wrong)
         assert refused.exit_code == 2

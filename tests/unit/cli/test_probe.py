@@ -55,7 +55,7 @@ def test_results_with_times_and_reasons(tmp_path: Path, ports: tuple[int, int]) 
     assert lines[3].split()[:3] == [f"127.0.0.2:{well}", "MISC_CHECK", "/bin/sh"]
     assert [" ".join(line.split()[-5:]) for line in lines[1:]][1].endswith("ms connection refused")
     found = json.loads(probe(tmp_path, text, "--json").stdout)
-    assert [one["result"] for one in found] == ["passed", "failed", "passed", "not made"]
+    assert [probe["result"] for probe in found] == ["passed", "failed", "passed", "not made"]
     assert found[0]["milliseconds"] < 60_000
     assert found[2]["reason"] == "status 7: weight 5"
     assert "cannot bind to 192.0.2.1" in found[3]["reason"]

@@ -243,7 +243,9 @@ def test_a_change_after_which_there_are_two_masters(old: str, new: str, effect: 
 
 def test_a_change_between_multicast_groups() -> None:
     text = INSTANCE.replace(PEERS, "")
-    before, after = (load(source(text.replace("advert_int 1", one))).config for one in ("", "mcast_dst_ip 224.0.0.19"))
+    before, after = (
+        load(source(text.replace("advert_int 1", more))).config for more in ("", "mcast_dst_ip 224.0.0.19")
+    )
     (change,) = with_effects(compare(before, after)[0], WORST)
     assert change.effect == EQUAL.format("mcast_dst_ip")
 

@@ -88,9 +88,9 @@ def test_json_has_times_of_day_beside_instants(sockets: Path, capsys: pytest.Cap
     assert list(instance)[list(instance).index("since") + 1] == "since_time"
     age = datetime.fromisoformat(shown["taken_time"]) - datetime.fromisoformat(instance["since_time"])
     assert age == timedelta(microseconds=shown["taken"] - instance["since"])
-    without = [one for one in shown["vrrp"]["instances"] if one["last_advert"] is None]
+    without = [instance for instance in shown["vrrp"]["instances"] if instance["last_advert"] is None]
     assert without
-    assert all(one["last_advert_time"] is None for one in without)
+    assert all(shown["last_advert_time"] is None for shown in without)
     assert "advert_int_time" not in instance
 
 
@@ -271,7 +271,7 @@ def test_closed_pipe(sockets: Path) -> None:
 
 def state(*states: str) -> Status:
     assert EXAMPLE_STATUS.vrrp is not None
-    instances = tuple(replace(MASTER, name=f"VI_{i}", state=one) for i, one in enumerate(states))
+    instances = tuple(replace(MASTER, name=f"VI_{i}", state=state) for i, state in enumerate(states))
     return replace(EXAMPLE_STATUS, vrrp=replace(EXAMPLE_STATUS.vrrp, instances=instances))
 
 

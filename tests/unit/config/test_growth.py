@@ -54,7 +54,7 @@ KINDS: dict[str, Callable[[int], str]] = {
     "interface_up_down_delays": lambda n: (
         many(instance)(n) + f"interface_up_down_delays {{\n{many(lambda one: f'eth{one} 200')(n)}}}\n"
     ),
-    "garp_group": lambda n: f"garp_group {{\ninterface {' '.join(f'eth{one}' for one in range(n))}\n}}\n",
+    "garp_group": lambda n: f"garp_group {{\ninterface {' '.join(f'eth{index}' for index in range(n))}\n}}\n",
     "static_ipaddress": lambda n: f"static_ipaddress {{\n{many(lambda one: f'{address(one)}/32 dev eth0')(n)}}}\n",
     "virtual servers": many(lambda n: SERVICE % (address(n), "real_server 10.9.0.1 80 {\n}\n")),
     "blocks of one virtual server": many(lambda n: SERVICE % ("10.9.0.1", f"real_server {address(n)} 80 {{\n}}\n")),

@@ -71,4 +71,4 @@ def test_where_keepalived_refuses_a_prefix_length_the_help_shows_the_address(bod
 def test_the_help_for_a_mail_server_that_cannot_be_looked_up() -> None:
     uses = [HostUse(name, Span("k.conf", 1)) for name in ("192.0.2.9:25", "192.0.2.9/24", "mail")]
     found = unknown_hosts(uses, lambda name: "unknown")
-    assert [one.suggestion for one in found] == ["write `smtp_server 192.0.2.9 25`", "write `192.0.2.9`", None]
+    assert [problem.suggestion for problem in found] == ["write `smtp_server 192.0.2.9 25`", "write `192.0.2.9`", None]

@@ -252,11 +252,11 @@ MODELS: Mapping[str, tuple[type, ...]] = {
 }
 """Whose fields are named as the keywords of a block, and have their defaults."""
 DEFAULTS = {
-    (block, one.name): one.default
+    (block, field.name): field.default
     for block, models in MODELS.items()
     for model in models
-    for one in fields(model)
-    if (block, one.name) in ROWS and isinstance(one.default, int) and not isinstance(one.default, Enum)
+    for field in fields(model)
+    if (block, field.name) in ROWS and isinstance(field.default, int) and not isinstance(field.default, Enum)
 }
 UNITS = {"": 1, " s": SECOND, " ms": SECOND // 1000, " µs": 1}
 

@@ -18,7 +18,7 @@ def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.Monkey
         log.reset_mock()
         clock.monotonic.return_value = now
         conflicts._note(found, masters)
-        assert {one.text for one in conflicts.reports.get("conflicts", ())} == set(found.values())  # type: ignore[attr-defined]
+        assert {conflict.text for conflict in conflicts.reports.get("conflicts", ())} == set(found.values())  # type: ignore[attr-defined]
         return [call.args[1] for call in log.call_args_list]
 
     other = {"V": "another machine"}

@@ -32,7 +32,7 @@ async def test_each_state_has_its_own_result(tmp_path: Path) -> None:
     async def failed_after(state: str) -> list[str]:
         notifier.state_changed("INSTANCE", "V", state)
         await notifier._notifications.finish(60)
-        return [f"{one.subject} {one.title} {one.result}" for one in notifier.failed_scripts]
+        return [f"{failure.subject} {failure.title} {failure.result}" for failure in notifier.failed_scripts]
 
     for state in ("MASTER", "BACKUP", "MASTER"):
         assert await failed_after(state) == ["V notify for MASTER ended with status 5"]

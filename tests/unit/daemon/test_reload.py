@@ -104,7 +104,7 @@ def test_all_kinds_of_changes() -> None:
 def test_the_same_file_changes_nothing() -> None:
     changes, kept = compare(loaded(OLD).config, loaded(OLD).config)
     assert changes == ()
-    assert {one.what: one.number for one in kept} == {
+    assert {change.what: change.number for change in kept} == {
         "address": 4,
         "route": 1,
         "vrrp_instance": 3,

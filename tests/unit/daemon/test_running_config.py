@@ -147,7 +147,7 @@ def test_failover_holds_for_an_instance_in_any_sync_group():
         groups = (SyncGroup(name="G", members=members),) if members else ()
         config = Config(vrrp_instances=(instance("a"), instance("b"), instance("c")), vrrp_sync_groups=groups)
         made = with_overrides(config, {"failover": {"a": "on"}}, lambda *line: None)
-        return [one.name for one in made.vrrp_instances if one.failover is not Failover.OFF]
+        return [instance.name for instance in made.vrrp_instances if instance.failover is not Failover.OFF]
 
     assert held() == ["a"]
     assert held("a", "b") == ["a", "b"]

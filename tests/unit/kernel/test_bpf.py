@@ -51,7 +51,7 @@ def test_other_virtual_routers_pass_with_an_address_of_ours() -> None:
     near, far = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
     with near, far:
         attach(far, vrrp_filter(4, range(1, 8), addresses=ours))
-        sent = [with_address(*one) for one in ((9, "192.0.2.1"), (9, "192.0.4.88"), (7, "10.0.0.1"))]
+        sent = [with_address(*sender) for sender in ((9, "192.0.2.1"), (9, "192.0.4.88"), (7, "10.0.0.1"))]
         for data in (packet(9), with_address(9, "10.0.0.1"), with_address(9, "192.0.4.89"), *sent):
             near.send(data)
         assert [far.recv(100) for _ in sent] == sent

@@ -20,7 +20,7 @@ def changed(driver: Driver, **devices: tuple[object, ...]) -> None:
 
 
 def driver(forwarding: Forwarding = Forwarding.DR, device: str | None = "eth0") -> Driver:
-    servers = [real_server(one, forwarding=forwarding, weight=3) for one in (RS1, RS2)]
+    servers = [real_server(real, forwarding=forwarding, weight=3) for real in (RS1, RS2)]
     return Driver(config(virtual_server(*servers, vrrp_dev=device)), table={})
 
 
@@ -43,7 +43,7 @@ def test_a_backup_that_is_a_real_server_takes_what_the_master_sends() -> None:
 def test_a_reload_changes_nothing_about_it() -> None:
     machine = driver()
     changed(machine, eth0=(RS1.address,))
-    servers = [real_server(one, forwarding=Forwarding.DR, weight=5) for one in (RS1, RS2)]
+    servers = [real_server(real, forwarding=Forwarding.DR, weight=5) for real in (RS1, RS2)]
     machine.reload(config(virtual_server(*servers, vrrp_dev="eth0")))
     assert machine.weights == {"10.0.0.1:80": 1}
     machine.reload(config(virtual_server(*servers)))

@@ -86,14 +86,14 @@ def test_only_in_some_virtual_servers(limits: list[str], expected: list[bool]) -
 )
 def test_it_stays_drained_when_its_virtual_server_changes(key: ServiceKey, server: str, limits: list[str]) -> None:
     port = endpoint(server).port
-    moved = tuple(replace(one, endpoint=replace(one.endpoint, port=port)) for one in SERVERS)
+    moved = tuple(replace(real, endpoint=replace(real.endpoint, port=port)) for real in SERVERS)
     other = virtual_server(real_server(endpoint("10.0.0.1:25")), key=replace(VIP, endpoint=endpoint("192.0.2.10:25")))
     old, new = config(virtual_server(*SERVERS)), config(virtual_server(*moved, key=key), other)
     value = renamed_drains({"10.0.0.1:80": limits}, old, new)
     found = apply_drain(new, value)
-    assert [[one.drained for one in each.real_servers] for each in found.virtual_servers] == [[True, False], [False]]
+    assert [[real.drained for real in each.real_servers] for each in found.virtual_servers] == [[True, False], [False]]
     back = apply_drain(old, renamed_drains(value, new, old))
-    assert [one.drained for one in back.virtual_servers[0].real_servers] == [True, False]
+    assert [real.drained for real in back.virtual_servers[0].real_servers] == [True, False]
 
 
 @pytest.mark.parametrize(

@@ -33,7 +33,7 @@ pytestmark = pytest.mark.slow
 
 
 def places(number: int, net: int = 10) -> list[Endpoint]:
-    return [endpoint(f"{net}.0.{one // 250}.{one % 250 + 1}:80") for one in range(number)]
+    return [endpoint(f"{net}.0.{index // 250}.{index % 250 + 1}:80") for index in range(number)]
 
 
 def servers(number: int, **options: object) -> tuple[RealServer, ...]:
@@ -84,8 +84,8 @@ def life(before: Config) -> Life:
     heavy = replace(
         before,
         virtual_servers=tuple(
-            replace(one, real_servers=RealServers(replace(server, weight=2) for server in one.real_servers))
-            for one in before.virtual_servers
+            replace(service, real_servers=RealServers(replace(server, weight=2) for server in service.real_servers))
+            for service in before.virtual_servers
         ),
     )
 
@@ -94,10 +94,10 @@ def life(before: Config) -> Life:
         end = driver.at + seconds * SECOND
         while (due := balancer.deadline()) is not None and due < end:
             driver.at = max(driver.at, due)
-            started = [one for one in driver.handle(TimePassed(driver.at)) if isinstance(one, StartCheck)]
-            for one in started:
-                assert target_of(one)
-                driver.handle(CheckFinished(driver.at, one.id, error))
+            started = [action for action in driver.handle(TimePassed(driver.at)) if isinstance(action, StartCheck)]
+            for check in started:
+                assert target_of(check)
+                driver.handle(CheckFinished(driver.at, check.id, error))
         driver.at = end
 
     def refuse() -> None:
@@ -109,7 +109,7 @@ def life(before: Config) -> Life:
         driver.handle(IpvsRefused(driver.at, refusals))
         driver.handle(TableRead(driver.at, {}))
 
-    own = tuple(one.key.endpoint.address for one in before.virtual_servers if one.key.endpoint is not None)
+    own = tuple(service.key.endpoint.address for service in before.virtual_servers if service.key.endpoint is not None)
     yield "start", lambda: driver.reload(before)
     if before.virtual_servers[0].ha_suspend:
         yield "addresses arrive", lambda: driver.handle(AddressesChanged(driver.at, own, {"lo": own}))

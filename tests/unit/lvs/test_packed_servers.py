@@ -34,8 +34,10 @@ def checked(place: Endpoint, port: int | None) -> Endpoint:
 def pool(places: tuple[Endpoint, ...], port: int | None = None, weight: int = 1, delay: int = 6) -> Config:
     """`port`: that of the checks, if they have one of their own."""
     servers = (
-        RealServer(endpoint=one, weight=weight, checkers=(tcp_check(checked(one, port), delay_loop=delay * SECOND),))
-        for one in places
+        RealServer(
+            endpoint=place, weight=weight, checkers=(tcp_check(checked(place, port), delay_loop=delay * SECOND),)
+        )
+        for place in places
     )
     return config(virtual_server(*servers))
 

@@ -56,7 +56,7 @@ def audited(driver: Driver) -> tuple[ServiceKey, ...]:
 def changed(driver: Driver, *, without: tuple[Endpoint, ...] = (), **settings: Any) -> Table:
     """The wanted table, changed by somebody else."""
     service, pool = driver.balancer.wanted()[VIP]
-    return {VIP: (replace(service, **settings), {at: one for at, one in pool.items() if at not in without})}
+    return {VIP: (replace(service, **settings), {at: real for at, real in pool.items() if at not in without})}
 
 
 def test_the_audit_corrects_changes_by_other_programs() -> None:

@@ -52,7 +52,7 @@ def case_of(status: Status, script: str = "/bin/check", **facts: Any) -> Case:
 
 
 def severities(status: Status, script: str = "/bin/check") -> list[Severity]:
-    return [one.severity for one in shown(case_of(status, script))]
+    return [finding.severity for finding in shown(case_of(status, script))]
 
 
 @pytest.mark.parametrize(
@@ -154,7 +154,7 @@ def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
     script = "/bin/curl -f localhost:8008/primary"
     assert (severities(status), severities(status, script)) == ([Severity.WARNING], [Severity.NOTICE])
     heard = (Heard(), Heard(has_listened=True, senders={"web": {Mock(): Mock()}}), Heard(has_listened=True))
-    assert [len(list(missing_primaries(case_of(status, script, heard=one)))) for one in heard] == [0, 0, 1]
+    assert [len(list(missing_primaries(case_of(status, script, heard=priority)))) for priority in heard] == [0, 0, 1]
 
 
 @pytest.mark.parametrize(
@@ -192,7 +192,7 @@ def test_a_report_overrules_old_advertisements() -> None:
 def test_only_weights_explain_a_lower_priority(highest: int, last: int, names: str) -> None:
     own = replace(MASTER, trackers=(replace(GOOD, name="a"), replace(GOOD, name="b", weight=20)))
     found = infer_failures(replace(FELL, highest=highest, last=last), own, NOW)
-    assert "".join(one.name for one in (found.trackers if found else ())) == names
+    assert "".join(tracker.name for tracker in (found.trackers if found else ())) == names
 
 
 def test_a_member_of_a_sync_group_that_hears_no_master() -> None:
@@ -210,7 +210,7 @@ def test_nat_without_forwarding() -> None:
     text, style = first(replace(of(MASTER), lvs=lvs))
     assert text.startswith("Clients get no answer from real servers behind NAT: net.ipv4.ip_forward is 0.")
     assert style is Style.BAD
-    backup = [one.text for one in summarize(replace(of(BACKUP), lvs=lvs))]
+    backup = [sentence.text for sentence in summarize(replace(of(BACKUP), lvs=lvs))]
     assert backup[0].startswith("After a takeover, clients would get no answer")
     assert backup[1] == "192.0.2.1 has 192.0.2.10."
 

@@ -44,11 +44,11 @@ def test_the_first_lines_of_a_master_have_it() -> None:
     good = Sentence("The Internet connection has 203.0.113.57 from 203.0.113.1.", Style.GOOD)
     assert good in summarize(replace(WORST, internet=MASTER))
     bad = Sentence("The Internet connection has no address yet.", Style.BAD)
-    assert bad[:2] in [one[:2] for one in summarize(replace(WORST, internet=replace(MASTER, address=None)))]
+    assert bad[:2] in [sentence[:2] for sentence in summarize(replace(WORST, internet=replace(MASTER, address=None)))]
     assert "Internet" not in str(summarize(replace(WORST, internet=replace(MASTER, is_here=False))))
 
 
 def test_the_first_lines_of_a_backup_say_that_it_is_not_ready() -> None:
     backup = replace(MASTER, is_here=False, address=None, problem="the worker does not work")
     text = "This backup is not ready for the Internet connection: the worker does not work."
-    assert (text, Style.WARN) in [one[:2] for one in summarize(replace(WORST, internet=backup))]
+    assert (text, Style.WARN) in [sentence[:2] for sentence in summarize(replace(WORST, internet=backup))]

@@ -79,10 +79,10 @@ def test_a_long_table_keeps_rows_with_a_problem_and_the_row_above_their_parts() 
     for number in range(5):
         pools += [row(f"pool {number}", Style.WARN), *[row(f"  server {number}", Style.BAD, notes=1)] * 2]
     long = Table([Column("NAME"), Column("STATE")], [*well, *pools])
-    names = [one.cells[0].text for one in long.short("lvs").rows]
+    names = [row.cells[0].text for row in long.short("lvs").rows]
     assert names == ["pool 0", *["  server 0"] * 2, "pool 1", *["  server 1"] * 2]
     assert long.short("lvs").rest == "209 more rows; all of them: pyvrrp show lvs"
     huge = Table(long.columns, [*well, row("huge", Style.BAD, notes=50)])
-    assert [one.cells[0].text for one in huge.short("lvs").rows] == ["huge"]
+    assert [row.cells[0].text for row in huge.short("lvs").rows] == ["huge"]
     few = Table(long.columns, pools)
     assert few.short("lvs") is few

@@ -38,13 +38,16 @@ SERVICE6 = [
     [
         ("192.0.2.11", ["192.0.2.11/32"]),
         ("2001:db8::10/128", ["2001:db8::10/128"]),
-        ("10.71.12.76", [one.address for one in ANNOUNCING.lvs.announcements] if ANNOUNCING.lvs else []),
+        (
+            "10.71.12.76",
+            [announcement.address for announcement in ANNOUNCING.lvs.announcements] if ANNOUNCING.lvs else [],
+        ),
     ],
 )
 def test_announced_addresses(name: str, left: list[str]) -> None:
     _, narrowed = select_part(ANNOUNCING, name)
     assert narrowed.lvs is not None
-    assert [one.address for one in narrowed.lvs.announcements] == left
+    assert [announcement.address for announcement in narrowed.lvs.announcements] == left
     assert set(left) <= set(names(ANNOUNCING))
 
 

@@ -84,7 +84,7 @@ def test_a_master_that_is_connected_but_not_heard() -> None:
     status = of(ALONE, other_directors=(replace(OTHER, instances=(replace(READY, state="MASTER"),)),))
     text = "Two masters: this machine and 10.9.0.3 both have 192.0.2.10 (split brain)"
     text += ", because they do not hear each other on bond1."
-    assert [one[:2] for one in summarize(status)] == [(text, Style.BAD)]
+    assert [sentence[:2] for sentence in summarize(status)] == [(text, Style.BAD)]
     (line,) = re.findall("pyvrrp_vrrp_two_masters{.*", metrics_text(status, openmetrics=False).decode())
     assert line.endswith('other_master="10.9.0.3",reason="they do not hear each other"} 1')
     page = status_page(status, (), 2).decode()
@@ -159,7 +159,7 @@ def test_an_instance_says_why_it_would_not_take_over(changes: dict[str, object],
 def test_one_of_two_backups_would_take_over(priority, address, who) -> None:
     """With equal priorities, the higher address wins."""
     heard = {"master_address": "10.9.0.1", "last_advert": NOW, "source_address": "10.9.0.9"}
-    absent = tuple(replace(one, present=False) for one in ALONE.addresses)
+    absent = tuple(replace(vip, present=False) for vip in ALONE.addresses)
     backup = replace(ALONE, state="BACKUP", effective_priority=90, addresses=absent, **heard)
     other = replace(OTHER, address=address, instances=(replace(READY, priority=priority),))
     assert summarize(of(backup, other_directors=(other,)))[0].text == f"10.9.0.1 has 192.0.2.10; {who} would take over."

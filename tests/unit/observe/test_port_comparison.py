@@ -30,7 +30,7 @@ def director(
     return LocalFacts(
         config=configuration(**{"check": CHECK, **config}),
         listeners=listeners,
-        programs=[*idle, *(owner for one in listeners for owner in one.owners)],
+        programs=[*idle, *(owner for sock in listeners for owner in sock.owners)],
         read={"/etc/notify": f"#!/bin/sh\n{script}\n", "/etc/nested": "#!/bin/sh\nservice haproxy reload"}.get,
         nonlocal_bind=(4, 6) if nonlocal_bind else (),
     )

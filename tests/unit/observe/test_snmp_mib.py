@@ -70,8 +70,13 @@ def test_a_sync_group_reports_each_state_although_it_has_changed_again() -> None
         for name, at in (("A", 10), ("B", 11))
     ]
     state = (*KEEPALIVED, 2, 1, 1, 3)
-    sent = [one for notification in Changes().find(source(*instances)) for one in notification if one.name == state]
-    assert [one.value.data for one in sent] == [1, 2]
+    sent = [
+        variable
+        for notification in Changes().find(source(*instances))
+        for variable in notification
+        if variable.name == state
+    ]
+    assert [variable.value.data for variable in sent] == [1, 2]
 
 
 def test_the_reason_of_the_last_master_stays_known() -> None:
@@ -121,4 +126,4 @@ def test_servers_show_whether_mails_are_sent_about_them(mail: Mail | None, quoru
     ]
     assert found == [quorum, checks]
     data = lvs_data_text(Config(global_defs=definitions, virtual_servers=(service.config,)), EXAMPLE_STATUS)
-    assert re.findall("Using smtp notification = (.*)", data) == [{1: "yes", 2: "no"}[one] for one in found]
+    assert re.findall("Using smtp notification = (.*)", data) == [{1: "yes", 2: "no"}[variable] for variable in found]

@@ -92,12 +92,12 @@ def test_a_backup_shares_its_addresses_with_nobody() -> None:
     ],
 )
 def test_who_has_the_address(changes: dict[str, Any], text: str, style: Style) -> None:
-    assert [one[:2] for one in summarize(of(replace(ALONE, **changes)))] == [(text, style)]
+    assert [sentence[:2] for sentence in summarize(of(replace(ALONE, **changes)))] == [(text, style)]
 
 
 def test_addresses_in_the_same_situation_share_a_sentence_and_the_worst_comes_first() -> None:
     other = replace(ALONE, name="api", addresses=(replace(ADDRESS, address="2001:db8::1/64"),))
-    found = [one.text for one in summarize(of(ALONE, other, FAULT))]
+    found = [sentence.text for sentence in summarize(of(ALONE, other, FAULT))]
     assert found == [
         "This machine cannot have 198.51.100.10, 198.51.100.11, 198.51.100.12 and 17 more: eth3 is down.",
         "This machine has 192.0.2.10 and 2001:db8::1.",
@@ -106,7 +106,7 @@ def test_addresses_in_the_same_situation_share_a_sentence_and_the_worst_comes_fi
 
 def test_an_address_that_the_cloud_has_elsewhere_is_not_here() -> None:
     lost = CloudSnapshot(instance="web", address="192.0.2.10", state=CloudState.REFUSED, reason="no right", since=NOW)
-    assert [one.text for one in summarize(of(ALONE, cloud=(lost,)))] == [
+    assert [sentence.text for sentence in summarize(of(ALONE, cloud=(lost,)))] == [
         "In the cloud, 192.0.2.10 cannot be moved here: no right."
     ]
 
@@ -123,7 +123,7 @@ def test_an_address_that_the_cloud_has_elsewhere_is_not_here() -> None:
 def test_load_balancing(servers: tuple[Any, ...], problem: str | None, texts: list[str]) -> None:
     assert EXAMPLE_STATUS.lvs is not None
     lvs = replace(EXAMPLE_STATUS.lvs, ipvs_problem=problem, virtual_servers=(replace(SERVICE, real_servers=servers),))
-    assert [one.text for one in summarize(replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs))] == texts
+    assert [sentence.text for sentence in summarize(replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs))] == texts
 
 
 @pytest.mark.parametrize(("age", "news"), [(5, []), (20, ["192.0.2.2 finds a:80 and b:80 up; here they are down."])])
@@ -132,10 +132,12 @@ def test_the_news_of_another_director_need_some_seconds(age: int, news: list[str
     assert EXAMPLE_STATUS.lvs is not None
     dead = tuple(replace(DEAD, address=name, since=NOW - age * SECOND) for name in ("a:80", "b:80"))
     lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(replace(SERVICE, real_servers=dead),))
-    views = [OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=one.address, is_up=True) for one in dead]
+    views = [
+        OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=server.address, is_up=True) for server in dead
+    ]
     other = replace(OTHER, servers=tuple(views))
     status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs, other_directors=(other,))
-    assert [one.text for one in summarize(status) if " finds " in one.text] == news
+    assert [sentence.text for sentence in summarize(status) if " finds " in sentence.text] == news
     # It has noticed the end of the fault earlier.
     agreed = replace(lvs, virtual_servers=(replace(SERVICE, real_servers=tuple(replace(d, alive=True) for d in dead)),))
     assert replace(status, lvs=agreed).disagreements == []

@@ -158,7 +158,7 @@ def test_instances_belong_together_by_their_addresses_or_names() -> None:
     here = [change(1, "MASTER", names=("G", "192.0.2.10")), change(1, "MASTER", name="old")]
     there = [change(1, "BACKUP", name="main", names=("192.0.2.10",)), change(1, "BACKUP", name="old")]
     found = drawn(here, there)
-    assert [(one.title, len(one.directors)) for one in found.histories] == [("192.0.2.10", 2), ("old", 2)]
+    assert [(history.title, len(history.directors)) for history in found.histories] == [("192.0.2.10", 2), ("old", 2)]
 
 
 def test_an_instance_with_a_new_name_has_one_line() -> None:
@@ -175,7 +175,9 @@ def test_a_reload_changes_names_and_addresses_at_once() -> None:
     """The next event of the instance can be months later."""
     old = ("192.0.2.1", "192.0.2.2", "192.0.2.3", "192.0.2.4")  # events have no more of them
     found = drawn([change(1, "MASTER", names=old)], [change(1, "BACKUP", name="other")])
-    addresses = tuple(AddressSnapshot(address=f"{one}/24", dev="bond1", advertised=True, present=True) for one in old)
+    addresses = tuple(
+        AddressSnapshot(address=f"{event}/24", dev="bond1", advertised=True, present=True) for event in old
+    )
     more = replace(addresses[0], address="192.0.2.5/24")
     for name in ("web", "new"):
         (one, other) = with_present_names(found, [replace(ALONE, name=name, addresses=(*addresses, more))]).histories

@@ -26,8 +26,10 @@ from pyvrrp.wire.bfd import ControlPacket
 MESSAGES = (vrrp.Event, vrrp.Action, lvs.Event, lvs.Action, bfd.Event, bfd.Action)
 MEMORY = (VrrpSnapshot, TrackerResult, ReceivedAdvert, Rejected, MarkTable, Service, Destination, ControlPacket)
 """What the tables in `pyvrrp/record` refer to."""
-ROOMS = [importlib.import_module(f"pyvrrp.model.{one.name}") for one in pkgutil.iter_modules(pyvrrp.model.__path__)]
-NAMES = {name: one for room in ROOMS for name, one in vars(room).items() if isinstance(one, type)}
+ROOMS = [
+    importlib.import_module(f"pyvrrp.model.{module.name}") for module in pkgutil.iter_modules(pyvrrp.model.__path__)
+]
+NAMES = {name: member for room in ROOMS for name, member in vars(room).items() if isinstance(member, type)}
 """Some modules import these only for type hints."""
 
 

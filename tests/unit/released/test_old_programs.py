@@ -424,7 +424,7 @@ def test_our_copy_of_dataclasses():
         servers: list = field(default_factory=list, compare=False)
 
     assert Pool("web") == Pool("web", 80, ["a"])
-    assert [(one.name, one.default) for one in fields(value=Pool)][:2] == [("name", MISSING), ("port", 80)]
+    assert [(field.name, field.default) for field in fields(value=Pool)][:2] == [("name", MISSING), ("port", 80)]
     assert isinstance(dataclasses.fields(Pool)[0], Field)
     assert is_dataclass(value=Pool)
     assert not is_dataclass(obj=5)

@@ -54,7 +54,7 @@ def test_a_recording_replays_with_the_same_decisions(path):
         decisions = list(replay(recording))
     name = path.name.partition(".")[0]
     different = [decision for decision in decisions if decision.difference and (name, decision.number) not in CHANGED]
-    assert [f"event {one.number}, {one.event}: {one.difference}" for one in different] == []
+    assert [f"event {decision.number}, {decision.event}: {decision.difference}" for decision in different] == []
     assert recording.end
     assert any(decision.matters for decision in decisions)
 
@@ -70,8 +70,8 @@ def test_each_attribute_of_a_recording_has_a_place(name, old):
         )
         return
     renamed = class_rows(ATTRIBUTES, cls)
-    here = [renamed.get(one, one) for one in old]
-    lost = [one for one in here if one is not None and one not in now]
+    here = [renamed.get(item, item) for item in old]
+    lost = [item for item in here if item is not None and item not in now]
     assert lost == [], f"add {lost} to the attributes of {cls}: the new name, or nothing"
     if is_dataclass(cls):
         new = {

@@ -24,7 +24,9 @@ def ident(directory):
 
 
 def having(name):
-    return pytest.mark.parametrize("directory", [one for one in DIRECTORIES if (one / name).exists()], ids=ident)
+    return pytest.mark.parametrize(
+        "directory", [directory for directory in DIRECTORIES if (directory / name).exists()], ids=ident
+    )
 
 
 @pytest.mark.parametrize("directory", DIRECTORIES, ids=ident)

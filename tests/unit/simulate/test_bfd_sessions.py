@@ -28,8 +28,8 @@ def directors(*, neighbors=(B, A)):
     configs = {name: config(instance(priority=priority, **track)) for name, priority in (("a", 150), ("b", 100))}
     sessions = bfd(A, neighbors[0]), bfd(B, neighbors[1])
     return {
-        name: replace(one, bfd_instances=(session,))
-        for (name, one), session in zip(configs.items(), sessions, strict=True)
+        name: replace(config, bfd_instances=(session,))
+        for (name, config), session in zip(configs.items(), sessions, strict=True)
     }
 
 

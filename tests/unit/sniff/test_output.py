@@ -42,7 +42,7 @@ def test_lines_fit(name: str) -> None:
 def test_a_master_that_stops() -> None:
     frames = list(read((CAPTURES / "priority0-shutdown.pcap").read_bytes()))
     seen = [decode(frame.data) for frame in frames]
-    adverts = [one for one in seen if isinstance(one, Advert)]
+    adverts = [packet for packet in seen if isinstance(packet, Advert)]
     (line,) = packet_lines(0, "", adverts[0], None, None)
     assert line == "    0.000000 v2     58  150     1s      192.0.2.1: 192.0.2.100"
     goodbye = next(advert for advert in adverts if advert.priority == 0)

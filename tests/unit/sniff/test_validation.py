@@ -19,7 +19,7 @@ from tests.unit.simulate.stage import config, instance
 def verdicts(name: str, *instances: VrrpInstance, interface: str = "") -> list[tuple[str, str | None]]:
     validator = Validator(config(*instances))
     seen = [(frame.at, decode(frame.data)) for frame in read((CAPTURES / f"{name}.pcap").read_bytes())]
-    return [validator.check(at, interface, one) for at, one in seen if isinstance(one, Advert)]
+    return [validator.check(at, interface, packet) for at, packet in seen if isinstance(packet, Advert)]
 
 
 def ours(number: int, **more: Any) -> VrrpInstance:

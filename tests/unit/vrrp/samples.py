@@ -7,7 +7,7 @@ from tests.conformance.play import vip
 
 
 def texts(number: int) -> list[str]:
-    return [f"10.{one // 250}.{one % 250}.1/32" for one in range(number)]
+    return [f"10.{index // 250}.{index % 250}.1/32" for index in range(number)]
 
 
 def addresses(number: int, dev: str = "eth0") -> tuple[VirtualAddress, ...]:

@@ -39,9 +39,9 @@ def rules(number: int) -> tuple[Rule, ...]:
 def instances(number: int, **changes: Any) -> tuple[VrrpInstance, ...]:
     """Instances with an address each, 250 on an interface."""
     return tuple(
-        instance(f"V{one}", virtual_router_id=one % 250 + 1, interface=dev, virtual_ipaddress=(address,), **changes)
-        for one, address in enumerate(addresses(number))
-        for dev in (f"eth{one // 250}",)
+        instance(f"V{index}", virtual_router_id=index % 250 + 1, interface=dev, virtual_ipaddress=(address,), **changes)
+        for index, address in enumerate(addresses(number))
+        for dev in (f"eth{index // 250}",)
     )
 
 
@@ -60,8 +60,8 @@ LISTS: dict[str, Callable[[int], Config]] = {
     "virtual_rules": lambda n: one_instance(virtual_rules=rules(n)),
     "unicast_peer": lambda n: one_instance(unicast_peer=peers(n)),
     "track_file": lambda n: Config(
-        vrrp_instances=(instance(track_file=tuple(Tracked(name=f"F{one}") for one in range(n))),),
-        track_files=tuple(TrackFile(name=f"F{one}", file="/") for one in range(n)),
+        vrrp_instances=(instance(track_file=tuple(Tracked(name=f"F{index}") for index in range(n))),),
+        track_files=tuple(TrackFile(name=f"F{index}", file="/") for index in range(n)),
     ),
     "static_ipaddress": lambda n: Config(vrrp_instances=(instance(),), static_ipaddress=addresses(n)),
     "static_routes": lambda n: Config(vrrp_instances=(instance(),), static_routes=routes(n)),
@@ -69,17 +69,19 @@ LISTS: dict[str, Callable[[int], Config]] = {
     "vrrp_instance": lambda n: Config(vrrp_instances=instances(n)),
     "vrrp_instance with the same ID": lambda n: Config(
         vrrp_instances=tuple(
-            instance(f"V{one}", unicast_peer=(peer,), virtual_ipaddress=(address,))
-            for one, (peer, address) in enumerate(zip(peers(n), addresses(n), strict=True))
+            instance(f"V{index}", unicast_peer=(peer,), virtual_ipaddress=(address,))
+            for index, (peer, address) in enumerate(zip(peers(n), addresses(n), strict=True))
         )
     ),
     "vrrp_sync_group": lambda n: Config(
         vrrp_instances=instances(n),
-        vrrp_sync_groups=tuple(SyncGroup(name=f"G{one}", members=(f"V{one}", f"V{one + 1}")) for one in range(0, n, 2)),
+        vrrp_sync_groups=tuple(
+            SyncGroup(name=f"G{index}", members=(f"V{index}", f"V{index + 1}")) for index in range(0, n, 2)
+        ),
     ),
     "group": lambda n: Config(
         vrrp_instances=instances(n),
-        vrrp_sync_groups=(SyncGroup(name="G", members=tuple(f"V{one}" for one in range(n))),),
+        vrrp_sync_groups=(SyncGroup(name="G", members=tuple(f"V{index}" for index in range(n))),),
     ),
 }
 
@@ -88,18 +90,24 @@ def life(config: Config) -> Life:
     """The steps of a director with this configuration, and their names."""
     director = Director(config)
     router, vrrp = director.router, config.vrrp_instances
-    virtual = [(one.name, entry) for one in vrrp for entry in (*one.addresses, *one.virtual_routes, *one.virtual_rules)]
+    virtual = [
+        (configured.name, entry)
+        for configured in vrrp
+        for entry in (*configured.addresses, *configured.virtual_routes, *configured.virtual_rules)
+    ]
     static = [("static", e) for e in (*config.static_ipaddress, *config.static_routes, *config.static_rules)]
     entries = virtual + static
     routing = frozenset(entry for _, entry in entries if not isinstance(entry, VirtualAddress))
-    better = replace(config, vrrp_instances=tuple(replace(one, priority=one.priority + 1) for one in vrrp))
+    better = replace(
+        config, vrrp_instances=tuple(replace(configured, priority=configured.priority + 1) for configured in vrrp)
+    )
 
     def reload(new: Config) -> Callable[[], object]:
         return lambda: director.actions(Reconfigured(director.now, new))
 
     yield "start", director.start
     yield "takeover", lambda: director.run(5)
-    yield "snapshot", lambda: [to_json_text(one) for one in (*router.instances(), router.summary())]
+    yield "snapshot", lambda: [to_json_text(snapshot) for snapshot in (*router.instances(), router.summary())]
     yield "reload without a change", reload(replace(config))
     yield "reload with another priority", reload(better)
     yield "reload that removes everything", reload(Config())

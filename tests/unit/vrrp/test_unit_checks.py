@@ -77,7 +77,7 @@ class Pair:
 
     @property
     def masters(self) -> str:
-        states = {name: next(iter(one.router.machines)).state for name, one in self.world.directors.items()}
+        states = {name: next(iter(director.router.machines)).state for name, director in self.world.directors.items()}
         return "".join(name for name, state in states.items() if state is State.MASTER)
 
     def takeovers(self, name: str) -> int:
@@ -151,7 +151,7 @@ def test_an_address_owner_keeps_its_only_address(own: str, states: set[str]) -> 
     director.start()
     for at, works in ((1, True), (2, False)):
         director.do(TrackerChanged(us(at), Tracker.SCRIPT, "chk", works))
-    assert {one.state for one in director.router.snapshot().instances} == states
+    assert {shown.state for shown in director.router.snapshot().instances} == states
 
 
 def test_a_check_without_the_name_of_the_unit() -> None:

@@ -43,10 +43,12 @@ def test_many_records_have_several_frames() -> None:
 
 
 def test_the_key_does_not_change_with_the_connection() -> None:
-    for one in (IPV4, IPV6):
-        assert key(encode(one)) == key(encode(one._replace(back=one.there, state=5, mark=1)))
-        assert key(encode(one)) != key(encode(one._replace(there=one.there._replace(source_port=9))))
-        assert key(encode(one)) != key(encode(one._replace(zone=one.zone + 1)))
+    for connection in (IPV4, IPV6):
+        assert key(encode(connection)) == key(encode(connection._replace(back=connection.there, state=5, mark=1)))
+        assert key(encode(connection)) != key(
+            encode(connection._replace(there=connection.there._replace(source_port=9)))
+        )
+        assert key(encode(connection)) != key(encode(connection._replace(zone=connection.zone + 1)))
 
 
 @pytest.mark.parametrize(
@@ -64,7 +66,7 @@ def test_a_message_has_a_topic_and_a_text(text: str) -> None:
 
 def test_a_frame_can_have_all_attributes_of_the_kernel() -> None:
     labelled, helped = IPV4._replace(more=b"\x14\0\x16\0" + bytes(16)), IPV6._replace(more=b"\x08\0\x05\0" + bytes(4))
-    sent = [encode(one) for one in (labelled, IPV4, helped)]
+    sent = [encode(connection) for connection in (labelled, IPV4, helped)]
     (frame,) = frames(Kind.WHOLE, sent)
     assert [decode(record) for record in records(frame)[1]] == [labelled, IPV4, helped]
     (frame,) = frames(Kind.PRESENT, sent)

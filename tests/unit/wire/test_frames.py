@@ -20,10 +20,10 @@ NAMES = sorted(path.stem for path in CAPTURES.glob("*.pcap"))
 @pytest.mark.parametrize("name", NAMES)
 def test_all_advertisements_and_announcements_of_a_capture(name: str) -> None:
     seen = [decode(frame) for frame in frames(name)]
-    adverts = [one for one in seen if isinstance(one, Advert)]
+    adverts = [packet for packet in seen if isinstance(packet, Advert)]
     assert len(adverts) == len(vrrp4(name)) + len(vrrp6(name))
-    assert not [one for one in seen if isinstance(one, TruncatedPacket)]
-    arps = [one for one in seen if isinstance(one, Announcement) and one.address.version == 4]
+    assert not [packet for packet in seen if isinstance(packet, TruncatedPacket)]
+    arps = [packet for packet in seen if isinstance(packet, Announcement) and packet.address.version == 4]
     assert len(arps) >= len(gratuitous_arps(name))
 
 

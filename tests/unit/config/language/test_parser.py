@@ -69,7 +69,9 @@ def test_blocks_of_keywords_and_of_data() -> None:
 )
 def test_the_cause_is_named(inside: str, message: str, suggestion: str) -> None:
     (problem,) = (
-        one for one in loaded(SCRIPT + V % inside).problems if one.severity in (Severity.ERROR, Severity.FATAL)
+        problem
+        for problem in loaded(SCRIPT + V % inside).problems
+        if problem.severity in (Severity.ERROR, Severity.FATAL)
     )
     assert problem.message.startswith(message)
     assert (problem.suggestion or "").startswith(suggestion)
@@ -312,11 +314,11 @@ def test_the_message_names_the_block_and_the_word() -> None:
 )
 def test_other_names_for_what_a_virtual_server_has(inside: str, advice: str) -> None:
     text = f"virtual_server 10.0.0.1 80 {{\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n{inside}\n}}\n"
-    problem = next(one for one in loaded(text).problems if one.kind is ProblemClass.UNKNOWN_KEYWORD)
+    problem = next(problem for problem in loaded(text).problems if problem.kind is ProblemClass.UNKNOWN_KEYWORD)
     assert problem.suggestion == advice
 
 
 def test_data_before_the_brace_belongs_into_the_block() -> None:
     text = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress 10.0.0.1\n}\n"
     advice = [problem.suggestion for problem in loaded(text).problems if problem.span.line == 4]
-    assert [one for one in advice if one] == ["write `virtual_ipaddress { 10.0.0.1 }`"]
+    assert [problem for problem in advice if problem] == ["write `virtual_ipaddress { 10.0.0.1 }`"]

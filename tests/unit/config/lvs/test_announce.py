@@ -109,7 +109,7 @@ def test_a_reload_checks_it_against_new_blocks() -> None:
 def test_settings_that_cut_moved_connections() -> None:
     def warnings(text: str) -> list[str | None]:
         found = examine(text)
-        return [one.suggestion for one in found if one.severity is Severity.WARNING]
+        return [problem.suggestion for problem in found if problem.severity is Severity.WARNING]
 
     text = virtual("announce dev lo")
     assert warnings(text) == []

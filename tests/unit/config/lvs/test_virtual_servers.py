@@ -130,7 +130,7 @@ def test_address_and_port_in_one_word_are_recognised() -> None:
 
 def test_a_refused_value_and_its_default_are_one_problem() -> None:
     found = read("lb_algo loadbalance\nlb_kind dr\nprotocol tcpp\n" + RS)[1]
-    assert [one.effect for one in found] == ["wlc is used", "NAT is used", "UDP is used"]
+    assert [problem.effect for problem in found] == ["wlc is used", "NAT is used", "UDP is used"]
 
 
 @pytest.mark.parametrize(

@@ -50,7 +50,7 @@ def test_a_group_before_its_members() -> None:
 def test_problems_that_keepalived_reports(group: str, members: list[str] | None, messages: list[str]) -> None:
     found = loaded(TWO + f"vrrp_sync_group G {{\n{group}\n}}\n")
     assert [problem.message for problem in found.problems if problem.kind is ProblemClass.GENERAL] == messages
-    groups = [list(one.members) for one in found.config.vrrp_sync_groups]
+    groups = [list(group.members) for group in found.config.vrrp_sync_groups]
     assert groups == ([] if members is None else [members])
 
 
@@ -134,9 +134,9 @@ GROUP = "vrrp_sync_group G {\ngroup {\nV W\n}\n%s\n}\n"
 def tracked(text: str, name: str = "V") -> tuple[list[tuple[str, int]], int]:
     """What the instance tracks, and how many complaints there are that keepalived makes too."""
     found = loaded(DEFINED + text)
-    instance = next(one for one in found.config.vrrp_instances if one.name == name)
+    instance = next(instance for instance in found.config.vrrp_instances if instance.name == name)
     complaints = [problem for problem in found.problems if problem.kind is ProblemClass.GENERAL]
-    return [(one.name, one.weight) for _, one in instance.tracked], len(complaints)
+    return [(entry.name, entry.weight) for _, entry in instance.tracked], len(complaints)
 
 
 ALL = [("eth1", 4), ("s", 0), ("sw", 5), ("f", 1), ("fw", 3), ("p", 0), ("pw", 7), ("b", 0), ("bw", 9)]

@@ -29,7 +29,7 @@ def read(*lines: str, own: str | None = "eth0") -> tuple[tuple[Tracked, ...], li
     block = Statement(None, ["track_interface"], children[0].line, children=children)
     uses: list[InterfaceUse] = []
     tracked = read_tracked_interfaces(block, "V", own, problems, uses)
-    assert {one.name for one in tracked} <= {use.name for use in uses}
+    assert {entry.name for entry in tracked} <= {use.name for use in uses}
     return tracked, problems.found
 
 
@@ -62,7 +62,7 @@ def test_valid_lines(line: str, weight: int, reverse: bool) -> None:
 def test_problems_of_lines(line: str, weight: int | None) -> None:
     """keepalived does not track the interface if there is another word than `weight`."""
     tracked, problems = read(line)
-    assert [one.weight for one in tracked] == ([] if weight is None else [weight])
+    assert [entry.weight for entry in tracked] == ([] if weight is None else [weight])
     assert only(problems).effect
 
 
@@ -229,7 +229,7 @@ def test_the_name_of_a_unit_is_completed_like_an_argument_of_systemctl(
     found = loaded(
         f"vrrp_track_unit u {{\nunit {written}\n}}\nvrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n}}\n"
     )
-    assert [one.unit for one in found.config.track_units] == [unit]
+    assert [entry.unit for entry in found.config.track_units] == [unit]
     suggestions = [problem.suggestion for problem in found.problems if problem.span.line == 2]
     assert suggestions == ([] if suggestion is None else [suggestion])
 
@@ -348,7 +348,7 @@ vrrp_sync_group G {
     both = (Tracked(name="full", weight=-20), Tracked(name="plain", weight=4))
     for instance in config.vrrp_instances:
         assert sorted(instance.track_script, key=lambda one: one.name) == sorted(both, key=lambda one: one.name)
-        assert [one.name for one in instance.track_interface] == ["eth1"]
+        assert [entry.name for entry in instance.track_interface] == ["eth1"]
     assert config.vrrp_sync_groups[0].notify == Notify(notify=Command(("/x/group",)))
 
 

@@ -137,10 +137,10 @@ def test_differences_are_those_of_the_complete_status(driver: Driver) -> None:
     kernel.ipvs.apply([RemoveDestination(key(4), changed), RemoveService(key(7))])
     complete = driver.balancer.snapshot(kernel.ipvs.dump(driver.balancer.wanted()))
     found = read_part(driver, kernel, DIFFERENCES).virtual_servers
-    assert [(one.name, one.drift) for one in found] == [
+    assert [(service.name, service.drift) for service in found] == [
         (server.name, server.drift) for server in complete.virtual_servers if server.drift
     ]
-    assert [one.drift[0].destination for one in found] == [str(changed), None]
+    assert [service.drift[0].destination for service in found] == [str(changed), None]
 
 
 def test_a_part_has_only_the_servers_that_are_needed() -> None:
@@ -183,4 +183,4 @@ def test_an_inhibited_sorry_server_is_used_only_without_quorum() -> None:
     driver.take_down(server.endpoint)
     after = parts_of(driver, METRICS)
     assert samples(after) == samples(driver.balancer.snapshot(None))
-    assert [one.sorry_server_used for part in (before, after) for one in part.metrics] == [0, 1]
+    assert [service.sorry_server_used for part in (before, after) for service in part.metrics] == [0, 1]

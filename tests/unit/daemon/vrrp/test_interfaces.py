@@ -15,12 +15,15 @@ from tests.unit.daemon.vrrp.hosted import Hosted
 def life(number: int) -> Life:
     """Each interface has an instance, as on a gateway of many VLANs. All fail and return together."""
     loop = asyncio.new_event_loop()
-    names = [f"eth{one}" for one in range(number)]
+    names = [f"eth{index}" for index in range(number)]
     instances = tuple(
         instance(
-            f"V{one}", interface=name, priority=255, virtual_ipaddress=(vip(f"10.{one // 250}.{one % 250}.1/32", name),)
+            f"V{index}",
+            interface=name,
+            priority=255,
+            virtual_ipaddress=(vip(f"10.{index // 250}.{index % 250}.1/32", name),),
         )
-        for one, name in enumerate(names)
+        for index, name in enumerate(names)
     )
 
     def in_loop(call: Callable[[], object]) -> Callable[[], None]:

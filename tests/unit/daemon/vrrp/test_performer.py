@@ -24,7 +24,7 @@ def life(number: int) -> Life:
     answer = list[KernelError]()
 
     def apply(wanted: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
-        return [(one, error) for one in wanted for error in answer]
+        return [(address, error) for address in wanted for error in answer]
 
     kernel: Any = SimpleNamespace(add=apply, remove=apply, announce=lambda *_: None)
     reports: Any = SimpleNamespace(is_deadline_due=lambda: False, gave_up=lambda _: None)
@@ -40,11 +40,14 @@ def life(number: int) -> Life:
 
         asyncio.run(run())
 
-    single = [AddAddresses(f"V{place}", (one,)) for place, one in enumerate(some)]
+    single = [AddAddresses(f"V{place}", (address,)) for place, address in enumerate(some)]
     yield "takeover", lambda: perform(AddAddresses("V", some), SendGratuitousArps("V", some, 5))
     yield "takeover of many instances", lambda: perform(*single)
     yield "loss", lambda: perform(RemoveAddresses("V", some))
-    yield "reports of the kernel about it", lambda: [performer.who_removed(one.dev, one.address) for one in some]
+    yield (
+        "reports of the kernel about it",
+        lambda: [performer.who_removed(address.dev, address.address) for address in some],
+    )
     answer.append(REFUSED)
     yield "refusals", lambda: perform(AddAddresses("V", some))
     yield "refusals of many instances", lambda: perform(*single)
