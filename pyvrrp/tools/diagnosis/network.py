@@ -52,10 +52,8 @@ def ask(case: Case) -> Neighborhood:
 
 def _own_places(case: Case) -> list[Place]:
     """The addresses of this machine on the interfaces of instances, without VIPs."""
-    held, vips = (
-        case.host.addresses_by_device,
-        {vip.address for instance in case.instances for vip in instance.addresses},
-    )
+    held = case.host.addresses_by_device
+    vips = {vip.address for instance in case.instances for vip in instance.addresses}
     devices = dict.fromkeys(instance.interface for instance in case.instances)
     return [(device, address) for device in devices for address in held.get(device, ()) if address not in vips]
 
