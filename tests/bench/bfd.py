@@ -24,6 +24,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from pathlib import Path
 
+from pyvrrp.kernel.libc import set_scheduler
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
 from tests.interop.bfd_neighbors import FRR, Frr, session
 from tests.topology.daemons import KEEPALIVED, OURS, PROGRAMS
@@ -193,7 +194,7 @@ def main() -> None:
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     if options.real_time:
-        os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(PRIORITY))  # noqa: TID251
+        set_scheduler(os.SCHED_RR, PRIORITY)
     programs = [OURS, KEEPALIVED, *([BFDD] if (FRR / "bfdd").exists() else [])]
     print(f"ms beyond {MULTIPLIER} x {options.interval} ms: median (range); load {os.getloadavg()[0]:.1f}")
     for program in programs:
