@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from ipaddress import ip_address
@@ -17,6 +16,7 @@ from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
+from tests.unit.ports import closed_udp_port
 
 Answer = Callable[[bytes], list[bytes]]
 
@@ -75,10 +75,7 @@ async def test_other_packets_are_ignored() -> None:
 
 
 async def test_a_dead_server() -> None:
-    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as bound:
-        bound.bind(("127.0.0.1", 0))
-        gone = bound.getsockname()[1]
-    with pytest.raises(CheckFailed, match=r"^connection refused$"):
+    with closed_udp_port() as gone, pytest.raises(CheckFailed, match=r"^connection refused$"):
         await dns.check(check(gone))
 
 

@@ -82,7 +82,7 @@ async def test_replies_with_several_lines_or_without_text_are_valid(replies: tup
 async def test_other_servers(replies: tuple[bytes | None, ...], words: str) -> None:
     async with serving(*replies) as (_, port):
         with pytest.raises(CheckFailed, match=f"^{words}$"):
-            await smtp.check(check(port, 200 * MILLISECOND))
+            await smtp.check(check(port, 200 * MILLISECOND if None in replies else 30 * SECOND))
 
 
 async def test_a_dead_server() -> None:

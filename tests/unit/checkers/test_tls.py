@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
-from tests.topology.servers import accepts, free_port
+from tests.topology.servers import accepts
+from tests.unit.ports import reserved_port
 from tests.waiting import until
 
 STRICT = """openssl_conf = all
@@ -38,17 +40,22 @@ CONF = """virtual_server 192.0.2.10 443 {{
 """
 
 
+@pytest.fixture
+def port() -> Iterator[int]:
+    with reserved_port() as reserved:
+        yield reserved
+
+
 @pytest.mark.openssl
 @pytest.mark.parametrize("words", ["", "tls_verify"])
 @pytest.mark.parametrize(
     ("bits", "version", "modern"), [(1024, "-tls1", False), (1024, "-tls1_2", False), (2048, "-tls1_3", True)]
 )
-def test_versions_and_keys(tmp_path: Path, bits: int, version: str, modern: bool, words: str) -> None:
+def test_versions_and_keys(tmp_path: Path, port: int, bits: int, version: str, modern: bool, words: str) -> None:
     """tls_verify requires TLS 1.2 and keys of 2048 bits."""
     key = ("-newkey", f"rsa:{bits}", "-nodes", "-keyout", "key", "-out", "crt", "-days", "2")
     name = ("-subj", "/CN=old", "-addext", "subjectAltName=IP:127.0.0.1")
     subprocess.run(["openssl", "req", "-x509", *key, *name], check=True, capture_output=True, cwd=tmp_path)
-    port = free_port()
     (tmp_path / "strict.cnf").write_text(STRICT)
     conf = tmp_path / "keepalived.conf"
     conf.write_text(f"SSL {{\nca {tmp_path}/crt\n}}\n" + CONF.format(port=port, words=words))

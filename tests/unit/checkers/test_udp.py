@@ -20,6 +20,7 @@ from pyvrrp.checkers.outcome import CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
+from tests.unit.ports import closed_udp_port
 
 
 def checker(port: int, host: str = "127.0.0.1", *, timeout: int = 200 * MILLISECOND, **options: Any) -> UdpCheck:
@@ -63,9 +64,7 @@ async def test_no_reply_is_a_success_by_default() -> None:
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])
 async def test_a_closed_port_is_a_failure_at_once(host: str) -> None:
-    with bound(host) as server:
-        port = server.getsockname()[1]
-    with pytest.raises(CheckFailed, match=r"^connection refused$"):
+    with closed_udp_port(host) as port, pytest.raises(CheckFailed, match=r"^connection refused$"):
         async with asyncio.timeout(10):
             await udp.check(checker(port, host, timeout=60 * SECOND))
 
@@ -82,9 +81,7 @@ async def test_a_refusal_in_time_counts_even_if_it_is_read_late(
         time.sleep(0.3)  # noqa: ASYNC251  # it must block the event loop
 
     monkeypatch.setattr(asyncio_dgram.aio.DatagramClient, "send", send_and_stall)
-    with bound() as server:
-        port = server.getsockname()[1]
-    with pytest.raises(CheckFailed, match=r"^connection refused$"):
+    with closed_udp_port() as port, pytest.raises(CheckFailed, match=r"^connection refused$"):
         await udp.check(checker(port, **options))
 
 

@@ -47,10 +47,12 @@ def test_the_interval_is_optional(given: list[str], completed: list[str]) -> Non
 class Watch:
     """A running ``pyvrrp show --watch`` and what it has written."""
 
-    def __init__(self, process: subprocess.Popen[bytes], output: int) -> None:
+    def __init__(self, process: subprocess.Popen[bytes], output: int, settings: object) -> None:
         self.process = process
         self.text = ""
         self.output = output
+        self.settings = settings
+        """Those of its terminal before it started."""
 
     def press(self, keys: bytes) -> None:
         """Press a key in its terminal."""
@@ -92,6 +94,7 @@ def take_terminal() -> None:
 @contextmanager
 def watching(*arguments: str, terminal: bool = False, kind: str = "xterm-256color") -> Iterator[Watch]:
     ours, theirs = pty.openpty() if terminal else os.pipe()
+    settings = termios.tcgetattr(ours) if terminal else None
     environment = {**os.environ, "TERM": kind, "COLUMNS": "80", "LINES": "24"}
     environment.pop("NO_COLOR", None)
     process = subprocess.Popen(
@@ -105,7 +108,7 @@ def watching(*arguments: str, terminal: bool = False, kind: str = "xterm-256colo
     )
     os.close(theirs)
     try:
-        yield Watch(process, ours)
+        yield Watch(process, ours, settings)
     finally:
         if process.poll() is None:
             process.kill()
@@ -190,14 +193,13 @@ def test_the_terminal_is_restored(tmp_path: Path, number: int, status: int) -> N
 def test_q_ends_a_watch(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("--watch", "60", "--socket", str(path), terminal=True) as watch:
-        before = termios.tcgetattr(watch.output)
         watch.until("10.71.12.76:15000")
         watch.press(b"x \r")
         watch.press(b"q")
         assert watch.process.wait(DEADLINE) == 0
         watch.until("\x1b[?1049l")
         assert "Traceback" not in watch.text
-        assert termios.tcgetattr(watch.output) == before
+        assert termios.tcgetattr(watch.output) == watch.settings
 
 
 def test_output_is_cut_to_the_screen(tmp_path: Path) -> None:
@@ -230,7 +232,7 @@ def test_only_the_same_daemon_is_found_after_a_restart(tmp_path: Path) -> None:
     directory = str(tmp_path)
 
     def look(like: DaemonSnapshot) -> FoundDaemon:
-        return find_daemon(like=like, directory=directory, namespaces=directory, timeout=0.2)
+        return find_daemon(like=like, directory=directory, namespaces=directory, timeout=DEADLINE)
 
     other = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, pid=5, config_file="/etc/other.conf"))
     with serving(tmp_path / "5.sock", other):

@@ -36,9 +36,14 @@ async def answer(request: Request) -> Response:
 class Running:
     def __init__(self) -> None:
         self.failures: list[Exception] = []
-        self.server = Server(answer, self.failures.append)
+        self.paths: list[str] = []
+        self.server = Server(self._answer, self.failures.append)
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
+
+    async def _answer(self, request: Request) -> Response:
+        self.paths.append(request.path)
+        return await answer(request)
 
     async def connect(self) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
         return await asyncio.open_connection("127.0.0.1", self.port)
@@ -137,9 +142,10 @@ async def test_slow_clients_are_disconnected(running: Running, monkeypatch: pyte
     silent = await running.connect()
     assert await silent[0].read() == b""
     silent[1].close()
+    monkeypatch.setattr(web, "REQUEST_TIMEOUT_SECONDS", 600)
     _reader, writer = await running.connect()  # it does not read its answer
     writer.write(b"GET /large HTTP/1.1\r\nHost: localhost\r\n\r\n")
-    await eventually(lambda: running.server.connections == 1)
+    await eventually(lambda: running.paths == ["/large"])
     await eventually(lambda: running.server.connections == 0)
     writer.close()
 

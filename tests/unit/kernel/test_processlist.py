@@ -24,7 +24,7 @@ from pyvrrp.kernel.processlist import (
 
 @pytest.mark.root
 def test_processes_are_reported_and_threads_are_not() -> None:
-    events = ProcessEvents()
+    events = ProcessEvents(32 << 20, force=True)  # it gets the events of the whole machine, and must lose none
     threads: list[int] = []
     for _ in range(5):
         thread = threading.Thread(target=lambda: threads.append(threading.get_native_id()))

@@ -174,6 +174,14 @@ async def test_a_starter_that_dies_or_hangs_is_replaced(
 ) -> None:
     pid = await client.starter_pid()
     check, notification = await client.running(mortal=True), await client.running()
+
+    def warn(text: str) -> None:  # the short interval is not for the new starter
+        client.warnings.append(text)
+        monkeypatch.setattr(processes, "_PING_INTERVAL_SECONDS", 60)
+
+    for script in (check, notification):  # a new child still has the sockets of the starter, and hides its end
+        await eventually(lambda pid=script.pid: Path(f"/proc/{pid}/comm").read_text() == "sleep\n")
+    monkeypatch.setattr(client.starter, "_warn", warn)
     monkeypatch.setattr(processes, "_PING_INTERVAL_SECONDS", 0.05)
     monkeypatch.setattr(processes, "_BUSY_PING_LIMIT", 1000)
     os.kill(pid, number)

@@ -22,9 +22,10 @@ def expires(timer: Timer, within: int) -> bool:
 
 
 def test_it_expires_at_its_time_and_not_before(timer: Timer) -> None:
+    timer.arm(monotonic() + MINUTE)
+    assert not timer.clear()
     at = monotonic() + 20 * MILLISECOND
     timer.arm(at)
-    assert not timer.clear()
     assert expires(timer, MINUTE)
     assert monotonic() >= at
     assert timer.clear()

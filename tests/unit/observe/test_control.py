@@ -128,7 +128,7 @@ def test_each_failure_has_an_exception_class(
     with serving(path) as daemon:
         daemon.respond = respond
         with pytest.raises(kind) as caught:
-            read_status(str(path), timeout=0.1 if kind is SilentError else 10)
+            read_status(str(path), timeout=0.1 if "did not answer" in words else 10)
     assert words in str(caught.value)
     assert type(caught.value) is kind
 

@@ -16,11 +16,13 @@ from pyvrrp.observe.control import (
     Request,
     SilentError,
     read_request,
+    read_status,
     status_line,
 )
 from pyvrrp.observe.selection import AmbiguousError, find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, FakeDaemon, serving
+from tests.waiting import WITHIN
 
 
 class Host:
@@ -31,10 +33,19 @@ class Host:
         self.sockets.mkdir()
         self.namespaces.mkdir()
         self.stack = ExitStack()
+        self._hanging: set[str] = set()
 
     def run(self, pid: int, *, namespace: int, name: str | None = None, config: str = "/etc/a.conf") -> FakeDaemon:
         daemon = replace(DAEMON, pid=pid, net_namespace_id=namespace, net_namespace=name, config_file=config)
         return self.stack.enter_context(serving(self.sockets / f"{pid}.sock", replace(EXAMPLE_STATUS, daemon=daemon)))
+
+    def hang(self, pid: int, *, namespace: int) -> None:
+        self.run(pid, namespace=namespace).respond = lambda _: None
+        self._hanging.add(f"{self.sockets}/{pid}.sock")
+
+    def read_status(self, path: str, timeout: float, part: str) -> Status:
+        """The short timeout is for daemons that hang. The others may need longer on a busy machine."""
+        return read_status(path, timeout if path in self._hanging else WITHIN, part)
 
     def find(self, netns: str | None = None, like: Status | None = None, path: str | None = None) -> int:
         """Process id of the daemon chosen."""
@@ -50,8 +61,9 @@ class Host:
 
 
 @pytest.fixture
-def host(tmp_path: Path) -> Iterator[Host]:
+def host(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Host]:
     host = Host(tmp_path)
+    monkeypatch.setattr("pyvrrp.observe.selection.read_status", host.read_status)
     with host.stack:
         yield host
 
@@ -140,19 +152,19 @@ def test_after_a_restart_the_same_daemon_is_found(host: Host) -> None:
 
 def test_a_hanging_daemon_does_not_hide_others(host: Host) -> None:
     host.run(10, namespace=own_namespace())
-    host.run(11, namespace=1).respond = lambda _: None
+    host.hang(11, namespace=1)
     assert host.find() == 10
 
 
 @pytest.mark.parametrize(("netns", "kind"), [(None, AmbiguousError), ("blue", SilentError)])
 def test_a_hanging_daemon_is_listed_if_it_may_be_meant(host: Host, netns: str | None, kind: type[ControlError]) -> None:
     host.run(10, namespace=1)
-    host.run(11, namespace=1).respond = lambda _: None
+    host.hang(11, namespace=1)
     with pytest.raises(kind, match=r"(?s)10\.sock  pid 10.*11\.sock  the daemon at .* did not answer"):
         host.find(netns=netns)
 
 
 def test_only_hanging_daemons(host: Host) -> None:
-    host.run(11, namespace=1).respond = lambda _: None
+    host.hang(11, namespace=1)
     with pytest.raises(SilentError):
         host.find()
