@@ -10,6 +10,7 @@ from collections.abc import Iterator
 import pytest
 
 from pyvrrp.cli.drain import drain_director, undrain
+from tests.kernel.status_line import StatusLine
 from tests.kernel.traffic_bed import NAMES, VIP, VIP6, TrafficBed, pool, virtual
 from tests.waiting import until
 
@@ -75,7 +76,8 @@ def test_the_address_is_announced_while_the_quorum_holds(bed: TrafficBed, capsys
 
     bed.reload("".join(both).replace(ANNOUNCE, ""))
     bed.until(lambda: forwards_unknown(bed) == ["0", "0"], what="the settings are restored without the keyword")
-    bed.reload("".join(both))
+    # The question during the stop must come within the linger time, also on a busy machine.
+    bed.reload("".join(both).replace("announce_linger 2", "announce_linger 5"))
     bed.until(lambda: director.holds(VIP) and forwards_unknown(bed) == ["1", "1"], what="they are set again")
 
     daemon.process.terminate()
@@ -88,9 +90,12 @@ def test_the_address_is_announced_while_the_quorum_holds(bed: TrafficBed, capsys
 
 def test_the_address_survives_a_new_worker_and_expires_without_a_daemon(bed: TrafficBed) -> None:
     director = bed.directors["d1"]
-    daemon = bed.start(virtual(pool(more=CHECK), more=ANNOUNCE))
+    with contextlib.closing(StatusLine(bed.directory)) as status, status.offered():
+        # With alpha, the last server comes up by the same check that lets the worker announce the address.
+        daemon = bed.start(virtual(pool(more=CHECK), more=f"alpha\n {ANNOUNCE}"))
+        bed.until(lambda: status.text == "3/3 servers up", what="the supervisor knows the address")
+    assert daemon.part("lvs")["announcements"][0]["announced"]
     log = daemon.log
-    bed.until(lambda: daemon.part("lvs")["announcements"][0]["announced"], what="the supervisor knows the address")
     os.kill(int((bed.directory / "d1.checkers.pid").read_text()), signal.SIGKILL)
     bed.until(lambda: log().count("1 virtual servers, 3 real servers") == 2, what="a new worker has started")
     assert director.holds(VIP)

@@ -183,6 +183,12 @@ def test_both_daemons_get_the_same_results(program: str, servers: Servers, tmp_p
         for actor in actors:
             actor.thaw()
         run.until(well)
+        # The log lines follow the change of the table.
+        until(
+            lambda: all(moves[-1] == "Adding" for name, moves in run.results().items() if name in well),
+            "the return of the servers is logged",
+            describe=run.daemon.log,
+        )
         results = run.results()
     finally:
         run.close()

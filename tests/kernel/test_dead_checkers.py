@@ -52,6 +52,7 @@ def start(director: Host, directory: Path) -> Daemon:
     director.run("ipvsadm", "-A", "-t", "10.77.0.9:80")
     daemon = Daemon(OURS, director, directory, TIMEOUTS + server("10.77.0.1") + server("10.77.0.2"))
     until(lambda: len(services(director)) == 3, "the virtual servers", describe=daemon.log)
+    until(lambda: "Startup complete" in daemon.log(), "the end of the start", describe=daemon.log)
     return daemon
 
 

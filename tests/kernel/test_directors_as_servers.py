@@ -41,8 +41,8 @@ def test_all_connections_succeed_before_and_after_a_failover(bed: TrafficBed) ->
 
     def expect(master: str) -> None:
         bed.until(lambda: bed.daemons[master].instance("VI_1")["state"] == "MASTER", what=f"{master} is master")
-        bed.until(lambda: set(bed.asked(4)) == set(DIRECTORS), what=f"{master} balances")
-        for family in POOL:
+        for family in POOL:  # the script of the backup adds one address after the other
+            bed.until(lambda family=family: set(bed.asked(4, family)) == set(DIRECTORS), what=f"{master} balances")
             assert Counter(bed.asked(12, family)) == {"d1": 6, "d2": 6}, (family, bed.describe())
 
     for name, host in bed.directors.items():

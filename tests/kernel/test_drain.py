@@ -64,7 +64,7 @@ def test_a_drained_server_keeps_its_connections(bed: TrafficBed, run: Run) -> No
     daemon = bed.daemons["d1"]
     bed.directors["d1"].run("ipvsadm", "-e", "-t", "10.77.0.1:80", "-r", RS2, "-m", "-w", "0")
     bed.until(lambda: weights_of(bed) == [0, 1, 1], what="the weight is restored")
-    assert f"pyvrrp drain {RS2} --from 10.77.0.1:80" in daemon.log()
+    bed.until(lambda: f"pyvrrp drain {RS2} --from 10.77.0.1:80" in daemon.log(), what="the log names the command")
 
     daemon.reload(virtual(pool(weights=(1, 2, 1))))
     bed.until(lambda: weights_of(bed) == [0, 2, 1], what="the new weight is in effect")

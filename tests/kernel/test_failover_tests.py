@@ -30,6 +30,9 @@ def start(bed: TrafficBed, servers: str, *more_vips: str) -> None:
         bed.start(instance(priority=priority, interval=CALM, vips=(f"{VIP}/32", *more_vips), more=more) + servers, name)
         bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
     bed.until(lambda: str(PORT) in bed.directors["d2"].run("ipvsadm", "-Sn"), what="d2 has its table")
+    for daemon in bed.daemons.values():  # the workers start independently of each other
+        bed.until(lambda daemon=daemon: "Startup complete" in daemon.log(), what="all workers run")
+    bed.until(lambda: bed.daemons["d2"].instance("VI_1")["state"] == "BACKUP", what="d2 can take over")
 
 
 def run(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> tuple[int, str]:

@@ -27,7 +27,6 @@ from pyvrrp.core.lvs.ipvs_table import (
     Table,
     plan,
 )
-from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.errors import KernelFault
 from pyvrrp.kernel import ipvs_messages
 from pyvrrp.kernel.ipvs import LinuxIpvs
@@ -334,18 +333,20 @@ def test_counters_are_the_same_as_in_ipvsadm(director: Director) -> None:
 
     wanted = director.ipvs.table([VIP])
 
-    def counted() -> Traffic:
-        return director.ipvs.dump(wanted)[VIP][0].traffic
+    def listed() -> list[str]:
+        return director.ipvsadm("-L", "-n", "--stats", "--exact")
 
-    until(lambda: counted().connections == 3 and counted().in_bytes > 0)
-    service, pool = director.ipvs.dump(wanted)[VIP]
-    (state,) = pool.values()
-    assert state.traffic == service.traffic
+    def agree() -> bool:
+        """The kernel updates the counters of each entry every two seconds, also in the middle of a connection."""
+        service, pool = director.ipvs.dump(wanted)[VIP]
+        (state,), seen = pool.values(), service.traffic
+        figures = [seen.connections, seen.in_packets, seen.out_packets, seen.in_bytes, seen.out_bytes]
+        is_complete = seen.connections == 3 and seen.in_packets >= 3 * 3 and seen.in_bytes > 0
+        return is_complete and state.traffic == seen and f"TCP 10.77.0.1:80 {' '.join(map(str, figures))}" in listed()
+
+    (state,) = director.ipvs.dump(wanted)[VIP][1].values()
     assert state.active_connections + state.inactive_connections == 3
-    seen = service.traffic
-    assert seen.in_packets >= 3 * 3
-    figures = [seen.connections, seen.in_packets, seen.out_packets, seen.in_bytes, seen.out_bytes]
-    assert f"TCP 10.77.0.1:80 {' '.join(map(str, figures))}" in director.ipvsadm("-L", "-n", "--stats", "--exact")
+    until(agree, "the counters agree", describe=lambda: f"{director.ipvs.dump(wanted)}\n{listed()}")
 
 
 @pytest.mark.parametrize("group", [None, "224.0.0.99", "ff02::99"])

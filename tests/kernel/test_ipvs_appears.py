@@ -102,7 +102,7 @@ def test_the_table_is_filled_each_time_the_module_is_loaded(host: Host, tmp_path
         assert "this kernel has no IPVS" in lvs["ipvs_problem"]
         load()
         until(lambda: rules(host) == RULES, "the table is filled")
-        assert "IPVS is available now" in daemon.log()
+        until(lambda: "IPVS is available now" in daemon.log(), "the log line")
         assert daemon.part("lvs")["ipvs_ready"]
         assert daemon.log().count("No load balancing") == 1
 

@@ -100,6 +100,7 @@ def test_only_the_named_namespace_gets_the_table_and_changes_there_are_undone(
             ("NAT weight 3", "NAT weight 9")
         ]
 
+    until(lambda: "Startup complete" in daemon.log(), "the daemon answers commands", describe=daemon.log)
     assert drift() == []
     until(seen, "the difference is logged")
     until(lambda: rules(table) == RULES, "it is undone")

@@ -22,10 +22,11 @@ FORGED = 5555
 """The client's port in a copy that another user makes."""
 
 
-def configuration(priority: int, more: str = "") -> str:
-    """IPv4 with NAT, and IPv6 with DR. `more`: a line of the first service."""
+def configuration(priority: int, more: str = "", *, adverts: int = 3) -> str:
+    """IPv4 with NAT, and IPv6 with DR. `more`: a line of the first service. `adverts`: how many a backup may miss."""
     return (
         "vrrp_instance VI {\n version 3\n interface eth0\n virtual_router_id 5\n advert_int 0.1\n keep_connections\n"
+        f" down_timer_adverts {adverts}\n"
         f" priority {priority}\n virtual_ipaddress {{\n  {VIP}/24\n  {INSIDE}/24 dev eth1\n }}\n"
         f" virtual_ipaddress_excluded {{\n  {VIP6}/64\n }}\n}}\n"
         + virtual(pool(), more=more)
@@ -82,6 +83,7 @@ def lines(bed: TrafficBed, client_port: int) -> list[list[str]]:
 @pytest.mark.parametrize("other_daemon", [False, True])
 def test_a_backup_has_the_persistence_and_no_copies_of_other_users(tmp_path: Path, other_daemon: bool) -> None:
     persistent = "persistence_timeout 3600"
+    backup = configuration(100, persistent, adverts=100)  # it must not get the client, not even for a moment
     with contextlib.closing(TrafficBed(tmp_path, directors=2)) as bed:
         host = bed.directors["d2"]
         for server in bed.servers.values():
@@ -90,7 +92,7 @@ def test_a_backup_has_the_persistence_and_no_copies_of_other_users(tmp_path: Pat
             host.run("ipvsadm", "--start-daemon", "backup", "--mcast-interface", "eth1", "--syncid", "7")
         bed.start(configuration(150, persistent), "d1")
         bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 12, what="d1 balances")
-        bed.start(configuration(100, persistent), "d2")
+        bed.start(backup, "d2")
         bed.connect().close()
         bed.until(lambda: lines(bed, 0), what="d2 has the client's real server")
         assert int(lines(bed, 0)[0][8]) > 3500
@@ -106,14 +108,14 @@ def test_a_backup_has_the_persistence_and_no_copies_of_other_users(tmp_path: Pat
             port = later._socket.getsockname()[1]
             bed.until(lambda: lines(bed, port), what="d2 has the next connection")
         assert lines(bed, FORGED) == []
-        without = configuration(100, persistent).replace("keep_connections", "")
+        without = backup.replace("keep_connections", "")
 
         def left() -> list[bool]:
             return [bool(host.run("ipvsadm", "-L", "--daemon").strip()), "ingress" in host.run("tc", "qdisc")]
 
         bed.reload(without, "d2")
         bed.until(lambda: not any(left()), what="the daemon of IPVS and its filter are gone")
-        bed.reload(configuration(100, persistent), "d2")
+        bed.reload(backup, "d2")
         bed.until(lambda: all(left()), what="they are back")
         bed.daemons["d2"].kill()
         bed.start(without, "d2")

@@ -5,13 +5,13 @@ from __future__ import annotations
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.topology.net import Host, Net
+from tests.waiting import WITHIN, until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 50
@@ -20,7 +20,6 @@ ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "vagrant" / "provision"
 VENV = Path(sys.prefix)
 SERVERS = {"rs1": "10.71.12.69", "rs2": "10.71.12.76"}
-PATIENCE = 30.0
 MACS = {"eth1": "02:00:c0:01:00:01", "eth2": "02:00:c0:01:01:01", "eth3": "02:00:c0:01:02:01"}
 
 
@@ -69,9 +68,9 @@ def host(net: Net, name: str) -> Host:
     return next(host for host in net.hosts if host.name == name)
 
 
-def answer(net: Net) -> str:
+def answer(net: Net, within: float = WITHIN) -> str:
     """The server that answers the client at the virtual address; empty if none does."""
-    script = "timeout 2 bash -c 'cat </dev/tcp/192.0.2.10/15000' 2>/dev/null"
+    script = f"timeout {within} bash -c 'cat </dev/tcp/192.0.2.10/15000' 2>/dev/null"
     return host(net, "client").run("bash", "-c", script, check=False).strip()
 
 
@@ -82,12 +81,13 @@ def test_provisioned_machines_serve_clients(net: Net) -> None:
     provision(host(net, "client"), "client.sh", "--device", "eth1", "--address", "192.0.2.100/25")
     said = director(host(net, "director1"))
     assert "NC-MAIN-API-PUB" in said, "it shows what the daemon says"
-    deadline = time.monotonic() + PATIENCE
     answers: set[str] = set()
-    while answers < set(SERVERS):
-        assert time.monotonic() < deadline, answers
-        answers.add(answer(net))
-        answers.discard("")
+
+    def all_have_answered() -> bool:
+        answers.add(answer(net, within=2))
+        return answers >= set(SERVERS)
+
+    until(all_have_answered, "both servers answer", describe=lambda: str(answers))
     director1 = host(net, "director1")
     assert director1.run("cat", "/proc/sys/net/ipv4/ip_forward").strip() == "1"
     assert director1.run("cat", "/sys/class/net/bond1/bonding/slaves").split() == ["eth1", "eth2"]

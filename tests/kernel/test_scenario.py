@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.kernel.bed import PORT, RATE, SERVERS, VIP, Bed, reference
+from tests.kernel.bed import GATEWAY, PORT, RATE, SERVERS, VIP, Bed, reference
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.waiting import stretched
 
@@ -103,7 +103,7 @@ def counters(bed: Bed, name: str) -> dict[str, int]:
 def test_without_nopreempt_the_higher_priority_becomes_master(bed: Bed) -> None:
     since = time.monotonic()
     bed.daemons["d1"].reload(reference("d1").replace("nopreempt\n", ""))
-    took = bed.until(lambda: bed.holders() == ["d1"], what="d1 takes the VIP")
+    took = bed.until(lambda: bed.holders() == bed.holders(GATEWAY) == ["d1"], what="d1 takes both addresses")
     bed.until_flowing(since)
     bed.print_figure(f"d1 is master after {took:.2f} s; {bed.outage(since)}")
     assert bed.master() == "d1"

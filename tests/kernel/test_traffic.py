@@ -16,6 +16,7 @@ import pytest
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
+from tests.kernel.status_line import StatusLine
 from tests.kernel.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, private, server, virtual
 from tests.topology.commands import events
 from tests.topology.net import inside
@@ -33,12 +34,20 @@ def bed(tmp_path: Path) -> Iterator[TrafficBed]:
 
 
 @pytest.fixture(scope="module")
-def nat(tmp_path_factory: pytest.TempPathFactory) -> Iterator[TrafficBed]:
+def status(tmp_path_factory: pytest.TempPathFactory) -> Iterator[StatusLine]:
+    """Of the daemon of `nat`."""
+    with contextlib.closing(StatusLine(tmp_path_factory.mktemp("status"))) as made:
+        yield made
+
+
+@pytest.fixture(scope="module")
+def nat(tmp_path_factory: pytest.TempPathFactory, status: StatusLine) -> Iterator[TrafficBed]:
     """One daemon for all tests with NAT. Each test begins with a reload."""
     with contextlib.closing(TrafficBed(tmp_path_factory.mktemp("nat"))) as made:
         made.hold_vip()
         made.answer_through("NAT")
-        made.start(virtual(pool()))
+        with status.offered():
+            made.start(virtual(pool()))
         made.until(lambda: len(made.table()) == 4, what="the table is filled")
         yield made
 
@@ -263,7 +272,9 @@ def test_reloads_keep_services_and_connections(nat: TrafficBed) -> None:
         assert watch.bad == []
 
 
-def test_clients_do_not_notice_a_killed_checkers_worker(nat: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_clients_do_not_notice_a_killed_checkers_worker(
+    nat: TrafficBed, status: StatusLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.delenv("STATE_DIRECTORY")  # of this test: the daemon is older
     daemon = nat.daemons["d1"]
     pid_file = daemon.conf.with_suffix(".checkers.pid")
@@ -274,8 +285,9 @@ def test_clients_do_not_notice_a_killed_checkers_worker(nat: TrafficBed, monkeyp
     nat.reload(virtual(pool(more="TCP_CHECK {\n connect_timeout 10\n}\n")))
     nat.answers.die("rs1", "inet")
     nat.until(lambda: not has(private("rs1")), what="rs1 is out")
-    last = "the main process knows it, and so will the next worker"
+    last = "the main process has the event"
     nat.until(lambda: [event["state"] for event in events(daemon, private("rs1"))][-1:] == ["DOWN"], what=last)
+    nat.until(lambda: status.text == "2/3 servers up", what="it has the state for the next worker")
     with contextlib.closing(nat.connect()) as connection, contextlib.closing(Watch(nat)) as watch:
         who = connection.ask()
         before, worker = nat.table(), pid_file.read_text()
@@ -326,7 +338,8 @@ def test_changes_by_other_programs_are_undone_and_their_services_are_kept(nat: T
     }
     theirs = "-A -t 10.77.0.9:81 -s lc"
     nat.until(lambda: sorted(nat.table()) == sorted([*wanted, theirs]), what="the table is as before")
-    assert "IPVS table was changed by another program: TCP 10.77.0.1:80 is wlc, not rr" in nat.daemons["d1"].log()
+    line = "IPVS table was changed by another program: TCP 10.77.0.1:80 is wlc, not rr"
+    nat.until(lambda: line in nat.daemons["d1"].log(), what="the change is logged")
     run("ipvsadm", "-D", "-t", "10.77.0.9:81")
 
 
@@ -397,10 +410,11 @@ def test_timeouts_and_synchronisation_daemons_end_with_the_daemon(bed: TrafficBe
 
 
 def test_established_connections_survive_a_failover(tmp_path: Path) -> None:
-    def conf(priority: int) -> str:
+    def conf(priority: int, adverts: int = 3) -> str:
         return (
             "global_defs {\n lvs_sync_daemon eth1 inst VI\n}\n"
             "vrrp_instance VI {\n version 3\n interface eth0\n virtual_router_id 5\n advert_int 0.1\n"
+            f" down_timer_adverts {adverts}\n"
             f" priority {priority}\n virtual_ipaddress {{\n  {VIP}/24\n }}\n}}\n"
             + virtual(pool(method="DR"), method="DR")
         )
@@ -411,12 +425,15 @@ def test_established_connections_survive_a_failover(tmp_path: Path) -> None:
             director.set_sysctls("net.ipv4.vs.sync_threshold=1 3", "net.ipv4.vs.sync_refresh_period=0")
         bed.start(conf(150), "d1")
         bed.until(lambda: bed.directors["d1"].holds(VIP), what="d1 is master")
-        bed.start(conf(100), "d2")
+        bed.start(conf(100, adverts=30), "d2")  # as master for a moment, it would reset a connection that it lacks
         bed.until(
             lambda: "backup sync" in bed.directors["d2"].run("ipvsadm", "-L", "--daemon"),
             what="the synchronisation daemon of d2 runs",
         )
-        assert "master sync daemon (mcast=eth1, syncid=5" in bed.directors["d1"].run("ipvsadm", "-L", "--daemon")
+        bed.until(
+            lambda: "master sync daemon (mcast=eth1, syncid=5" in bed.directors["d1"].run("ipvsadm", "-L", "--daemon"),
+            what="that of d1 runs",
+        )
         bed.until(lambda: len(bed.table("d2")) == 4, what="d2's table is filled")
         with contextlib.closing(bed.connect()) as connection:
             who = connection.ask()

@@ -23,6 +23,7 @@ from pyvrrp.kernel.netns import NAMED
 from pyvrrp.model.globals import IpvsTimeouts
 from tests.topology.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.net import Host, inside
+from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 50
@@ -236,9 +237,9 @@ def run_steps(pairs: list[Pair]) -> None:
         for pair in pairs:
             for side in pair.sides:
                 act(pair, side)
-        deadline = time.monotonic() + WITHIN
+        began = time.monotonic()
         waiting = pairs
-        while waiting and time.monotonic() < deadline:
+        while waiting and time.monotonic() - began < stretched(WITHIN):
             waiting = [pair for pair in waiting if not pair.settled()]
             time.sleep(0.25)
         for pair in pairs:

@@ -97,7 +97,9 @@ echo "vrrp_instance unfinished {" >>/tmp/web.conf
 sh /var/lib/dpkg/info/pyvrrp.postinst configure 1 2>&1 | grep 'then run: pyvrrp restart'
 pyvrrp show web | grep MASTER
 : >/tmp/calls
-kill "$(cat /run/keepalived.pid)"
+daemon=$(cat /run/keepalived.pid)
+kill "$daemon"
+timeout 100 sh -c "while [ -e /proc/$daemon/fd/0 ]; do sleep 0.1; done"  # until its end, it writes to /var/lib/pyvrrp
 grep changed /etc/modules-load.d/pyvrrp.conf
 keepalived --version
 
