@@ -80,6 +80,8 @@ _DUMP_BYTES: Final = 256 << 20
 """Maximum size of the answer to one request. A million routes need about 70 MB."""
 _MAX_READ_TIME: Final = 3 * MILLISECOND
 """Maximum time for reading messages in one call."""
+_MIN_READ_MESSAGES: Final = 200
+"""So many are read in any case. On a busy machine, that time can pass while the process waits for the CPU."""
 
 Message: TypeAlias = tuple[int, int, bytes]
 """Type, flags (without NLM_F_REQUEST and NLM_F_ACK) and body, whose length is a multiple of four bytes."""
@@ -399,7 +401,7 @@ class Monitor(_Socket):
         """
         found: list[tuple[int, bytes]] = []
         until = monotonic() + _MAX_READ_TIME
-        while not found or monotonic() < until:
+        while len(found) < _MIN_READ_MESSAGES or monotonic() < until:
             try:
                 buffer = self._receive()
             except BlockingIOError:

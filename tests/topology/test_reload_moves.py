@@ -96,6 +96,7 @@ def test_addresses_and_routers_that_move_are_not_interrupted(lab: Lab) -> None:
         reloaded = lab.reload("d1", after)
         until_reloaded(lab, "d1")
         lab.until(lambda: lab.hosts["d1"].holds("192.0.2.114"), what="the new one is master, too")
+        lab.until_logged("d1", "(M) Entering MASTER STATE")
     assert not [line for line in changes if "Deleted" in line]
     assert all(lab.hosts["d1"].holds(address) for address in held)
     new = re.findall(r"\((.*)\) Entering (\w+)", lab.daemons["d1"].log())[entered:]
@@ -147,10 +148,11 @@ def test_removed_instances_send_priority_0_and_new_ones_start_as_backup(lab: Lab
     wanted = {1: gone, 2: again, 3: gone, 4: again, 5: again, 6: gone, 7: gone, 8: [150], 9: again, 51: [150]}
     lab.until(lambda: packet() == wanted, what=f"{wanted}")
     lab.until(lambda: lab.holders("2001:db8::100") == ["d1"], what="the other family has its address")
-    assert all(lab.hosts["d1"].holds(vip(number).partition("/")[0]) for number in (1, 2, 4, 5, 8, 9))
+    held = [vip(number).partition("/")[0] for number in (1, 2, 4, 5, 8, 9)]
+    lab.until(lambda: all(map(lab.hosts["d1"].holds, held)), what="the addresses follow the advertisements")
     for address in (vip(3), vip(6), "198.51.100.107/24"):
         assert not lab.hosts["d1"].holds(address.partition("/")[0])
-    assert not re.search(r"\([DEI]\) Entering FAULT", lab.daemons["d1"].log())
+    assert not re.search(r"\([DEI]\) Entering FAULT|another prefix length", lab.daemons["d1"].log())
 
 
 def test_static_addresses_without_an_instance(lab: Lab) -> None:
