@@ -6,15 +6,19 @@ import json
 import socket
 import subprocess
 from contextlib import ExitStack
+from pathlib import Path
 
 import pytest
 
+from tests.topology.commands import insert, program
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.metrics import ADDRESS, request, serves, value
 from tests.topology.net import Host, inside
 
 pytestmark = pytest.mark.root
+
+__all__ = ["program"]
 
 NAME = "<img/src=x/onerror=alert(1)>"
 SERVER = "127.0.0.1:9090"
@@ -37,6 +41,28 @@ def test_a_master_and_many_idle_clients(lab: Lab) -> None:
         check_page(lab, host)
         check_prometheus(lab, host)
         lab.until(lambda: len(lab.adverts("d1")) > sent + 10, what="d1 continues to advertise")
+
+
+SLOW_COPY = """import os
+from pyvrrp.daemon.processes import own_program
+write = own_program._write
+def write_slowly():
+    while not os.path.exists({!r}):
+        pass
+    write()
+own_program._write = write_slowly"""
+
+
+def test_the_daemon_answers_while_the_web_server_waits_for_its_program(lab: Lab, program: Path) -> None:
+    """A slow machine needs seconds to write the copy of the program, without which no helper starts."""
+    finish = lab.directory / "finish"
+    insert(program, SLOW_COPY.format(str(finish)))
+    lab.start("d1", OURS, instance(), flags=(f"--metrics={ADDRESS}",))
+    lab.until_started("d1")
+    workers = lab.daemons["d1"].show()["daemon"]["workers"]
+    assert [worker["role"] for worker in workers if worker["pid"]] == ["vrrp"]
+    finish.touch()
+    lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
 
 
 def check_metrics(host: Host) -> None:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import fcntl
 import os
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from importlib.machinery import ModuleSpec, PathFinder
@@ -50,6 +51,8 @@ running daemon (`restart.execute`)."""
 descriptor = 0
 """The file descriptor of the copy, in each process of the daemon. 0: there is no copy."""
 _writer: Call[None] | None = None
+_busy_at = 0.0
+"""When the writer was last seen runnable, in seconds of `time.monotonic`."""
 
 
 def memory_file(name: str) -> int:
@@ -84,9 +87,14 @@ def use(number: int) -> None:
 
 def is_being_saved() -> bool:
     """Let a child process write the copy, without waiting. Returns whether it is busy with that; then call `save`."""
+    global _busy_at
     with suppress(OSError):  # `save` retries
         _start_writer()
-    return _writer is not None and _writer.is_busy
+    if _writer is None or _writer.has_result():
+        return False
+    if _writer.is_busy:
+        _busy_at = time.monotonic()
+    return time.monotonic() - _busy_at < CHILD_TIMEOUT_SECONDS  # it also waits for the disk
 
 
 def save() -> None:
@@ -104,9 +112,9 @@ def save() -> None:
 
 
 def _start_writer() -> None:
-    global _writer
+    global _writer, _busy_at
     if _writer is None and descriptor and not _is_saved():
-        _writer = Call(_write)
+        _writer, _busy_at = Call(_write), time.monotonic()
 
 
 def end_writer() -> None:

@@ -72,6 +72,8 @@ FRESH_START: Final = 3
 reason."""
 _RETRY_INTERVAL: Final[Micros] = SECOND
 """Time between two attempts to start a process if the system is out of resources."""
+_COPY_POLL_INTERVAL: Final[Micros] = SECOND // 100
+"""Time between two checks whether the copy of the program is complete."""
 _DECISION_TIMEOUT: Final[Micros] = 10 * SECOND
 """Time in which a new VRRP worker decides whether it keeps the addresses."""
 _HANDOVER_TIMEOUT: Final[Micros] = 15 * SECOND
@@ -252,8 +254,11 @@ class Succession:
         """Start a successor. If that fails, try again until it succeeds or `stop` is called."""
         try:
             with self._workers.spare_descriptors.released():
-                if not self.traits.is_worker:
-                    own_program.save()  # a helper has fewer privileges, and may not read the files later
+                if not self.traits.is_worker:  # a helper has fewer privileges, and may not read the files later
+                    if own_program.is_being_saved():  # this takes seconds on a slow machine
+                        self._start_at = monotonic() + _COPY_POLL_INTERVAL
+                        return
+                    own_program.save()
                 process = WorkerProcess(started or start_worker(self.role, self._program))
         except Exception as error:  # no memory, no free descriptor, too many processes
             self._start_failed(error)
