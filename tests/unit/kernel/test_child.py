@@ -14,7 +14,7 @@ import pytest
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import child
 from pyvrrp.kernel.child import Descriptor, NoProcessError, in_child, wait_for
-from tests.waiting import until
+from tests.waiting import lives, until
 
 
 def test_a_result_of_any_size() -> None:
@@ -48,7 +48,7 @@ def test_an_open_file_is_a_result(tmp_path: Path) -> None:
     os.close(descriptor)
 
 
-def test_a_function_that_does_not_return_isgiven_up(tmp_path: Path) -> None:
+def test_a_function_that_does_not_return_is_given_up(tmp_path: Path) -> None:
     os.mkfifo(tmp_path / "file")  # open(2) waits for a writer, as for a disk that does not answer
     began = time.monotonic()
     with pytest.raises(TimeoutError, match="no answer from the disk"):
@@ -108,3 +108,16 @@ def test_a_killed_child_says_nothing_about_its_work() -> None:
     with pytest.raises(NoProcessError):
         wait_for(work, 60)
     assert wait_for(work, 60, is_vital=True) == 1
+
+
+def test_an_answer_just_after_the_timeout_counts(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, the child can end before this process looks whether it is busy."""
+    os.mkfifo(tmp_path / "file")
+
+    def let_it_end(pid: int) -> bool:
+        (tmp_path / "file").write_text("late")
+        until(lambda: not lives(pid), "the child ends")
+        return False
+
+    monkeypatch.setattr(child, "is_runnable", let_it_end)
+    assert wait_for((tmp_path / "file").read_text, 0.01) == "late"
