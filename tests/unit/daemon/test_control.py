@@ -276,3 +276,15 @@ def test_only_sockets_without_a_daemon_are_removed(tmp_path: Path) -> None:
         own.touch()
         control.remove_stale(str(tmp_path))
     assert sorted(tmp_path.iterdir()) == sorted((served, own))
+
+
+def test_the_socket_of_a_restarting_daemon_stays(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Nobody listens while it replaces its program, and it runs in another PID namespace."""
+    path = tmp_path / f"{1 << 22}.sock"
+    path.touch()
+    path.chmod(0o1600)
+    control.remove_stale(str(tmp_path))
+    assert path.exists()
+    monkeypatch.setattr("pyvrrp.observe.control._RESTART_TIMEOUT_SECONDS", 0)
+    control.remove_stale(str(tmp_path))
+    assert not path.exists()
