@@ -185,7 +185,9 @@ class TrafficBed:
         self.directory = directory
         self.daemons: dict[str, Daemon] = {}
         self.answers = Answers()
-        self._ports = itertools.count(20_000)
+        # The client uses each port once. IPVS sends a known port to the same server again. With NAT, it may also
+        # assign the answers to a closed connection from the same port to another virtual address.
+        self._ports = itertools.count(10_000)
         self.net = Net()
         try:
             for bridge in ("public", "private"):
@@ -287,8 +289,7 @@ class TrafficBed:
             made = socket.socket(socket.AF_INET if family == "inet" else socket.AF_INET6, socket.SOCK_STREAM, protocol)
         made.settimeout(3)
         try:
-            if source is not None:
-                made.bind((source, 0))
+            made.bind((source or "", next(self._ports)))
             made.connect((address or FAMILIES[family], PORT))
         except BaseException:
             made.close()
@@ -316,7 +317,7 @@ class TrafficBed:
         with inside(self.client.namespace):
             made = socket.socket(socket.AF_INET if family == "inet" else socket.AF_INET6, socket.SOCK_DGRAM)
         with made:
-            made.bind(("", next(self._ports)))  # IPVS sends known ports to the same server again
+            made.bind(("", next(self._ports)))
             made.settimeout(patience)
             made.connect((FAMILIES[family], PORT))
 
