@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import re
 import threading
 from collections.abc import Iterable
 from dataclasses import dataclass, field
@@ -186,7 +187,9 @@ def run_daemon(lab: Lab, program: str, directory: Path) -> Told:
             lab.until(partial(server.has, subject), what=f"the mail {subject}")
         lab.stop("d1")
         wait('GROUP "G" STOP 0')
-        lab.until(lambda: "G all GROUP G STOP 0" in notes.read_text(), what="the last script")
+        # They run at the same time, and outlive the daemon.
+        last = [line for name in "ABCG" for line in (f"^{name} stop$", f"^{name} all .* STOP ")]
+        lab.until(lambda: all(re.search(line, notes.read_text(), re.MULTILINE) for line in last), what="all scripts")
         return Told(fifo.lines(), readers[1].lines(), notes.read_text().splitlines(), server.mails)
     finally:
         server.close()

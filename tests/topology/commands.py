@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shutil
 import subprocess
-import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from importlib.util import cache_from_source
@@ -17,6 +16,7 @@ import pytest
 from tests.topology import daemons
 from tests.topology.daemons import BIN, OURS, Daemon, pyvrrp
 from tests.topology.lab import VIP, Lab
+from tests.topology.net import monitored
 
 
 def events(daemon: Daemon, *arguments: str) -> list[dict[str, Any]]:
@@ -40,17 +40,8 @@ def restart(lab: Lab, *options: str, name: str = "d1", status: int = 0) -> str:
 @contextmanager
 def watched_address(lab: Lab) -> Iterator[None]:
     """Fail if the kernel reports a removal of the virtual address in this context."""
-    command = lab.hosts["d1"].command("ip", "monitor", "address")
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as monitor:
-        assert monitor.stdout is not None
-        lines: list[str] = []
-        reader = threading.Thread(target=lambda: lines.extend(monitor.stdout or ()))
-        reader.start()
-        try:
-            yield
-        finally:
-            monitor.kill()
-            reader.join()
+    with monitored(lab.hosts["d1"], "address") as lines:
+        yield
     assert not [line for line in lines if "Deleted" in line and VIP in line], lines
 
 

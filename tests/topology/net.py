@@ -15,6 +15,7 @@ import signal
 import socket
 import struct
 import subprocess
+import tempfile
 import time
 from array import array
 from collections.abc import Iterator, Sequence
@@ -24,6 +25,8 @@ from typing import Any
 from pyroute2 import IPRoute, netns
 
 from pyvrrp.kernel import saved_settings
+from pyvrrp.kernel.child import is_runnable
+from tests.waiting import until
 
 SIOCGIFCONF = 0x8912
 """Read all IPv4 addresses of the namespace (netdevice(7))."""
@@ -220,9 +223,22 @@ class Net:
 def monitored(host: Host, *objects: str) -> Iterator[list[str]]:
     """Run `ip monitor`. After the context, the list has one line for each change."""
     lines: list[str] = []
-    with subprocess.Popen(host.command("ip", "-o", "monitor", *objects), stdout=subprocess.PIPE, text=True) as monitor:
+    command = host.command("ip", "-o", "monitor", *objects)
+    with tempfile.TemporaryFile("w+") as output, subprocess.Popen(command, stdout=output) as monitor:
+
+        def is_waiting() -> bool:
+            """Whether it has joined its groups, has read all messages, and has printed them."""
+            sockets = [line.split() for line in Path(f"/proc/{monitor.pid}/net/netlink").read_text().splitlines()[1:]]
+            unread = [
+                int(size) for _, _, pid, groups, size, *_ in sockets if int(pid) == monitor.pid and int(groups, 16)
+            ]
+            return unread == [0] and not is_runnable(monitor.pid)
+
         try:
+            until(is_waiting, "ip monitor listens")
             yield lines
+            until(is_waiting, "ip monitor has printed all changes")
         finally:
             monitor.terminate()
-            lines += monitor.communicate()[0].splitlines()
+        output.seek(0)
+        lines += output.read().splitlines()
