@@ -134,6 +134,14 @@ def test_a_large_service_is_audited_alone() -> None:
     assert audit.due == 40 * SECOND
 
 
+def test_a_stall_during_a_read_delays_the_audit_by_one_period_at_most() -> None:
+    audit = AuditSchedule()
+    audit.begin(0, {ServiceKey(2, None, None, 1): 3})
+    audit.slice(0)
+    audit.finished(SECOND, took=SECOND)
+    assert audit.due == SECOND + PERIOD
+
+
 # Time-outs and synchronisation daemons
 
 
