@@ -43,6 +43,7 @@ class Snmpd:
         self._start(*receiver, f"udp:{TRAPS}")
         self._start("snmpd", "-f", "-C", "-c", str(self._conf), "-Ln", "-I", "-smux", f"udp:{REQUESTS}")
         until(lambda: self.walk("1.3.6.1.2.1.1.3"), "snmpd answers")
+        until(lambda: TRAPS in self.host.run("ss", "-Hlun"), "snmptrapd listens")
 
     def _start(self, *command: str) -> None:
         environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "MIBS": ""}

@@ -82,8 +82,8 @@ async def main(file):
         bus.send(Message.new_signal(path_of(unit), properties, "PropertiesChanged", "sa{sv}as", body))
 
     bus.add_message_handler(handle)
-    await bus.request_name(SYSTEMD)
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, changed)
+    await bus.request_name(SYSTEMD)  # last: tests send the signal as soon as they see the name
     await bus.wait_for_disconnect()
 
 

@@ -17,6 +17,7 @@ from tests.topology.daemons import OURS, crash, pyvrrp, show
 from tests.topology.gateways import CLIENT, GATEWAY, OUTSIDE, PORT, SERVER, Gateways, Talk, helper
 from tests.topology.lab import Lab, instance
 from tests.topology.net import inside
+from tests.waiting import WITHIN
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 
@@ -67,7 +68,7 @@ def test_connections_continue_after_each_takeover(lab: Lab, gateways: Gateways) 
     os.kill(helper(lab, "d2"), signal.SIGKILL)
     gateways.open()
     cut(lab, "d1", up=True)
-    gateways.start("d1")
+    gateways.start("d1", "down_timer_adverts 100")  # if it took over from a late master, it would stay master
     gateways.until_copied("d2", "d1")
     command(lab, "d2", "failover", "VI_1")
     until_master(lab, "d1")
@@ -192,6 +193,7 @@ def test_strangers_get_no_connections(lab: Lab, gateways: Gateways) -> None:
     strangers: list[socket.socket] = []
     lab.until(lambda: strangers.extend(filter(None, [connect(255)])) or strangers, what="d1 listens")
     with strangers[0] as stranger:
+        stranger.settimeout(WITHIN)
         assert stranger.recv(99).startswith(b"pyvrrp 1")
         stranger.sendall(bytes(49))
         assert stranger.recv(99) == b""
@@ -241,7 +243,7 @@ def test_the_first_line_says_whether_somebody_would_take_over(lab: Lab, gateways
     gateways.start("d1")
     until_master(lab, "d1")
     until_first_line("d1", "Nobody knows whether another director would take over: none is connected.")
-    gateways.start("d2")
+    gateways.start("d2", "down_timer_adverts 20")  # a takeover from a late master would be in the timeline
     until_first_line("d1", f"; {lab.address('d2')} would take over.")
     until_first_line("d2", f"{lab.address('d1')} has {GATEWAY}")
     lab.until(lambda: lab.address("d1") in timeline(), what="d2 knows the events of d1")
@@ -272,7 +274,8 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
     assert seen("d2") == "MASTER"
     lab.set_cable("d1", 1, up=False)
     lab.until(lambda: seen("d1") is seen("d2") is None, what="nobody is master")
-    assert lab.daemons["d2"].show()["connections"]["problem"] == "no other director is master"
+    problem = "no other director is master"
+    lab.until(lambda: lab.daemons["d2"].show()["connections"]["problem"] == problem, what=f"d2 says: {problem}")
     for name in ("d1", "d2"):
         lab.set_cable(name, 1, up=True)
     lab.until(lambda: "BACKUP" in (seen("d1"), seen("d2")), what="they are connected again")

@@ -415,6 +415,8 @@ def test_errors_of_the_kernel_are_explained(scene: Scene) -> None:
 
 def test_packets_have_the_time_of_their_arrival(scene: Scene) -> None:
     """A worker that was delayed must count from the arrival of an advertisement."""
+    carried(scene)
+    scene.b.times.clear()
     scene.b.open(51)
     scene.a.open(51)
     sent = []
@@ -443,6 +445,8 @@ def test_ah_packets_of_other_virtual_routers_are_filtered(scene: Scene) -> None:
     def behind(message: bytes, protocol: int = 112) -> bytes:
         return bytes((protocol, 4)) + bytes(22) + message
 
+    carried(scene)
+    scene.b.packets.close("eth0")
     with inside(scene.b.host.namespace):
         scene.b.packets.open("eth0", scene.b.host.index("eth0"), VRRP_GROUP4, [51], IPPROTO_AH)
     scene.a.open(51)

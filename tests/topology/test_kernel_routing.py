@@ -111,9 +111,9 @@ def hosts() -> Iterator[tuple[Host, Host]]:
             net.add_bridge(host.name)
             for device, address in (("eth0", "192.0.2.2/24"), ("eth1", "198.51.100.2/24")):
                 net.plug(host, device, host.name, mac="02:00:00:00:00:07")
+                host.set_sysctls(f"net.ipv6.conf.{device}.addr_gen_mode=1")  # no link-local address, which can be late
                 host.set_link(device, up=True)
                 host.add_address(device, address)
-                host.run("ip", "-6", "addr", "flush", "dev", device)
                 host.run("ip", "addr", "add", "fe80::7/64", "dev", device, "nodad")
         yield made
     finally:

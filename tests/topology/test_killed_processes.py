@@ -122,8 +122,10 @@ def test_services_of_the_master_are_not_stopped_when_its_worker_is_killed(
     lab.until(lambda: lab.holders() == ["d1", "d2"], what="there is another master, which d1 does not hear")
     noted.write_text("")
     assert lab.daemons["d1"].instance("VI_1")["state"] == "MASTER"  # now the supervisor knows it, too
+    lab.daemons["d1"].process.send_signal(signal.SIGSTOP)  # no new worker starts before it can hear d2
     crash(worker(lab, "d1", "vrrp"))
     lab.set_isolated(False)
+    lab.daemons["d1"].process.send_signal(signal.SIGCONT)
     lab.until(lambda: last.replace("MASTER", "BACKUP") in noted.read_text(), what="the other director has it")
     assert "MASTER" not in noted.read_text()
 
@@ -135,6 +137,7 @@ def test_a_start_that_fails_removes_what_killed_processes_have_left(lab: Lab) ->
     lab.until_master("d1")
     d1 = lab.hosts["d1"]
     lab.until(lambda: "203.0.113.0" in d1.run("ip", "route"), what="the route is there")
+    assert lab.daemons["d1"].instance("VI_1")["state"] == "MASTER"  # it answers after it has saved what it has added
     lab.kill("d1")
     lab.start("d1", OURS, "", flags=("-t",))
     lab.daemons["d1"].process.wait(60)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
-from tests.topology.lab import CALM, Lab, instance
+from tests.topology.lab import CALM, VIP, Lab, instance
 from tests.topology.machines import Machines, commands
 from tests.waiting import until
 
@@ -37,7 +37,8 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     for where, block in steps:
         machines.play(where, block)
     until_master(machines, FIRST)
-    assert "192.0.2.1 has 192.0.2.10; this machine can take over." in machines.run(SECOND, "pyvrrp show")
+    said = "192.0.2.1 has 192.0.2.10; this machine can take over."
+    until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director hears the first one")
     assert "The test passed: 192.0.2.2 took over" in machines.run(FIRST, test)
 
     block = re.search(r" +auth_hmac \{.*?\}\n", SECURITY, re.DOTALL)
@@ -51,7 +52,6 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     for where, commands_there in commands(SECURITY, {"the master": [FIRST], "the backup": [SECOND]}):
         if "stop" not in commands_there:
             machines.play(where, commands_there)
-    said = "192.0.2.1 has 192.0.2.10; this machine can take over."
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures")
 
 
@@ -63,7 +63,8 @@ def test_the_failover_test_while_the_backup_runs_keepalived(lab: Lab) -> None:
     lab.start("d2", KEEPALIVED, instance(priority=100, interval=CALM))
     lab.until_backup("d2")
     assert "The test passed: 192.0.2.2 took over" in lab.hosts["d1"].run(str(BIN / "pyvrrp"), *command.split())
-    assert lab.holders() == ["d1"]
+    assert lab.hosts["d1"].holds(VIP)
+    lab.until(lambda: lab.holders() == ["d1"], what="keepalived removes the address")
 
 
 def test_two_directors_by_hand(machines: Machines) -> None:

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-import os
 import signal
 
 import pytest
 
-from tests.topology.daemons import OURS
+from tests.topology.daemons import OURS, crash
 from tests.topology.lab import VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
@@ -27,7 +26,7 @@ def test_the_ah_sequence_number_survives_a_killed_worker(lab: Lab) -> None:
     lab.until(lambda: len(lab.adverts("d1", since=received)) >= 3, what="d2 receives d1's advertisements")
     worker = int((lab.directory / "d1.vrrp.pid").read_text())
     before = lab.adverts("d1")[-1]
-    os.kill(worker, signal.SIGKILL)
+    crash(worker)
     lab.until(lambda: lab.adverts("d1", since=before.at + 0.001), what="the new worker advertises")
     assert lab.adverts("d1", since=before.at + 0.001)[0].sequence > before.sequence
     lab.until_master("d1", lasting=master_down(100, version=2, interval=1) + 1)  # d2 accepts its advertisements

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.interop.conftest import Pair
+from tests.topology.commands import until_reloaded
 from tests.topology.daemons import KEEPALIVED, OURS, crash
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import monitored
@@ -127,6 +128,7 @@ def test_a_reload_changes_only_what_differs(lab: Lab) -> None:
     text = conf(150, other).replace("10.7.0.0/16 via 10.8.0.9 dev eth0", "10.6.0.0/16 via 10.8.0.9 dev eth0")
     lab.reload("d1", text)
     lab.until(lambda: any("10.11.0.0" in line for line in virtual(lab, "d1")), what="the new route")
+    until_reloaded(lab, "d1")
     lines = routing(lab, "d1")
     assert len(lines) == 7
     assert not any("10.10.0.0" in line or "10.7.0.0/16 via" in line or line.startswith("1000:") for line in lines)

@@ -100,6 +100,8 @@ def test_one_of_two_directors_runs_its_unit(lab: Lab, units: Units) -> None:
         done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
         assert done.returncode == 0, done.stderr
 
+    lab.until_master("d1")  # d2 stops its unit as soon as it starts
+    lab.until_started("d1")
     lab.until(lambda: running() == ["one"], what="only the unit of the master runs")
     command("failover")
     lab.until(lambda: running() == ["two"], what="the unit moves at a failover by command")
@@ -142,7 +144,7 @@ def test_a_stopped_unit_is_rarely_asked_for(lab: Lab, units: Units) -> None:
     units.set("inactive")
     lab.start("d2", OURS, instance(priority=200))
     lab.until_master("d2")
-    lab.start("d1", OURS, instance(priority=100, more=f"run_unit {UNIT}"))
+    lab.start("d1", OURS, instance(priority=100, more=f"run_unit {UNIT}\n    down_timer_adverts 100"))
     questions = Path(f"{units.file}.questions")
     lab.until(lambda: questions.exists() and lab.daemons["d1"].show()["units"], what="the unit is known")
     time.sleep(2)

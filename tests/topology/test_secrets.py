@@ -84,6 +84,7 @@ def test_secrets_stay_in_the_configuration(lab: Lab, tmp_path: Path, state_direc
         assert number is not None
         os.kill(daemon.pid, number)
         until((output / file).exists, f"{file} is written")
+    lab.until(lambda: any(file.stat().st_size for file in state_directory.glob("*/events-*.jsonl")), what="events")
     socket = f"/run/pyvrrp/{daemon.pid}.sock"
     for command in (("show",), ("show", "--json"), ("show", "VI_1"), ("events",), ("config", str(daemon.conf))):
         result = pyvrrp(*command, *([] if command[0] == "config" else ["--socket", socket]))

@@ -116,7 +116,7 @@ def test_a_server_is_added_to_one_virtual_server(lab: Lab, run: Run) -> None:
 def test_a_new_server_is_checked_before_it_gets_connections(lab: Lab, run: Run) -> None:
     """A server with another address than the others answers: 127.0.0.2 does, and 127.0.0.3 does not."""
     lab.hosts["d1"].set_link("lo", up=True)
-    checks = "TCP_CHECK {\nconnect_timeout 2\n}\n"
+    checks = "TCP_CHECK {\nconnect_timeout 30\n}\n"
     conf = f"virtual_server 192.0.2.10 80 {{\ndelay_loop 60\nreal_server 127.0.0.1 8080 {{\n{checks}}}\n}}\n"
     lab.start("d1", OURS, conf)
     lab.until_started("d1")
@@ -127,11 +127,15 @@ def test_a_new_server_is_checked_before_it_gets_connections(lab: Lab, run: Run) 
 
     with inside(lab.hosts["d1"].namespace):
         listener = socket.create_server(("127.0.0.2", 8080))
+    # No check succeeds before the test has seen the first state.
+    hold = "table ip hold { chain input { type filter hook input priority 0; ip daddr 127.0.0.2 drop; }; }"
+    lab.hosts["d1"].run("nft", hold)
     with listener:
         for server in ("127.0.0.2:8080", "127.0.0.3:8080"):
             status, output, _ = run("add", server, virtual_server="192.0.2.10", weight=1)
             assert (status, "as soon as its health checks succeed" in output) == (0, True)
             assert not alive(server)
+        lab.hosts["d1"].run("nft", "delete table ip hold")
         lab.until(lambda: alive("127.0.0.2:8080"), what="the check has succeeded")
         log = lab.daemons["d1"].log
         lab.until(lambda: "TCP_CHECK on service [127.0.0.3]" in log(), what="the other one has failed")

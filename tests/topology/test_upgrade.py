@@ -236,6 +236,7 @@ def test_an_upgraded_daemon_starts_other_parts(
     replace_files(site, unpack(commit, tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    lab.until_started("d1")  # it has imported what its start needs
     is_first = commit == "8a9fe8d"
     if not is_first:
         lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the daemon has written events")
@@ -254,6 +255,7 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    lab.until_started("d1")  # it has imported what its start needs, and its socket is open
     replace_files(site, ROOT)
     done = pyvrrp(
         "record", "start", str(tmp_path / "recording"), "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"

@@ -106,11 +106,13 @@ def test_a_stall_that_is_longer_than_the_lifetime(lab: Lab, has_backup: bool) ->
         lab.until_backup("d2")
     host.signal_all(signal.SIGSTOP)
     lab.until(lambda: not lifetimes(host), what="the kernel removes the addresses")
+    if has_backup:
+        lab.until_master("d2")
     before, at = daemon.log(), time.time()
     host.signal_all(signal.SIGCONT)
     lab.until(lambda: "the virtual addresses have expired (vip_lifetime 3)" in daemon.log(), what="the log")
     if has_backup:
-        lab.until_backup("d1")
+        lab.until(lambda: "Entering BACKUP" in daemon.log().removeprefix(before), what="d1 is a backup")
         assert (lab.adverts("d1", since=at), lab.garps("d1", since=at), lab.holders()) == ([], [], ["d2"])
     else:
         lab.until(lambda: "Entering MASTER" in daemon.log().removeprefix(before), what="a new transition")
