@@ -149,6 +149,7 @@ def test_repeated_addresses_are_advertised_and_added_as_by_keepalived(lab: Lab, 
 
     lab.start("d2", KEEPALIVED, instance(priority=100, vips=vips, more=excluded))
     lab.until_master("d2", first, lasting=0.3)
+    lab.until(lambda: lab.garps("d2", first), what="d2 has added the excluded addresses too")
     theirs = added("d2")
     lab.start("d1", OURS, instance(priority=150, vips=vips, more=excluded))
     lab.until_master("d1", first, lasting=1)

@@ -122,9 +122,12 @@ def test_keys_change_without_two_masters(lab: Lab, pair_2_4: Pair) -> None:
     start_master(lab, "d1", pair_2_4.d1, conf(150, 1, active=1))
     start_backup(lab, "d2", pair_2_4.d2, conf(100, 1, active=1))
     for name, keys, active in steps:
+        log = lab.daemons[name].log
+        reloads = log().count("Reload complete")
         lab.reload(name, conf(150 if name == "d1" else 100, *keys, active=active))
         wait = master_down(100, interval=interval) + interval
         lab.holds_for(lambda: lab.holders() == ["d1"], seconds=wait, what=f"d1 is master: {name} {keys}")
+        lab.until(lambda log=log, n=reloads: log().count("Reload complete") > n, what=f"{name} has the keys {keys}")
     assert not lab.adverts("d2")
     # A key that d2 does not have: d2 must refuse the advertisements.
     lab.reload("d1", conf(150, 1, active=1))
@@ -179,8 +182,7 @@ def test_old_advertisements_are_refused_after_a_start(lab: Lab, pair_2_4: Pair) 
 
         lab.until(lambda: lab.adverts("d2")[-1].at > killed + 2.1, what="the time window is over")
         lab.holds_for(replay, seconds=2 * master_down(100), what="d2 keeps the VIP")
-        log = lab.daemons["d2"].log()
-        assert re.search("stale|its clock is", log), log
+        lab.until(lambda: re.search("stale|its clock is", lab.daemons["d2"].log()), what="d2 logs the reason")
 
 
 def test_advertisements_from_other_hosts_than_peers_are_refused(lab: Lab, pair_2_4: Pair) -> None:

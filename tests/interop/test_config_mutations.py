@@ -169,6 +169,9 @@ def run_by_keepalived(host: Host, file: Path) -> set[str] | None:
     def has_started() -> bool:
         text = log.read_text(errors="replace")
         has_dump = "Starting VRRP child" not in text or "< Interfaces >" in text
+        # Each child writes a dump. The checkers add the virtual servers before it, maybe after "Startup complete".
+        children = set(re.findall(r"Starting (VRRP|Healthcheck) child", text))
+        has_dump &= text.count("< Global definitions >") >= len(children)
         return "no configuration to run" in text or ("Startup complete" in text and has_dump)
 
     try:

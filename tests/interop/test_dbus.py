@@ -77,7 +77,14 @@ def run_daemon(lab: Lab, bus: Bus, name: str, program: str, monkeypatch: pytest.
     paths = ("Instance/eth0/5/IPv4", "Instance/eth0/6/IPv6", "Instance/eth0/7/IPv4")
     addresses = ("ip", "-6", "addr", "show", "dev", "eth0", "-tentative")
     lab.until(lambda: "fe80" in lab.hosts[name].run(*addresses), what="eth0 has its IPv6 address")
+    # A service that starts after the takeover has no signal for BACKUP. So d3 is master until that signal is there.
+    lab.until(lambda: "fe80" in lab.hosts["d3"].run(*addresses), what="d3 has its IPv6 address")
+    began = lab.start("d3", KEEPALIVED, (ONE + SIX + OLD).replace("priority 200", "priority 255\n    state MASTER"))
+    lab.until(lambda: len({advert.vrid for advert in lab.tap.adverts(since=began)}) == 3, what="d3 is master")
     lab.start(name, program, GLOBAL, ONE, SIX, OLD)
+    for path in paths:
+        until_signals(path, 1)
+    lab.stop("d3")
     for path in paths:
         until_signals(path, 1, 2)
     seen: list[object] = [sorted(bus.paths()), answers(bus)]
@@ -109,6 +116,7 @@ def run_daemon(lab: Lab, bus: Bus, name: str, program: str, monkeypatch: pytest.
     return [*seen, files, [[received for received in known if received.startswith(path)] for path in ("Vrrp", *paths)]]
 
 
+@pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
 def test_objects_and_signals_are_the_same_as_in_keepalived(lab: Lab, bus: Bus, monkeypatch: pytest.MonkeyPatch) -> None:
     ours, theirs = (
         run_daemon(lab, bus, name, program, monkeypatch) for name, program in (("d1", OURS), ("d2", KEEPALIVED))

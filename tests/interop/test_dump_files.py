@@ -140,12 +140,21 @@ def sections(text: str) -> dict[str, list[str]]:
     return {title: body.splitlines() for title, body in zip(parts[::2], parts[1::2], strict=True)}
 
 
+def is_json(text: str) -> bool:
+    try:
+        json.loads(text)
+    except ValueError:
+        return False
+    return True
+
+
 def files_of(lab: Lab, name: str, program: str, monkeypatch: pytest.MonkeyPatch) -> Path:
     """Start the daemon, wait until it is MASTER, and have it write all files."""
     directory = lab.directory / f"{name}-dumps"
     directory.mkdir()
     monkeypatch.setenv("TMPDIR", str(directory))
     lab.start(name, program, CONF)
+    lab.until_started(name)  # it handles the signals from then on
     for vip in ("10.9.9.1", "10.9.8.1"):
         lab.until(lambda vip=vip: lab.hosts[name].holds(vip), what=f"{name} has {vip}")
     daemon = lab.daemons[name]
@@ -153,6 +162,8 @@ def files_of(lab: Lab, name: str, program: str, monkeypatch: pytest.MonkeyPatch)
         daemon.process.send_signal(number)
         path = directory / f"keepalived.{file}"
         lab.until(lambda path=path: path.exists() and path.stat().st_size, what=f"{name} writes {path}")
+    # keepalived writes in place, in pieces, and one file after the other.
+    lab.until(lambda: is_json((directory / "keepalived.json").read_text()), what="the last file is complete")
     return directory
 
 

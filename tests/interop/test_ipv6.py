@@ -8,7 +8,7 @@ import pytest
 
 from tests.interop.conftest import Pair
 from tests.topology.daemons import OURS
-from tests.topology.lab import SLACK, Lab, instance, master_down, skew
+from tests.topology.lab import SLACK, URGENT, Lab, instance, master_down, skew
 from tests.topology.net import inside
 from tests.topology.tap import Advert, Garp
 
@@ -47,11 +47,15 @@ def until_usable(lab: Lab) -> None:
 def test_election_and_takeover(peaceful: Lab, pair: Pair) -> None:
     lab = peaceful
     until_usable(lab)
-    lab.start("d2", pair.d2, conf(100))
+    lab.start("d2", pair.d2, URGENT, conf(100))
     lab.until_master("d2", GLOBAL)
-    began = lab.start("d1", pair.d1, conf(150))
-    lab.until_master("d1", GLOBAL, lasting=2 * master_down(100))  # d2 accepts its advertisements
-    assert lab.holders(LINK_LOCAL) == ["d1"]
+    began = lab.start("d1", pair.d1, URGENT, conf(150))
+    lab.until(
+        lambda: lab.holders(GLOBAL) == lab.holders(LINK_LOCAL) == ["d1"],
+        lasting=2 * master_down(100),  # d2 accepts its advertisements
+        what="only d1 has the addresses",
+    )
+    lab.until_logged("d1", "Entering MASTER STATE")
     lab.until(lambda: len(adverts(lab, 1)) >= 4, what="d1 advertises")
     for advert in adverts(lab, 1):
         assert (advert.destination, advert.ttl, advert.tos) == ("ff02::12", 255, 0xC0)
@@ -65,7 +69,8 @@ def test_election_and_takeover(peaceful: Lab, pair: Pair) -> None:
     lab.until_master("d2", GLOBAL)
     goodbye = adverts(lab, 1)[-1]
     assert goodbye.priority == 0
-    assert skew(100) - 0.002 <= adverts(lab, 2, since=stopped)[0].at - goodbye.at <= skew(100) + SLACK
+    lab.until(lambda: adverts(lab, 2, since=goodbye.at), what="d2 advertises")
+    assert skew(100) - 0.002 <= adverts(lab, 2, since=goodbye.at)[0].at - goodbye.at <= skew(100) + SLACK
     lab.until(lambda: len(announced(lab, "d2", stopped)) >= 5, what="neighbor advertisements of d2")
 
 

@@ -85,11 +85,12 @@ def test_the_result_is_the_same_as_in_keepalived(lab: Lab, file: Path, tmp_path:
         return all(set(wire(lab, name)) == masters for name in lab.hosts) and found("d1") == found("d2")
 
     try:
-        lab.until(same, what="both have the same result")
-    finally:
+        lab.until(same, lasting=0.2, what="both have the same result")  # they can also be equal on the way to it
+    except AssertionError:  # show the difference
         ours, theirs = found("d1"), found("d2")
         for what, reported in theirs.items():
             assert ours[what] == reported, what
+        raise
     lab.stop("d1")
     lab.daemons["d2"].stop()
     lab.until(lambda: notes("d1") == notes("d2"), what="both report the same stop")

@@ -283,7 +283,7 @@ def test_v3_checksum_as_v2(lab: Lab, pair_2_4: Pair) -> None:
     lab.stop("d2")
     plain = lab.start("d2", OURS, instance(priority=100))
     lab.until(lambda: lab.adverts("d2", since=plain), what="one without the keyword does not")
-    assert "checksum" in str(lab.daemons["d2"].instance("VI_1")["last_reject"])
+    lab.until(lambda: "checksum" in str(lab.daemons["d2"].instance("VI_1")["last_reject"]), what="it says why")
     assert lab.hosts["d1"].holds(VIP)
 
 

@@ -7,7 +7,6 @@ tests/outside.py lists the differences that remain.
 from __future__ import annotations
 
 import contextlib
-import os
 import re
 import subprocess
 from collections.abc import Iterator
@@ -144,6 +143,8 @@ class Director:
             devices = ["default", *re.findall(r"^\d+: ([^:@]+)", host.run("ip", "link"), re.MULTILINE)]
             host.set_sysctls(*(f"net.ipv6.conf.{device}.accept_ra=0" for device in devices))
         self._reports = directory / "reports"
+        self._reported = 0
+        """Bytes of this file that have been read."""
         with self._reports.open("a") as file:
             for command in ("ip -oneline monitor all", "nft monitor"):
                 monitor = subprocess.Popen(self.host.command("stdbuf", "-oL", *command.split()), stdout=file)
@@ -159,8 +160,9 @@ class Director:
 
     def activity(self) -> set[str]:
         """The kernel's reports and the packets since the last call."""
-        reports = {f"report: {' '.join(line.split())}" for line in self._reports.read_text().splitlines()}
-        os.truncate(self._reports, 0)
+        lines, end, _ = self._reports.read_bytes()[self._reported :].rpartition(b"\n")
+        self._reported += len(lines + end)
+        reports = {f"report: {' '.join(line.split())}" for line in lines.decode().splitlines()}
         for tap in self.lab.taps:
             tap.seen()
         packets = {describe(frame) for _, frame in self._frames}

@@ -69,11 +69,17 @@ def test_a_reload_changes_and_restores_the_settings(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
     before = standing(worker(lab))
+
+    def has(wanted: dict[str, Any]) -> bool:
+        try:
+            return wanted.items() <= standing(worker(lab)).items()
+        except (FileNotFoundError, ProcessLookupError, KeyError):  # a worker with more privileges replaces this one
+            return False
+
     lab.reload("d1", defs("vrrp_priority 3\nvrrp_rt_priority 2\nvrrp_cpu_affinity 1"), instance(priority=150))
-    lab.until(lambda: standing(worker(lab))["real-time"] == 2, what="real-time")
-    assert standing(worker(lab))["processors"] == {1}
+    lab.until(lambda: has({"real-time": 2, "processors": {1}}), what="real-time, on the other processor")
     lab.reload("d1", instance(priority=150))
-    lab.until(lambda: standing(worker(lab)) == before, what="the settings are as before")
+    lab.until(lambda: has(before), what="the settings are as before")
     assert lab.holders() == ["d1"]
     assert lab.daemons["d1"].log().count("Entering MASTER STATE") == 1
 
@@ -91,9 +97,11 @@ def test_settings_of_the_checkers_worker(lab: Lab) -> None:
 )
 def test_a_late_worker_gets_a_higher_priority(lab: Lab, program: str, role: str) -> None:
     """The priority rises one step each time, up to max_auto_priority. The test suspends the worker to make it late."""
-    words = "max_auto_priority 2\nmin_auto_priority_delay 500000\nvrrp_priority -3\nchecker_priority -3"
-    # Ours replaces a worker that is suspended until another director could take over: here after 3.4 s.
-    slow = instance(priority=150, version=2, interval=1)
+    # The delay is longer than the pauses of a busy machine, which would raise the priority too.
+    words = "max_auto_priority 2\nmin_auto_priority_delay 1100000\nvrrp_priority -3\nchecker_priority -3"
+    # Ours replaces a worker that is suspended until another director could take over: here after 29 s.
+    slow = instance(priority=255, version=2, interval=1, more="down_timer_adverts 30")
+    slow = slow.replace("state BACKUP", "state MASTER")  # so that the start does not take as long
     lab.start("d1", program, defs(words), slow, SERVER if role == "checkers" else "")
     lab.until_master("d1")
     if role == "checkers":
@@ -105,7 +113,7 @@ def test_a_late_worker_gets_a_higher_priority(lab: Lab, program: str, role: str)
         # If it is suspended while it works, no timer is late: it sets them after that.
         lab.until(lambda: "poll" in Path(f"/proc/{pid}/wchan").read_text(), what="it waits for a timer")
         os.kill(pid, signal.SIGSTOP)
-        time.sleep(1.8)  # its next timer is due after a second at most
+        time.sleep(2.3)  # its next timer is due after a second at most
         os.kill(pid, signal.SIGCONT)
 
     for priority in (1, 2):

@@ -18,7 +18,7 @@ from tests.interop.pairs import (
     until_usable,
 )
 from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down
+from tests.topology.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
 
@@ -141,7 +141,7 @@ def test_version_2_over_ipv6(peaceful: Lab, pair: Pair) -> None:
 
 def test_preempt_delay(peaceful: Lab, pair: Pair) -> None:
     lab = peaceful
-    start_master(lab, "d2", pair.d2, instance(priority=100))
+    start_master(lab, "d2", pair.d2, URGENT, instance(priority=100))  # the delay ends if the master is late
     began = lab.start("d1", pair.d1, instance(priority=150, more="preempt_delay 1"))
     lab.until_backup("d1")
     lab.until_master("d1")

@@ -86,8 +86,9 @@ def test_different_intervals_in_version_2_are_reported(lab: Lab, pair: Pair) -> 
             assert_on_time(lab, name, own)
         daemon = lab.daemons[name]
         lab.until(lambda d=daemon: d.instance("VI_1")["last_reject"], what="a reason")  # type: ignore[misc]
-        for text in (daemon.log(), str(daemon.instance("VI_1")["last_reject"])):
-            assert re.search(rf"interval.*{other}.*{own}|interval.*{own}.*{other}", text), text
+        reason = re.compile(rf"interval.*{other}.*{own}|interval.*{own}.*{other}")
+        assert reason.search(str(daemon.instance("VI_1")["last_reject"]))
+        lab.until(lambda d=daemon, r=reason: r.search(d.log()), what=f"{name} logs it")  # type: ignore[misc]
         assert daemon.instance("VI_1")["stats"]["advert_interval_err"]
 
 

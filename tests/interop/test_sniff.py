@@ -77,7 +77,7 @@ def test_reasons_of_refusals_and_the_summary(lab: Lab, tmp_path: Path) -> None:
 
 
 def test_the_option_for_the_number_of_packets(lab: Lab) -> None:
-    lab.start("d1", KEEPALIVED, instance(priority=150))
-    lab.until_master("d1")
+    lab.start("d1", KEEPALIVED, instance(priority=150, more="garp_master_delay 0"))
+    lab.until(lambda: len(lab.garps("d1")) == 5, what="the announcements are over")  # the option counts them too
     out = lab.hosts["d2"].run(*PYVRRP, "sniff", "-c", "3")
     assert out.count(" v3     51  150   0.1s") == 3

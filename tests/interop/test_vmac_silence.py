@@ -16,6 +16,7 @@ import pytest
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside
+from tests.topology.tap import RECEIVE_BUFFER, SO_RCVBUFFORCE
 
 pytestmark = pytest.mark.root
 
@@ -45,6 +46,7 @@ class Ear:
     def __init__(self, lab: Lab) -> None:
         with inside(lab.net.switch.namespace):
             self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(3))
+        self._socket.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, RECEIVE_BUFFER)  # it is not read during the start
         self._socket.bind((lab.tap.bridge, 3))
         self._socket.setblocking(False)
         self._said: list[Said] = []
