@@ -83,10 +83,20 @@ class AwsCloud(Cloud):
         self._authentication.__enter__()
         text = "<Response><Errors><Error><Code>RequestLimitExceeded</Code><Message>Request limit exceeded.</Message>"
         busy = Response(f"{text}</Error></Errors></Response>", 503)
-        moto = create_backend_app("ec2")
+        self.history: list[list[str]] = []
+        """The holders of the VIP after each request. A test could miss one that has it only for a moment."""
+        moto = self._with_history(create_backend_app("ec2"))
         for name, host in lab.hosts.items():
             self.serve(host, API, self.gate(name, moto, busy, lambda _, body: parse_qs(body.decode())["Action"][0]))
             self.serve(host, METADATA, self._metadata(name, lab.mac(name)))
+
+    def _with_history(self, app: App) -> App:
+        def handle(environ: Any, start_response: Any) -> Iterable[bytes]:
+            answer = app(environ, start_response)
+            self.history.append(self.holders())
+            return answer
+
+        return handle
 
     def allow(self, rights: Iterable[str]) -> None:
         """Change the rights of the role."""

@@ -119,8 +119,9 @@ class GoogleCloud(Cloud):
         self._add_route(route | {"nextHopInstance": self.instances[name]["selfLink"]})
 
         def holder() -> str:
-            self._settle()
-            routes = [entry for entry in self.routes.values() if entry["destRange"] == destination]
+            with self._settling:
+                self._settle()
+                routes = [entry for entry in self.routes.values() if entry["destRange"] == destination]
             best: str = min(routes, key=lambda one: one["priority"])["nextHopInstance"]
             return best.rpartition("/")[2]
 
@@ -209,7 +210,8 @@ class GoogleCloud(Cloud):
             case "routes.list":
                 wanted = re.fullmatch(r'destRange = "(.+)"', query["filter"])
                 assert wanted, query["filter"]
-                found = [route for route in self.routes.values() if route["destRange"] == wanted[1]]
+                with self._settling:
+                    found = [route for route in self.routes.values() if route["destRange"] == wanted[1]]
                 return {"items": found} if found else {}
             case "routes.insert":
                 if body["name"] in self.routes:

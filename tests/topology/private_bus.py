@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 import subprocess
 import tempfile
 from pathlib import Path
@@ -58,7 +59,12 @@ class Bus:
     def start(self) -> None:
         command = ["dbus-daemon", f"--config-file={self.directory}/bus.conf", "--nofork", "--nopidfile", "--nosyslog"]
         self._daemon = subprocess.Popen(command, stdin=subprocess.DEVNULL)
-        until(self.socket.exists, "the bus listens")
+        until(self._listens, "the bus listens")
+
+    def _listens(self) -> bool:
+        """The file of the socket exists earlier."""
+        with socket.socket(socket.AF_UNIX) as client:
+            return client.connect_ex(str(self.socket)) == 0
 
     def stop(self) -> None:
         if self._daemon is not None:

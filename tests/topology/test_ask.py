@@ -36,10 +36,12 @@ def give(lab: Lab, vip: str, name: str = "d2", device: str = "eth0") -> str:
     return vip.partition("/")[0]
 
 
-def ask(lab: Lab, vip: str, *ports: Port, name: str = "d1", device: str = "eth0", **options: bool) -> VipAnswer:
+def ask(
+    lab: Lab, vip: str, *ports: Port, name: str = "d1", device: str = "eth0", timeout: float = 0.5, **options: bool
+) -> VipAnswer:
     asked = Vip(address=ip_interface(vip), device=device, interface="eth0", is_here=name == "d2", ports=ports)
     with inside(lab.hosts[name].namespace):
-        return vips.ask([asked], timeout=0.5, **options)[0]
+        return vips.ask([asked], timeout=timeout, **options)[0]
 
 
 def results(answer: VipAnswer) -> list[str]:
@@ -74,7 +76,7 @@ def test_each_result(lab: Lab, listeners: Listeners, vip: str, on_lo: bool) -> N
 def test_name_server_answers_from_its_own_address(lab: Lab, listeners: Listeners, vip: str, name: str) -> None:
     give(lab, vip)
     listeners.dns(lab.hosts["d2"], "::")
-    (answer,) = ask(lab, vip, DNS, name=name).ports
+    (answer,) = ask(lab, vip, DNS, name=name, timeout=30).ports  # a thread answers
     assert (answer.result, str(answer.sender)) == (Result.OTHER_ADDRESS, "2001:db8::2" if ":" in vip else "192.0.2.2")
 
 

@@ -9,6 +9,7 @@ import socket
 
 import pytest
 
+from pyvrrp.units import SECOND
 from pyvrrp.wire.bfd import ControlPacket, SessionState, encode
 from tests.topology.bfd_blocks import bfd, track
 from tests.topology.daemons import OURS, PROGRAMS, Daemon
@@ -28,6 +29,7 @@ def test_a_master_without_its_session_gives_up_the_address(lab: Lab) -> None:
     lab.start("d2", OURS, bfd(lab.address("d1")), instance(priority=100))
     lab.start("d1", OURS, bfd(lab.address("d2")), instance(priority=150, more=track("S")))
     lab.until_master("d1")
+    lab.until(lambda: lab.daemons["d1"].session("S")["detection_time"] == 3 * SECOND, what="d2 has left its idle rate")
     worker = next(worker["pid"] for worker in lab.daemons["d2"].show()["daemon"]["workers"] if worker["role"] == "bfd")
     os.kill(worker, signal.SIGSTOP)
     lab.until_master("d2")
@@ -81,8 +83,9 @@ def test_a_clean_stop_of_the_neighbor_causes_no_failover(lab: Lab) -> None:
 
 
 def test_killed_workers_cause_no_failover(lab: Lab) -> None:
-    lab.start("d2", OURS, bfd(lab.address("d1")))
     lab.start("d1", OURS, bfd(lab.address("d2")), instance(more=track("S")))
+    lab.until_logged("d1", "Entering FAULT STATE")  # not if the session were up before the VRRP worker
+    lab.start("d2", OURS, bfd(lab.address("d1")))
     lab.until_master("d1")
     before = lab.daemons["d1"].session("S")
     worker = {worker["role"]: worker["pid"] for worker in lab.daemons["d1"].show()["daemon"]["workers"]}
@@ -103,6 +106,7 @@ def test_a_reload_keeps_sessions_and_a_new_session_causes_no_failover(lab: Lab) 
     lab.start("d2", OURS, bfd(lab.address("d1")))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    lab.until_started("d2")  # a new session has only three seconds to come up
     lab.reload("d1", bfd(lab.address("d2")), instance(more=track("S")))
     until_session(lab, "d1", "Up")
     before = lab.daemons["d1"].session("S")

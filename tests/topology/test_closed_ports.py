@@ -33,9 +33,10 @@ def test_no_failover_while_the_backup_lacks_a_port(lab: Lab) -> None:
         listeners.tcp(lab.hosts["d1"], 22)  # not a service of the VIP
         listeners.tcp(lab.hosts["d2"], 443)
         listeners.tcp(lab.hosts["d2"], 80, address=lab.address("d2"))
-        lab.start("d1", OURS, instance(priority=150, vips=(f"{VIP}/24",), more="keep_connections"))
+        more = "keep_connections\n    down_timer_adverts 15"  # d2 stays backup, even if d1 pauses
+        lab.start("d1", OURS, instance(priority=150, vips=(f"{VIP}/24",), more=more))
         lab.until_master("d1")
-        lab.start("d2", OURS, instance(vips=(f"{VIP}/24",), more="keep_connections"))
+        lab.start("d2", OURS, instance(vips=(f"{VIP}/24",), more=more))
         lab.until(lambda: reported() == [f"80 of {VIP}"], within=60, what="d1 knows the closed port")
         status, failover = run("d1", "status", "--takeover"), run("d1", "failover")
         assert (status.returncode, f"TCP port 80 of {VIP} is closed there" in status.stdout) == (13, True)

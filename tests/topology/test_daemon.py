@@ -76,6 +76,7 @@ def test_only_modules_that_vrrp_needs_are_imported(lab: Lab, monkeypatch: pytest
 def test_a_reload_refuses_a_damaged_file(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    lab.until_started("d1")
     worker = pid(lab, "d1", "vrrp")
     cut = instance().rsplit("}", 2)[0]
     lab.reload("d1", cut)
@@ -131,6 +132,7 @@ def test_a_reload_refuses_a_missing_interface(lab: Lab) -> None:
 def test_a_killed_worker_is_replaced_and_stays_master(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    lab.until_started("d1")
     old = pid(lab, "d1", "vrrp")
     os.kill(old, signal.SIGKILL)
     lab.until(lambda: _worker(lab) not in (None, old), what="a new worker")

@@ -84,8 +84,9 @@ def test_a_restart_is_no_stop(lab: Lab, bus: Bus) -> None:
     assert pyvrrp("restart", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").returncode == 0
     lab.until(lambda: any("VrrpStarted" in received for received in bus.signals()), what="the new program")
     lab.until(lambda: bus.state(VI_1) == MASTER, what="the state is on the bus again")
-    bus.unwatch()
     state = "Instance/eth0/51/IPv4 VrrpStatusChange 2"
+    lab.until(lambda: state in bus.signals(), what="the monitor has written the state")
+    bus.unwatch()
     assert bus.signals() == ["Vrrp VrrpReloaded", "Vrrp VrrpStarted", state]
 
 

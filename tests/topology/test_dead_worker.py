@@ -75,6 +75,8 @@ def test_a_fifo_has_one_reader_after_the_death_of_a_worker(lab: Lab, tmp_path: P
     fifo = f"global_defs {{\nscript_user root\nnotify_fifo {tmp_path}/fifo\nnotify_fifo_script {script}\n}}\n"
     lab.start("d1", OURS, fifo + instance())
     lab.until_master("d1")
+    lab.until_started("d1")
+    lab.until(lambda: readers.exists() and readers.read_text(), what="the first reader")
     os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
     lab.until(lambda: len(readers.read_text().split()) == 2, what="a new reader")
     first, second = map(int, readers.read_text().split())
@@ -85,6 +87,7 @@ def test_a_fifo_has_one_reader_after_the_death_of_a_worker(lab: Lab, tmp_path: P
 @pytest.mark.parametrize("more", ["", "use_vmac", "no_accept"])
 def test_a_stop_without_a_worker_removes_all_addresses(director: Director, more: str) -> None:
     lab, host = director.lab, director.lab.hosts["d1"]
+    lab.until(lambda: "fe80::" in str(host.addresses()), what="the kernel has noticed the link")
     routes = host.run("ip", "-4", "route", "show", "table", "all")
     before = host.run("ip", "-br", "link"), sorted(host.addresses()), host.run("sysctl", "-a", "-r", "conf.(all|eth0).")
     static = "static_routes {\n 203.0.113.0/24 dev eth0\n}\nstatic_ipaddress {\n 192.0.2.77/32 dev eth0\n}\n"
@@ -194,7 +197,7 @@ def test_a_hanging_worker_loses_all_when_the_backup_takes_over(lab: Lab, vip: st
         lab.until_logged("d1", "vrrp worker hangs, and another director has taken over; killing it")
         lab.until_logged("d1", f"removed {vips[-1]} from")
         lab.until_master("d1", vip)
-    assert "from 192.0.2.100" in lab.hosts["d1"].run("ip", "rule")
+    lab.until(lambda: "from 192.0.2.100" in lab.hosts["d1"].run("ip", "rule"), what="the rule is back")
 
 
 def test_a_hanging_worker_keeps_the_address_that_no_backup_takes_over(lab: Lab) -> None:
@@ -202,8 +205,9 @@ def test_a_hanging_worker_keeps_the_address_that_no_backup_takes_over(lab: Lab) 
     other = {"name": "VI_2", "vrid": 52, "vips": ("192.0.2.201/24",)}
     lab.start("d2", OURS, instance(priority=254, **other))
     lab.until_master("d2", "192.0.2.201")
-    lab.start("d1", OURS, instance(), instance(priority=100, interval=CALM, **other))
+    lab.start("d1", OURS, instance(), instance(priority=100, interval=CALM, more="down_timer_adverts 100", **other))
     lab.until_master("d1")
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
     worker = int((lab.directory / "d1.vrrp.pid").read_text())
     with hanging(worker):
         lab.holds_for(lambda: lab.holders() == ["d1"], seconds=5, what="d1 keeps the address")

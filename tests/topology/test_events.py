@@ -44,14 +44,15 @@ SERVICE = f"""virtual_server {VIP} 80 {{
 
 def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:
     broken = tmp_path / "broken"
-    lab.start("d1", OURS, SCRIPT.format(file=broken), instance(priority=150, more=TRACKED), SERVICE)
+    more = f"{TRACKED}\n    down_timer_adverts 15"  # later it must stay BACKUP, even if d2 pauses
+    lab.start("d1", OURS, SCRIPT.format(file=broken), instance(priority=150, more=more), SERVICE)
     lab.until_master("d1")
     lab.start("d2", OURS, instance(priority=100))
     lab.until_backup("d2")
     broken.touch()
     lab.until_master("d2")
     daemon = lab.daemons["d1"]
-    lab.until(lambda: [event["state"] for event in events(daemon, "VI_1")][-1:] == ["BACKUP"], what="the event")
+    lab.until(lambda: "MASTER to BACKUP" in [event["text"] for event in events(daemon, "VI_1")], what="the event")
     states = [event for event in events(daemon, "VI_1") if event["kind"] == "state"]
     assert [event["text"] for event in states] == ["INIT to BACKUP", "BACKUP to MASTER", "MASTER to BACKUP"]
     because = states[-1]["causes"]
@@ -100,7 +101,8 @@ def test_changes_by_a_reload_stand_between_its_beginning_and_its_end(lab: Lab) -
     lab.until_master("d1")
     daemon = lab.daemons["d1"]
     lab.reload("d1", instance(priority=120))
-    lab.until(lambda: "reload complete" in [event["text"] for event in events(daemon)], what="events")
+    wanted = {"reload complete", "priority 150 to 120"}  # from two processes
+    lab.until(lambda: wanted <= {event["text"] for event in events(daemon)}, what="events")
     found = events(daemon)
     assert [event["at"] for event in found] == sorted(event["at"] for event in found)
     texts = [event["text"] for event in found]

@@ -87,6 +87,7 @@ def test_without_a_peer(lab: Lab, run: Run) -> None:
     second, third = instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",)), instance("VI_3", vrid=53, vips=("192.0.2.103",))
     lab.start("d1", OURS, sync_group("G", "VI_1", "VI_2"), instance(), second, third)
     lab.until(lambda: lab.holders(VIP) == lab.holders(VIP_2) == ["d1"], what="d1 is master")
+    lab.until_started("d1")
 
     status, output, errors = run(failover, "G", force=False)
     assert (status, output) == (1, "")
