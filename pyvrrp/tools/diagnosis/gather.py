@@ -21,7 +21,16 @@ from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, read_stat, service_of
-from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, NotAllowedError, read_status, sockets
+from pyvrrp.observe.control import (
+    OVERVIEW,
+    ControlError,
+    NoDaemonError,
+    NotAllowedError,
+    has_restart_mark,
+    is_open,
+    read_status,
+    sockets,
+)
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import own_namespace
 from pyvrrp.tools.diagnosis.facts import (
@@ -247,6 +256,10 @@ def _daemons() -> list[Daemon]:
                 status = read_status(path, part=OVERVIEW)
             except NoDaemonError:  # left from a crashed daemon
                 continue
+            except ControlError:
+                if _is_in_other_namespace(Path(path).stem):
+                    continue
+                raise
             if status.daemon.net_namespace_id != here:
                 continue
             routers = frozenset((instance.interface, instance.virtual_router_id) for instance in status.instances)
@@ -266,9 +279,18 @@ def _daemons() -> list[Daemon]:
     return found
 
 
-def _own_pids() -> set[int]:
+def _is_in_other_namespace(pid: str) -> bool:
+    """Whether a process is known to be in another network namespace."""
     try:
-        return {int(Path(path).stem) for path in sockets()}
+        return os.stat(f"/proc/{pid}/ns/net").st_ino != own_namespace()
+    except OSError:
+        return False
+
+
+def _own_pids() -> set[int]:
+    """Those of running pyvrrpd. Another program may have got the pid of a crashed one."""
+    try:
+        return {int(Path(path).stem) for path in sockets() if is_open(path) or has_restart_mark(path)}
     except NotAllowedError:
         return set()
 
