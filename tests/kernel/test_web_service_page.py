@@ -75,9 +75,17 @@ def test_the_page(section: str, tmp_path: Path) -> None:
                 machines.play(where, block)
 
         def answers() -> set[str]:
-            return {machines.run("client", f"{question} || true").strip() for _ in range(4)}
+            """wlc avoids a server with a half-open connection, such as the probe of `pyvrrp doctor`, for a minute. So
+            another connection stays open after each question."""
+            script = f"for _ in 1 2 3 4; do {question} && exec {{held}}<>/dev/tcp/192.0.2.10/80 || exit; done"
+            return set(machines.run("client", f"timeout 20 bash -c '{script}' || echo failed").split())
 
-        until(lambda: answers() == servers, "both web servers answer", within=60)
+        def describe() -> str:
+            script = "pyvrrp show; ipvsadm -Lnc | grep -v TIME_WAIT; ip -br addr"
+            shown = [machines.run(name, script) for name in ON["each director"]]
+            return "\n".join([*shown, (tmp_path / "daemons.log").read_text()])
+
+        until(lambda: answers() == servers, "both web servers answer", within=60, describe=describe)
         shown = machines.run("director1", "pyvrrp show")
         assert "MASTER" in shown
         assert "2/2 up" in shown
@@ -85,7 +93,7 @@ def test_the_page(section: str, tmp_path: Path) -> None:
         machines.run("director1", "ip link set eth0 down")  # as without power: its addresses are unreachable
         until(lambda: "192.0.2.10/" in machines.run("director2", "ip -o addr"), "director2 takes over")
         left = servers - {"director1"}
-        until(lambda: answers() == left, "the web servers that are left answer again", within=60)
+        until(lambda: answers() == left, "the web servers that are left answer again", within=60, describe=describe)
 
         machines.run("director1", "ip link set eth0 up")
         until(lambda: "BACKUP" in machines.run("director1", "pyvrrp show"), "director1 stays backup")
