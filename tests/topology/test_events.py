@@ -5,6 +5,8 @@ from __future__ import annotations
 import json
 import signal
 import subprocess
+from collections.abc import Iterable, Iterator
+from itertools import islice
 from pathlib import Path
 from typing import Any
 
@@ -73,27 +75,33 @@ def test_an_event_shows_its_causes(lab: Lab, tmp_path: Path) -> None:
     assert "connection refused" in quorum["causes"][2]
 
 
+def states_in(found: Iterable[dict[str, Any]]) -> Iterator[str]:
+    """A busy machine adds events about pauses of the master."""
+    return (event["state"] for event in found if event["kind"] != "pause")
+
+
 def test_events_survive_a_crash_and_follow_continues(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
     socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
-    lab.until(lambda: len(events(lab.daemons["d1"], "VI_1")) == 2, what="events")
+    lab.until(lambda: len([*states_in(events(lab.daemons["d1"], "VI_1"))]) == 2, what="events")
     follow = subprocess.Popen(
         [str(BIN / "pyvrrp"), "events", "VI_1", "--follow", "--json", "--socket", socket], stdout=subprocess.PIPE
     )
     try:
         assert follow.stdout is not None
-        seen = [json.loads(follow.stdout.readline())["state"] for _ in range(2)]
+        followed = states_in(map(json.loads, follow.stdout))
+        seen = [*islice(followed, 2)]
         lab.daemons["d1"].kill()
         lab.start("d1", OURS, instance(priority=150))
-        seen += [json.loads(follow.stdout.readline())["state"] for _ in range(3)]
+        seen += islice(followed, 3)
         assert seen == ["BACKUP", "MASTER", "STOP", "BACKUP", "MASTER"]
         follow.send_signal(signal.SIGINT)
         assert follow.wait(60) == 0
     finally:
         follow.kill()
         follow.communicate()
-    assert [event["state"] for event in events(lab.daemons["d1"], "VI_1")] == seen
+    assert [*states_in(events(lab.daemons["d1"], "VI_1"))] == seen
 
 
 def test_changes_by_a_reload_stand_between_its_beginning_and_its_end(lab: Lab) -> None:
@@ -127,7 +135,7 @@ def test_the_daemon_works_with_a_full_disk(lab: Lab, tmp_path: Path, monkeypatch
         (disk / "other").unlink()
         daemon.reload()
         lab.until(lambda: any(event["kind"] == "reload" for event in events(daemon)), what="events")
-        assert [event["state"] for event in events(daemon, "VI_1")] == ["BACKUP", "MASTER"]
+        assert [*states_in(events(daemon, "VI_1"))] == ["BACKUP", "MASTER"]
         assert daemon.log().count(problem) == 1
     finally:
         lab.daemons["d1"].kill()
