@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
+from pyvrrp.observe.selection import is_elsewhere
 from pyvrrp.observe.status import Status
 
 TIMEOUT_SECONDS: Final = 3.0
@@ -72,7 +73,7 @@ def find_routing_daemon(namespace: int) -> RoutingDaemon | None:
         try:
             with open(f"/proc/{entry}/comm") as file:
                 name = file.read().strip()
-            if _DAEMONS.fullmatch(name) and not _is_elsewhere(entry, namespace):
+            if _DAEMONS.fullmatch(name) and not is_elsewhere(entry, namespace):
                 with open(f"/proc/{entry}/cmdline", "rb") as binary:
                     found[name] = binary.read().decode(errors="surrogateescape").split("\0")[1:]
         except OSError:  # it has exited
@@ -83,14 +84,6 @@ def find_routing_daemon(namespace: int) -> RoutingDaemon | None:
         return RoutingDaemon("BIRD", ("birdc", "-r", *_options(found["bird"], _BIRD_OPTIONS)), frozenset(found))
     words = next(iter(found.values()))
     return RoutingDaemon("FRR", ("vtysh", *_options(words, _FRR_OPTIONS)), frozenset(found))
-
-
-def _is_elsewhere(process: str, namespace: int) -> bool:
-    """Whether the process is known to run in another network namespace. Only root can find out."""
-    try:
-        return os.stat(f"/proc/{process}/ns/net").st_ino != namespace
-    except PermissionError:
-        return False
 
 
 def _options(words: Sequence[str], known: dict[str, str]) -> Iterator[str]:

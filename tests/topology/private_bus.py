@@ -7,11 +7,11 @@ from __future__ import annotations
 
 import os
 import re
-import socket
 import subprocess
 import tempfile
 from pathlib import Path
 
+from pyvrrp.observe.control import is_open
 from tests.waiting import until
 
 POLICY = Path(__file__).parents[2] / "conf/dbus-1/org.keepalived.Vrrp1.conf"
@@ -59,12 +59,7 @@ class Bus:
     def start(self) -> None:
         command = ["dbus-daemon", f"--config-file={self.directory}/bus.conf", "--nofork", "--nopidfile", "--nosyslog"]
         self._daemon = subprocess.Popen(command, stdin=subprocess.DEVNULL)
-        until(self._listens, "the bus listens")
-
-    def _listens(self) -> bool:
-        """The file of the socket exists earlier."""
-        with socket.socket(socket.AF_UNIX) as client:
-            return client.connect_ex(str(self.socket)) == 0
+        until(lambda: is_open(str(self.socket)), "the bus listens")  # the file of the socket exists earlier
 
     def stop(self) -> None:
         if self._daemon is not None:

@@ -32,7 +32,7 @@ from pyvrrp.observe.control import (
     sockets,
 )
 from pyvrrp.observe.events import former_configurations
-from pyvrrp.observe.selection import own_namespace
+from pyvrrp.observe.selection import is_elsewhere, own_namespace
 from pyvrrp.tools.diagnosis.facts import (
     CONNTRACKD,
     DAEMONS,
@@ -257,8 +257,9 @@ def _daemons() -> list[Daemon]:
             except NoDaemonError:  # left from a crashed daemon
                 continue
             except ControlError:
-                if _is_in_other_namespace(Path(path).stem):
-                    continue
+                with suppress(OSError):  # it may be in another PID namespace
+                    if is_elsewhere(Path(path).stem, here):
+                        continue
                 raise
             if status.daemon.net_namespace_id != here:
                 continue
@@ -277,14 +278,6 @@ def _daemons() -> list[Daemon]:
     except ControlError as error:
         raise UnreadableError(str(error), "pyvrrp show") from error
     return found
-
-
-def _is_in_other_namespace(pid: str) -> bool:
-    """Whether a process is known to be in another network namespace."""
-    try:
-        return os.stat(f"/proc/{pid}/ns/net").st_ino != own_namespace()
-    except OSError:
-        return False
 
 
 def _own_pids() -> set[int]:
