@@ -286,7 +286,7 @@ class Balancer:
         arguments: dict[str, Any] = {"server": f"10.1.0.{server}:80", "virtual_server": one.name, "save": False}
         present = self._weights(one)
         action = "remove" if weight == "0" else "weight" if int(server) in present else "add"
-        answer = self._command("server", **arguments, action=action, weight=int(weight))
+        answer = self._command("server", **arguments, action=action, weight=int(weight) or None)
         if isinstance(answer, dict):
             self.commanded[one.number] = present | {int(server): int(weight)}
             if weight == "0":
