@@ -47,7 +47,7 @@ async def test_a_master_does_not_wait_for_the_disk(tmp_path: Path, monkeypatch: 
     d.start()
     files = dump_files_of(d, lines)
     with monkeypatch.context() as patch:
-        patch.setattr(dump_files, "_WRITE_TIMEOUT_SECONDS", 0.1)
+        patch.setattr(dump_files, "_WRITE_TIMEOUT_SECONDS", 2)
         patch.setattr(dump_files, "write_text", lambda path, text: time.sleep(600))
         files.write(Request.DATA)
         await eventually(lambda: len(lines) == 2)

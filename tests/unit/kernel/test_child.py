@@ -121,3 +121,12 @@ def test_an_answer_just_after_the_timeout_counts(tmp_path: Path, monkeypatch: py
 
     monkeypatch.setattr(child, "is_runnable", let_it_end)
     assert wait_for((tmp_path / "file").read_text, 0.01) == "late"
+
+
+async def test_a_child_that_needs_the_cpu_does_not_blame_the_disk() -> None:
+    def compute() -> None:
+        while True:
+            pass
+
+    with pytest.raises(TimeoutError, match="waiting for the CPU"):
+        await in_child(compute, 0.01)
