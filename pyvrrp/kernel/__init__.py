@@ -34,6 +34,7 @@
 | programs and their listening sockets | `listeners` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
+| limiting the CPU time of repeated work | `throttle` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |
 | **Files and names** | |
 | reading configuration files; watching files | `config_files`, `inotify` |

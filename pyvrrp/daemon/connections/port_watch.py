@@ -22,16 +22,16 @@ from pyvrrp.kernel.libc import set_scheduler
 from pyvrrp.kernel.listeners import Process, Sockets, read_programs, read_sockets, with_owners
 from pyvrrp.kernel.netns import current_id
 from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.observe.script_texts import read_script
 
-_MIN_INTERVAL_SECONDS: Final = 1.5
-"""`poll` is called each second, so the interval is two seconds."""
-_LIST_THROTTLE: Final = 100
-_CHILD_THROTTLE: Final = 20
-"""The interval is at least this multiple of the CPU time that listing the sockets, or the last child, has taken."""
+_LIST_THROTTLE: Final = Throttle(factor=100, minimum=1.5, maximum=60.0)
+"""The pause after listing the sockets. `poll` is called each second, so the shortest interval is two seconds."""
+_CHILD_THROTTLE: Final = Throttle(factor=20, maximum=60.0)
+"""The pause after a child has compared the ports."""
 _MAX_AGE_SECONDS: Final = 60.0
 """Scripts and programs can change without any change of the sockets."""
 _TIMEOUT_SECONDS: Final = 60.0
@@ -76,17 +76,17 @@ class PortWatch:
             self._report([])
 
     async def _run(self, config: Config, theirs: Mapping[str, tuple[str, ...]]) -> None:
-        began, delay = time.process_time(), _MIN_INTERVAL_SECONDS
+        timer, delay = CpuTimer(), _LIST_THROTTLE.minimum
         try:
             sockets = read_sockets()
             now, inputs = time.monotonic(), (sockets.by_inode.keys(), theirs)
-            delay = max(delay, _LIST_THROTTLE * (time.process_time() - began))
+            delay = _LIST_THROTTLE.pause(timer.seconds())
             if inputs == self._inputs and now < self._expiry:
                 self._report(self._found)
             elif now >= self._next_child:
                 result = await in_child(partial(_examine, config, sockets, theirs), _TIMEOUT_SECONDS)
                 self._inputs, self._expiry = inputs, now + _MAX_AGE_SECONDS
-                self._next_child = now + _CHILD_THROTTLE * result.cpu_seconds
+                self._next_child = now + _CHILD_THROTTLE.pause(result.cpu_seconds)
                 self._publish(result.messages)
                 self._report(result.closed)
         except (OSError, KernelError):  # nothing is known, so nothing is reported

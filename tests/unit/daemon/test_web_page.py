@@ -49,8 +49,7 @@ ARGUMENTS = (
 @pytest.fixture(autouse=True)
 def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     """Create each page from a new status, because the clock of the browser is much faster than that of the server."""
-    monkeypatch.setattr(program, "_CACHE_MIN_SECONDS", 0)
-    monkeypatch.setattr(program, "_THROTTLE_FACTOR", 0)
+    monkeypatch.setattr(program._THROTTLE, "maximum", 0)
 
 
 class Director:
