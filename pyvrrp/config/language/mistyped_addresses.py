@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
-from ipaddress import IPv4Network, IPv6Address
+from contextlib import suppress
+from ipaddress import IPv4Network, IPv6Address, ip_network
 from typing import Final
 
 from pyvrrp.config.language.arguments import parse_address
@@ -61,4 +62,9 @@ def suggest_lines(words: Sequence[str]) -> str | None:
 def suggest_host(word: str) -> str | None:
     """The suggestion for a word that is not the address of a host: ``192.0.2.1/24``."""
     correct = correct_address(word)
-    return f"write `{correct.partition('/')[0]}`" if correct else None
+    if correct is None:
+        return None
+    with suppress(ValueError):  # it is not the first address of its subnet
+        if ip_network(correct).num_addresses > 2:  # in a /31 or /127, both addresses are for machines
+            return f"write the address of one machine: {correct} is a subnet"
+    return f"write `{correct.partition('/')[0]}`"

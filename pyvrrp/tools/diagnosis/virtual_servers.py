@@ -6,12 +6,13 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from pyvrrp.config.language.arguments import read_host
+from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement, last_line
 from pyvrrp.core.lvs.failed_servers import WITHOUT_WEIGHT, staying_clients
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.model.checkers import BY_CLASS, NetworkCheck, PingCheck, UdpCheck
+from pyvrrp.model.checkers import BY_CLASS, Checker, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
-from pyvrrp.model.real_server import Forwarding
+from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
@@ -127,24 +128,55 @@ def real_server(case: Case, server: VirtualServer, address: Address) -> Statemen
     return next(own, block)
 
 
+def _real_server_blocks(case: Case, server: VirtualServer) -> dict[tuple[Address | None, str], Statement]:
+    """Return the blocks of the real servers by address and port. The port is empty if a block has none."""
+    own = case.block(server)
+    pools = [own]
+    if server.key.fwmark:  # a mark can have one block for IPv4 and one for IPv6
+        pools = [block for block in case.root.children if block.words[:3] == own.words[:3]]
+    blocks = [child for pool in pools for child in pool.children if child.word == "real_server" and child.words[1:]]
+    return {(read_host(block.words[1])[0], "".join(block.words[2:3]).lstrip("0")): block for block in reversed(blocks)}
+
+
+def _check_line(block: Statement, real: RealServer, index: int) -> Line:
+    """Return the line of a check. `block` is that of the real server, and `index` a position in its `checkers`."""
+    keywords = [BY_CLASS[type(check)].keyword for check in real.checkers]
+    keyword = keywords[index]
+    lines = [child.line for child in block.children if child.word == keyword]
+    if len(lines) != keywords.count(keyword):  # a block was ignored, or has several hosts
+        return last_line(block, keyword)
+    return lines[keywords[:index].count(keyword)]
+
+
+def _uselessness(check: Checker) -> tuple[str, str, str, Severity] | None:
+    """Return message, effect, fix and severity if the check cannot succeed or cannot fail."""
+    if isinstance(check, NetworkCheck) and not (check.connect.target.port or isinstance(check, PingCheck)):
+        message = f"{BY_CLASS[type(check)].keyword} has no port to connect to"
+        fix = "write `connect_port` with the port of the service"
+        return message, "it always fails, so the real server gets no clients", fix, Severity.WARNING
+    if isinstance(check, UdpCheck) and check.require_reply is None:
+        message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
+        fix = "write a `payload` that the service answers, and `require_reply`"
+        return message, "a server that is switched off counts as up", fix, Severity.NOTICE
+    return None
+
+
 def useless_checks(case: Case) -> Iterator[ConfigProblem]:
-    """Checks that cannot succeed, because there is no port, and those that cannot fail."""
+    """Find checks that cannot succeed, because there is no port, and those that cannot fail."""
     for server in case.config.virtual_servers:
-        checks = [(real, check) for real in server.real_servers for check in real.checkers]
-        for real, check in checks:
-            keyword, severity = BY_CLASS[type(check)].keyword, Severity.WARNING
-            if isinstance(check, NetworkCheck) and not (check.connect.target.port or isinstance(check, PingCheck)):
-                message = f"{keyword} has no port to connect to"
-                fix = "write `connect_port` with the port of the service"
-                effect = "it always fails, so the real server gets no clients"
-            elif isinstance(check, UdpCheck) and check.require_reply is None:
-                message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
-                fix = "write a `payload` that the service answers, and `require_reply`"
-                effect, severity = "a server that is switched off counts as up", Severity.NOTICE
-            else:
-                continue
-            line = last_line(real_server(case, server, real.endpoint.address), keyword)
-            yield case.problem(line, message, effect, fix, severity)
+        found = [
+            (real, index, reason)
+            for real in server.real_servers
+            for index, check in enumerate(real.checkers)
+            if (reason := _uselessness(check)) is not None
+        ]
+        blocks = _real_server_blocks(case, server) if found else {}
+        problems = []
+        for real, index, reason in found:
+            address, port = real.endpoint.address, str(real.endpoint.port)
+            block = blocks.get((address, port)) or blocks.get((address, "")) or real_server(case, server, address)
+            problems.append(case.problem(_check_line(block, real, index), *reason))
+        yield from dict.fromkeys(problems)
 
 
 def calls_of_one_proxy(case: Case) -> Iterator[ConfigProblem]:

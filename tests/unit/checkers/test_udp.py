@@ -59,7 +59,7 @@ def answering(reply: bytes) -> Iterator[tuple[int, list[bytes]]]:
 async def test_no_reply_is_a_success_by_default() -> None:
     with bound() as server:
         await udp.check(checker(server.getsockname()[1]))
-        assert server.recv(100) == bytes(32)
+        assert server.recv(100) == b"keepalived check - keepalived ch", "as captured from keepalived 2.2.7"
 
 
 @pytest.mark.parametrize("host", ["127.0.0.1", "::1"])

@@ -72,3 +72,17 @@ def test_the_help_for_a_mail_server_that_cannot_be_looked_up() -> None:
     uses = [HostUse(name, Span("k.conf", 1)) for name in ("192.0.2.9:25", "192.0.2.9/24", "mail")]
     found = unknown_hosts(uses, lambda name: "unknown")
     assert [problem.suggestion for problem in found] == ["write `smtp_server 192.0.2.9 25`", "write `192.0.2.9`", None]
+
+
+@pytest.mark.parametrize(
+    ("body", "fix"),
+    [
+        ("virtual_ipaddress_excluded {\n10.0.0.3 peer 10.4.0.0/24\n}", "10.4.0.0/24 is a subnet"),
+        ("virtual_ipaddress_excluded {\nfd00::3 peer fd04::/64\n}", "fd04::/64 is a subnet"),
+        ("virtual_routes {\n10.9.0.0/16 via 10.4.0.0/24\n}", "10.4.0.0/24 is a subnet"),
+        ("virtual_ipaddress_excluded {\n10.0.0.3 peer 10.4.0.0/31\n}", "write `10.4.0.0`"),
+    ],
+)
+def test_the_address_of_a_subnet_is_not_suggested_for_a_machine(body: str, fix: str) -> None:
+    (problem,) = loaded(v4(body)).problems
+    assert str(problem.suggestion).endswith(fix)
