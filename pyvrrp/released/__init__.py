@@ -6,7 +6,7 @@
 | `kernel_packets.py` and so on | what `pyvrrp.kernel.packets` has lost | with that module, only in other programs |
 | `adapters.py` | helpers for those files | with them |
 
-The import hook in `pyvrrp/__init__.py` does the loading. The daemon and the commands run without all this, so they must
+The import hook, `pyvrrp.import_hook`, does the loading. The daemon and the commands run without all this, so they must
 use present names only: mypy checks that. CONTRIBUTING.md has the recipe. This file reads `names.txt`.
 """
 
