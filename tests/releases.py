@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import shutil
 import subprocess
 import tarfile
 from pathlib import Path
@@ -15,6 +16,9 @@ RELEASES = sorted(path.parent.name for path in ROOT.glob("tests/unit/released/*/
 
 
 def git(*arguments: str | Path, cwd: Path = ROOT) -> subprocess.CompletedProcess[bytes]:
+    """Run git. Skips the test if git is not installed."""
+    if not shutil.which("git"):
+        pytest.skip("needs git")
     return subprocess.run(["git", "-c", "safe.directory=*", *arguments], cwd=cwd, capture_output=True, check=False)
 
 

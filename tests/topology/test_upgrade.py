@@ -204,8 +204,8 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        if commit == "949b8bc4":  # it can take over the helper
-            assert "pyvrrpd 0.2.0 (commit 949b8bc4) runs instead of" in run_commands(old, ["restart"], socket)
+        if version := {"949b8bc4": "0.2.0", "aa14db6c": "0.3.0"}.get(commit):  # they can take over the helper
+            assert f"pyvrrpd {version} (commit {commit}) runs instead of" in run_commands(old, ["restart"], socket)
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
         else:
             refusal = run_commands(old, ["restart"], socket, status=1)
