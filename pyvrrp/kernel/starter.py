@@ -93,7 +93,11 @@ class _Script:
         cpus: set[int],
     ) -> None:
         self.words, self.user, self.variables = words, user, variables
-        self.listen, self.mortal, self.umask, self.cpus = listen, mortal, umask, cpus
+        self.umask, self.cpus = umask, cpus
+        self.listen = listen
+        """Whether the starter reads its standard error, and reports the last line."""
+        self.mortal = mortal
+        """Whether it is ended when its client ends, as a check is. A notify script continues."""
         self.client: _Client | None = None
         self.number = 0
         self.pid = 0
@@ -433,7 +437,7 @@ class _Server:
         if (pipe := script.stderr) is not None:
             self._stop_listening(script, pipe)
             os.set_blocking(pipe, True)
-            cat = _Script([b"cat"], script.user, {}, False, False, script.umask, script.cpus)
+            cat = _Script([b"cat"], script.user, {}, listen=False, mortal=False, umask=script.umask, cpus=script.cpus)
             cat.stdin = pipe
             self._start(cat)
 

@@ -368,6 +368,16 @@ async def test_the_end_of_a_client(tmp_path: Path) -> None:
     await eventually(lambda: not lives(checks[1].pid) and not lives(pid))
 
 
+async def test_a_running_notify_script_outlives_its_client(client: Client, tmp_path: Path) -> None:
+    notification = await client.running(f"until [ -e {tmp_path}/go ]; do sleep 0.05; done; touch {tmp_path}/done")
+    check = await client.running(mortal=True)
+    client.starter.close()
+    await eventually(lambda: not lives(check.pid))  # so the starter has handled both
+    (tmp_path / "go").touch()
+    await eventually(lambda: not lives(notification.pid))
+    assert (tmp_path / "done").exists()
+
+
 @pytest.mark.parametrize("script_ends", [True, False])
 async def test_a_background_program_can_write_to_stderr(client: Client, tmp_path: Path, script_ends: bool) -> None:
     """Also after the end of the daemon, and more than a pipe holds."""

@@ -65,3 +65,9 @@ def test_a_skipped_block_is_named() -> None:
     result = loaded(server(80)[:-2] + instance(1) + instance(2))
     messages = [problem.message for problem in result.problems]
     assert "`vrrp_instance V2` is inside an earlier block, which is not closed" in messages
+
+
+def test_a_mistake_in_a_lost_block_still_counts_as_damage() -> None:
+    """A reload refuses a damaged file."""
+    result = loaded(server(80).replace("}\n}\n}", "}\n} {\n}") + MAIL)
+    assert [problem.span.line for problem in result.problems if problem.damage] == [9, 9]
