@@ -5,7 +5,7 @@ each old module would fill the package, so this hook loads them from `pyvrrp.rel
 
 Old members and parameters are added when their module is imported, which takes time. Our own commands and the daemon do
 not need them. The hook recognizes these by the name of the program in `sys.argv`, because they import the package
-before any of their code can run.
+before any of their code can run. For these programs, it also keeps the bytecode readable for all users.
 """
 
 from __future__ import annotations
@@ -112,3 +112,5 @@ def install() -> None:
     """Put the hook first, unless it is there, as after `importlib.reload`. Two hooks would call each other forever."""
     if not any(getattr(hook, "__module__", "") in (__name__, __package__) for hook in sys.meta_path):
         sys.meta_path.insert(0, _Modules)
+        if _PROGRAM in _COMMANDS or _PROGRAM.startswith("pyvrrp."):
+            _write_readable_bytecode()
