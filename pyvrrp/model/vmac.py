@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
+from itertools import chain
+from typing import Final
 
 from pyvrrp.net import Interface
+
+IFNAME_MAX: Final = 15
 
 
 class DeviceKind(StrEnum):
@@ -47,3 +52,11 @@ class Vmac:
 def virtual_mac(virtual_router_id: int, family: int) -> bytes:
     """The MAC address of a virtual router (RFC 9568 §7.3). `family` is the IP version, 4 or 6."""
     return bytes((0, 0, 0x5E, 0, 1 if family == 4 else 2, virtual_router_id))
+
+
+def candidates(prefix: str, virtual_router_id: int, family: int) -> Iterator[str]:
+    """The names for a device in the order in which keepalived tries them."""
+    first = ("", "6") if family == 6 else ("",)
+    for number in chain(first, map(str, range(1, 100_000))):
+        tail = f"{number}.{virtual_router_id}"
+        yield prefix[: IFNAME_MAX - len(tail)] + tail

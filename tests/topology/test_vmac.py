@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.interop.pairs import settings
-from tests.topology.daemons import OURS, crash
+from tests.topology.daemons import OURS, crash, pyvrrp
 from tests.topology.lab import VIP, Lab, instance
+from tests.topology.net import monitored
 
 pytestmark = pytest.mark.root
 
@@ -127,6 +130,49 @@ def test_a_reload_creates_and_removes_vmacs(lab: Lab) -> None:
     until_holds(lab, "eth0")
     lab.until(lambda: not index(lab), what="the device is gone")
     assert setting(lab, "net.ipv4.conf.eth0.arp_ignore") == "0"
+
+
+def test_an_instance_keeps_its_vmac_when_another_one_with_its_id_goes_and_returns(lab: Lab) -> None:
+    host, six = lab.hosts["d1"], instance("SIX", vips=("fe80::100/64",), more="use_vmac")
+    four = instance(priority=255, interval=10, more="use_vmac")  # a new worker is ready long before a takeover
+    lab.start("d1", OURS, six, four)
+    until_holds(lab, "vrrp1.51")
+    daemon, before = lab.daemons["d1"], index(lab, "vrrp1.51")
+    lab.until_started("d1")
+
+    def command(*words: str) -> str:
+        done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+        assert done.returncode == 0, done
+        return done.stdout
+
+    with monitored(host, "address") as changes:
+        daemon.conf.write_text(four)
+        plan = json.loads(command("reload", "--plan", "--json"))
+        assert [(change["name"], change["how"]) for change in plan["changes"] if not change["within"]] == [
+            ("SIX", "removed")
+        ]
+        command("reload")
+        assert not index(lab)
+        assert transitions(lab) == ["MASTER"]
+        command("restart")
+        daemon.conf.write_text(four + six)
+        command("reload")
+        assert daemon.instance("SIX")["vmac"] == "vrrp6.51"
+        crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+        lab.until(lambda: len(transitions(lab)) > 1, what="the new worker has started")
+    assert not [line for line in changes if line.startswith("Deleted") and f" {VIP}/" in line]
+    assert index(lab, "vrrp1.51") == before
+    lab.stop("d1")
+    assert not host.run("ip", "link", "show", "type", "macvlan")
+
+
+def test_a_vmac_that_is_renamed_in_fault_gets_its_firewall_rules(lab: Lab) -> None:
+    lab.set_cable("d1", up=False)
+    lab.start("d1", OURS, conf())
+    lab.until_started("d1")
+    lab.reload("d1", instance(priority=150, more="use_vmac other"))
+    lab.until_logged("d1", "Reload complete")
+    assert '"other" : "eth0"' in lab.hosts["d1"].run("nft", "list", "ruleset")
 
 
 def test_existing_devices(lab: Lab) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
-from itertools import chain
 from typing import Final
 
 from pyvrrp.config.language.arguments import IFNAME_MAX, parse_address, parse_integer
@@ -14,7 +13,7 @@ from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.vrrp.addresses import read_interface
 from pyvrrp.model.addresses import VirtualAddress
-from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, virtual_mac
+from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, candidates, virtual_mac
 from pyvrrp.net import Interface
 
 _MAC: Final = re.compile(r"[0-9a-fA-F]{1,2}(?::[0-9a-fA-F]{1,2}){4,5}")
@@ -56,13 +55,6 @@ class DeviceNames:
         name = next(name for name in names if name not in self.given and name not in self.written)
         self.given.add(name)
         return name
-
-
-def candidates(prefix: str, virtual_router_id: int, family: int) -> Iterator[str]:
-    """The names for a device in the order in which keepalived tries them."""
-    for number in chain([""], ["6"] * (family == 6), map(str, range(1, 100_000))):
-        tail = f"{number}.{virtual_router_id}"
-        yield prefix[: IFNAME_MAX - len(tail)] + tail
 
 
 def read_use_vmac(statement: Statement, problems: Problems) -> DeviceRequest:

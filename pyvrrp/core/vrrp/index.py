@@ -33,15 +33,15 @@ def instances_by_key(config: Config, before: Mapping[Key, VrrpInstance] = {}) ->
 
     `before`: those of the configuration until now. If several differ only in the number, names tell which is which.
     """
-    former: dict[VirtualRouter, dict[str, Key]] = {}
+    former: dict[tuple[VirtualRouter, str], dict[str, Key]] = {}
     for key, instance in before.items():
-        former.setdefault(key[:3], {})[instance.name] = key
+        former.setdefault((key[:3], instance.interface), {})[instance.name] = key
     names = {(virtual_router(instance), instance.name) for instance in config.vrrp_instances}
     by_key: dict[Key, VrrpInstance] = {}
     numbers: defaultdict[VirtualRouter, Iterator[int]] = defaultdict(count)
     for instance in config.vrrp_instances:
         where = virtual_router(instance)
-        same = former.get(where, {})
+        same = former.get((where, instance.interface), {})  # a VMAC can keep its name on another interface
         renamed = (name for name in same if (where, name) not in names)
         name = instance.name if instance.name in same else next(renamed, None)
         if name is None:

@@ -16,6 +16,7 @@ from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.daemon.configuration import log_lines, needs_restart, reload_refusal
+from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.daemon.events.history import History
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.processes.workers import Workers
@@ -108,7 +109,7 @@ class RunningConfig:
         """The configuration as it was read from the files."""
         self._before_reload: Loaded | None = None
         """What the last reload that changed something has replaced."""
-        self.active = self.with_overrides(loaded)
+        self.active = self._with_saved(loaded, None)
         """The running configuration. It includes the settings that operators have made with commands."""
         self._read = read
         self._pid_file = pid_file
@@ -143,18 +144,20 @@ class RunningConfig:
             self.log(Level.WARNING, f"pyvrrp reload --previous has nothing to return to after this restart: {error}")
 
     def with_overrides(self, loaded: Loaded) -> Loaded:
-        loaded = self._with_saved(loaded)
+        """What the workers would get: with the settings made with commands, and the names of running devices."""
+        loaded = self._with_saved(loaded, self.config)
         return loaded if self.test is None else replace(loaded, config=self.test.apply(loaded.config))
 
-    def _with_saved(self, loaded: Loaded) -> Loaded:
-        if not self.overrides.values:
-            return loaded
-        from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides
+    def _with_saved(self, loaded: Loaded, running: Config | None) -> Loaded:
+        config = with_device_names(loaded.config, running)
+        if self.overrides.values:
+            from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides
 
-        values: Mapping[str, JSON] = self.overrides.values
-        if loaded is not self._loaded:
-            values = renamed_values(values, self._loaded.config, loaded.config)
-        return replace(loaded, config=with_overrides(loaded.config, values, self.log))
+            values: Mapping[str, JSON] = self.overrides.values
+            if loaded is not self._loaded:
+                values = renamed_values(values, self._loaded.config, loaded.config)
+            config = with_overrides(config, values, self.log)
+        return loaded if config is loaded.config else replace(loaded, config=config)
 
     def read_new(self) -> tuple[Loaded, str | None]:
         """Read the files again. Also returns why a reload refuses them; None if it does not."""

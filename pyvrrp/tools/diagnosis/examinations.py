@@ -18,6 +18,7 @@ from typing import Final, TypeAlias
 from pyvrrp.config.language.source import Source
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import check_machine, read_key_files
+from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
@@ -94,6 +95,7 @@ def read_case(path: str, source: Source, loaded: Loaded, *, entered: bool = Fals
     written, host = loaded.config, Host()
     if entered or written.global_defs.net_namespace is None:
         loaded = check_outside(check_machine(loaded))
+        loaded = replace(loaded, config=with_device_names(loaded.config))
         with suppress(KernelError):  # otherwise, nothing is compared with this machine
             host = read_network()
     else:
