@@ -62,6 +62,8 @@ def without_masters(snapshot: bytes, names: set[str]) -> tuple[bytes, list[Note]
                 notes.append(
                     Note(kind=Kind.STATE, subject=instance["name"], text=text, why=why, after=after, state=fault)
                 )
+            if instance["state"] == State.MASTER.name:  # these were its own
+                instance["master_address"] = instance["master_priority"] = None
             instance["state"] = fault
             instance["addresses"] = [address | {"present": False} for address in instance["addresses"]]
     for group in status["sync_groups"]:

@@ -82,14 +82,16 @@ def find_place(
     )
     virtual = (*instance.virtual_ipaddress, *instance.virtual_ipaddress_excluded)
     inside = [vip.interface for vip in virtual if vip.dev == instance.interface]
-    others = (*others, *(str(vip.ip) for vip in inside[:1]))
+    others = peers or (*others, *(str(vip.ip) for vip in inside[:1]))
+    # `unicast_peer` often lists all directors, so that they can share one file.
+    others = tuple(address for address in others if address != state.get("source_address"))
     return DirectorPlace(
         instance=instance.name,
         is_master=is_master,
         interface=instance.interface,
         own_address=own_address,
         master_address=None if is_master else state["master_address"],
-        others=(peers or others) if state["state"] == "FAULT" else (),
+        others=others if state["state"] == "FAULT" else (),
         peers=peers,
         keys=keys,
         is_balancer=is_balancer,
