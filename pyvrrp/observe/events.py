@@ -277,7 +277,7 @@ def find_events(
     Without either: of the one in the caller's network namespace, also if it has ended, or else of the only one that
     runs. Of several, those that have ended count only if none runs.
     """
-    base = base or base_directory()
+    base = base or _base_with_events()
     owners = _owners(base)
     if not owners:
         raise NoDaemonError(f"there are no events in {base}: pyvrrpd has not run yet, or could not write there")
@@ -323,9 +323,18 @@ def find_socket(directory: str) -> str:
 def former_configurations() -> frozenset[str]:
     """The configuration files of all daemons that have written events, except those in named network namespaces."""
     with suppress(NotAllowedError):
-        owners = _owners(base_directory()).values()
+        owners = _owners(_base_with_events()).values()
         return frozenset(owner.config_file for owner in owners if owner.net_namespace is None)
     return frozenset()
+
+
+def _base_with_events() -> str:
+    """The base directory for a reader. Its variable STATE_DIRECTORY may belong to another service than the daemon."""
+    named = base_directory()
+    with suppress(NotAllowedError):
+        if _owners(named):
+            return named
+    return STATE_DIRECTORY if os.path.isdir(STATE_DIRECTORY) else named
 
 
 def _owners(base: str) -> dict[str, DaemonSnapshot]:

@@ -98,6 +98,25 @@ def test_merged_events_have_their_place_and_come_once(tmp_path: Path) -> None:
         assert texts(reader.read()) == ["c"]
 
 
+@pytest.mark.parametrize("variable", ["monitor", "missing", "monitor:missing"])
+def test_the_state_directory_of_another_service_is_ignored(
+    variable: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def daemon(base: str) -> str:
+        directory = tmp_path / base / "run-keepalived"
+        directory.mkdir(parents=True)
+        (directory / OWNER_FILE).write_text(to_json_text(DAEMON))
+        return str(directory)
+
+    (tmp_path / "monitor/cache").mkdir(parents=True)
+    monkeypatch.setattr("pyvrrp.observe.events.STATE_DIRECTORY", str(tmp_path / "default"))
+    monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path / variable))
+    default = daemon("default")
+    assert find_events() == default
+    named = daemon(variable.partition(":")[0])
+    assert find_events() == named
+
+
 def test_the_daemon_is_chosen_as_in_show(tmp_path: Path) -> None:
     def find(**options: str) -> str:
         found = find_events(base=str(tmp_path / "state"), sockets=str(tmp_path / "run"), **options)
