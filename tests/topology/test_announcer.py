@@ -7,12 +7,17 @@ import contextlib
 import os
 from collections.abc import Iterator
 from ipaddress import ip_interface
+from types import SimpleNamespace
+from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.core.lvs.messages import AnnounceAddresses
 from pyvrrp.daemon.checkers.announcer import METRIC, Announcer, LocalPackets
+from pyvrrp.daemon.processes import announced_addresses
 from pyvrrp.kernel.expiring_addresses import LIFETIME, ExpiringAddresses
+from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AnnouncedAddress
 from tests.fakes.worker import FakeWorker
 from tests.topology.net import Host, Net, inside
@@ -58,6 +63,46 @@ def test_addresses_expire_and_those_of_others_stay(host: Host) -> None:
     assert (lifetime(host, FOUR), lifetime(host, SIX)) == ("forever", "missing")
     assert "2001:db8" not in host.run("ip", "-6", "route", "show", "table", "all")
     addresses.close()
+
+
+async def test_the_supervisor_renews_addresses_for_a_limited_time(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It does so while no checkers worker can. It does not add an address that was withdrawn."""
+
+    def age() -> None:
+        for address in (FOUR, SIX):
+            host.run(*f"ip address replace {address.interface} dev lo valid_lft 5 preferred_lft 0".split())
+
+    def are_renewed() -> bool:
+        return all(lifetime(host, address) in ("9sec", "8sec", "7sec", "6sec") for address in (FOUR, SIX))
+
+    def keeps_renewed() -> bool:
+        if not (done := are_renewed()):
+            age()  # on a busy machine, they may have expired before the first renewal
+        return done
+
+    withdrawn = AnnouncedAddress(ip_interface("192.0.2.12/32"), "lo")
+    config: Any = SimpleNamespace(
+        virtual_servers=[SimpleNamespace(announce=(FOUR, SIX, LATER, withdrawn))],
+        global_defs=SimpleNamespace(ipvs=SimpleNamespace(net_namespace_ipvs=host.namespace)),
+    )
+    log, is_unattended = Mock(), Mock(return_value=False)
+    monkeypatch.setattr(announced_addresses, "_POLL_SECONDS", 0.001)
+    supervisor = announced_addresses.AnnouncedAddresses(asyncio.get_running_loop(), log, is_unattended)
+    age()
+    supervisor.configure(config)
+    await eventually(lambda: is_unattended.call_count > 1)
+    assert not are_renewed()
+    is_unattended.return_value = True
+    await eventually(keeps_renewed)
+    assert lifetime(host, withdrawn) == "missing"
+    log.assert_not_called()
+
+    monkeypatch.setattr(announced_addresses, "_LIMIT_SECONDS", 0)
+    age()
+    await eventually(lambda: log.called)
+    assert "the addresses of announce expire" in log.call_args.args[1]
+    assert not are_renewed()
+    supervisor.configure(Config())
 
 
 def test_packets_stay_local_while_the_address_lingers(host: Host) -> None:

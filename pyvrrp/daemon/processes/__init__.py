@@ -24,6 +24,7 @@ machines. All live by one rule:
 | which privileges each has | `process_settings` |
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
+| who renews announced addresses until the checkers worker is ready | `announced_addresses` |
 | how another program or daemon continues | `restart`, `former_workers`, `former_supervisor`, `kept_state` |
 | who ends the FIFO readers of earlier versions | `_former_readers` |
 

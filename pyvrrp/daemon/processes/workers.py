@@ -41,6 +41,7 @@ from pyvrrp.observe.control import BadRequestError, RecordRequest
 from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
+    from pyvrrp.daemon.processes.announced_addresses import AnnouncedAddresses
     from pyvrrp.daemon.processes.former_workers import FormerWorkers
     from pyvrrp.daemon.processes.kept_state import KeptState
     from pyvrrp.daemon.processes.kernel_cleanup import KernelCleanup
@@ -95,6 +96,8 @@ class Workers:
         self._given_cleanup = cleanup
         self._former = {} if former is None else former.workers
         self._workers: dict[str, Succession] = {}
+        self._announced: AnnouncedAddresses | None = None
+        """Only with `announce`."""
         self._has_orphans = False
         """Whether a VRRP worker has died."""
         self._changed_at: Micros | None = None
@@ -150,6 +153,7 @@ class Workers:
                     else:
                         self._stop(worker)
             self._continue_helpers(is_kept=kept is not None)
+            self._keep_announced()
             loop.call_soon(self.check)  # a signal may have suspended a former worker while the program was replaced
         except BaseException:
             self.release_pid_files()
@@ -179,6 +183,21 @@ class Workers:
         for worker in unneeded:
             self._reload(worker, old)  # so it reports what was removed, not a stop
             self._stop(worker)
+        self._keep_announced()
+
+    def _keep_announced(self) -> None:
+        """Have the addresses of `announce` renewed while the checkers worker cannot do it."""
+
+        def is_unattended() -> bool:
+            worker = self._workers.get("checkers")
+            return worker is not None and not worker.is_settled and not worker.is_stopping
+
+        if self._announced is None and any(virtual.announce for virtual in self.config.virtual_servers):
+            from pyvrrp.daemon.processes.announced_addresses import AnnouncedAddresses
+
+            self._announced = AnnouncedAddresses(self._loop, self.log, is_unattended)
+        if self._announced is not None:
+            self._announced.configure(self.config)
 
     def _reload(self, worker: Succession, old: Config) -> bool:
         """Returns whether the worker has something to do. A reload without any change concerns all workers, because
