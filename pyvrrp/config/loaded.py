@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 from pyvrrp.config.host_names import HostUse
 from pyvrrp.config.interfaces import InterfaceUse
 from pyvrrp.config.language.causes import join_causes
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 
@@ -43,6 +43,8 @@ class Loaded:
     """The last logical lines. They show whether the end of the file is missing."""
     missing_interfaces: frozenset[str] = frozenset()
     """Network devices that do not exist on this machine, if dynamic_interfaces is not set."""
+    ah_places: tuple[tuple[str, Span], ...] = ()
+    """The names of the instances with `auth_type AH`, each with the place of that line."""
 
     @property
     def fatal(self) -> tuple[ConfigProblem, ...]:

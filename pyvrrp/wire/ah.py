@@ -23,6 +23,7 @@ from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_TTL
+from pyvrrp.wire.md5 import md5
 from pyvrrp.wire.vrrp import AH_LENGTH
 
 ICV_LENGTH: Final = 12
@@ -77,9 +78,11 @@ def integrity_check_value(
 
     Fields that may change on the way are zero. RFC 4302 §3.3.3.1.1.1 includes the TTL in them, but keepalived does so
     only for unicast, and so does this function.
+
+    It works in FIPS mode too, for tools such as the simulator. The daemon obeys that mode: see `check_fips_mode`.
     """
     ttl = VRRP_TTL if destination.is_multicast else 0
     total = _IP_HEADER.size + AH_LENGTH + len(message)
     fields = (0x45, 0, total, identification, 0, ttl, IPPROTO_AH, 0, source.packed, destination.packed)
     blank = _AH.pack(header.next_header, _PAYLOAD_LENGTH, 0, header.spi, header.sequence, NO_ICV)
-    return hmac.digest(key, b"".join((_IP_HEADER.pack(*fields), blank, message)), "md5")[:ICV_LENGTH]
+    return hmac.digest(key, b"".join((_IP_HEADER.pack(*fields), blank, message)), md5)[:ICV_LENGTH]

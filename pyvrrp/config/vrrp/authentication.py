@@ -87,6 +87,19 @@ class AuthenticationDraft:
         return None
 
 
+def ah_places(root: Statement, instances: Iterable[VrrpInstance], source: Source) -> tuple[tuple[str, Span], ...]:
+    """Return the names of the instances with `auth_type AH`, each with the place of that line."""
+    names = {one.name for one in instances if one.authentication and one.authentication.type is AuthType.AH}
+    places: dict[str, Span] = {}
+    for block in root.children:
+        name = "".join(block.words[1:2])
+        if block.word == "vrrp_instance" and name in names:
+            inner = (line for child in block.children if child.word == "authentication" for line in child.children)
+            line = next((child.line for child in inner if child.word == "auth_type"), block.line)
+            places.setdefault(name, source.span(line))
+    return tuple(places.items())
+
+
 def read_hmac(block: Statement, advert_int: Micros, problems: Problems, *, strict: bool) -> Hmac | None:
     """Read an auth_hmac block. The daemon does not start if the active key is missing or not valid: its advertisements
     would have no signature."""

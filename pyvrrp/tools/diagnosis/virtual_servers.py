@@ -10,7 +10,7 @@ from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement, last_line
 from pyvrrp.core.lvs.failed_servers import WITHOUT_WEIGHT, staying_clients
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.model.checkers import BY_CLASS, Checker, NetworkCheck, PingCheck, UdpCheck
+from pyvrrp.model.checkers import BY_CLASS, Checker, HttpCheck, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address
@@ -158,6 +158,12 @@ def _uselessness(check: Checker) -> tuple[str, str, str, Severity] | None:
         message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
         fix = "write a `payload` that the service answers, and `require_reply`"
         return message, "a server that is switched off counts as up", fix, Severity.NOTICE
+    if isinstance(check, HttpCheck) and any(url.digest for url in check.urls):
+        from pyvrrp.wire import md5
+
+        if not md5.has_md5():
+            effect = "the check never passes, and only a wrong status or no answer removes the server"
+            return f"`digest` cannot be compared: {md5.MISSING}", effect, "use `regex` instead", Severity.WARNING
     return None
 
 
