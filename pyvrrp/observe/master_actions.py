@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from enum import IntEnum
 from typing import Final, NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
+from pyvrrp.observe.program_settings import Binding
 from pyvrrp.observe.script_texts import SHELLS, Read, command_text, texts_of
 
 _HARMLESS: Final = frozenset(
@@ -31,8 +33,19 @@ _COMMENT_OR_TEXT: Final = r"""(?<!\S)#.*|('[^'\n]*'|"(?:[^"`$\n]|\$(?!\())*")"""
 _CASE_PATTERN: Final = r"(?m)(?:^|;;|\bin )[ \t]*[\w*|]+\)"
 _PREFIX: Final = 5
 """Number of letters that the names of a program and its unit have in common: mysqld and mysql."""
+_RELOADS: Final = ("HUP", "SIGHUP", "USR2", "SIGUSR2", "docker", "podman", "pg")
+"""Words with which a script can reload a program without its name. `_words` splits pg_ctl into pg and ctl."""
 _MAX_NESTED: Final = 20
 """Maximum number of other scripts that are read for a script."""
+
+
+class Start(IntEnum):
+    """Whether a director starts or reloads a program when it becomes MASTER."""
+
+    NO = 0
+    MAYBE = 1
+    """It runs a script or unit that does not name the program."""
+    YES = 2
 
 
 class MasterActions(NamedTuple):
@@ -45,6 +58,14 @@ class MasterActions(NamedTuple):
         """Whether they mention one of these programs or units."""
         return any(not self.words.isdisjoint(_words(re.split(r"[-@.]", name)[0])) for name in programs)
 
+    def start(self, *names: str, binding: Binding, is_running: bool) -> Start:
+        """Decides whether they start or reload a program. `names` are those of the program and of its units."""
+        if self.names(*names):
+            return Start.YES
+        if is_running and binding is Binding.ONCE:  # to start it again changes nothing
+            return Start.YES if self.names(*_RELOADS) else Start.NO
+        return Start.MAYBE if self.may_start else Start.NO
+
 
 def master_actions(config: Config, read: Read) -> dict[str, MasterActions]:
     """The actions for each instance by its name, with those of its sync group, whose members become MASTER together."""
@@ -56,14 +77,15 @@ def master_actions(config: Config, read: Read) -> dict[str, MasterActions]:
         return by_command[command]
 
     def of_block(block: VrrpInstance | SyncGroup) -> Iterator[MasterActions]:
-        yield from (MasterActions(True, _words(unit)) for unit in (block.options.run_unit if block.options else ()))
-        commands = (block.notify.notify_master, block.notify.notify) if block.notify else ()
-        yield from map(of_command, filter(None, commands))
+        if block.options:
+            yield from (MasterActions(may_start=True, words=_words(unit)) for unit in block.options.run_unit)
+        if block.notify:
+            yield from map(of_command, filter(None, (block.notify.notify_master, block.notify.notify)))
 
     shared, fifos = [], config.global_defs.fifos
     if fifos is not None and (fifos.notify_fifo or fifos.vrrp_notify_fifo):
         readers = filter(None, (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script))
-        shared = [MasterActions(True, frozenset()), *map(of_command, readers)]
+        shared = [MasterActions(may_start=True, words=frozenset()), *map(of_command, readers)]
     found = {instance.name: _joined([*shared, *of_block(instance)]) for instance in config.vrrp_instances}
     for group in config.vrrp_sync_groups:
         members = [name for name in group.members if name in found]
@@ -83,11 +105,11 @@ def _of_script(command: Command, read: Read) -> MasterActions:
     scripts = [text for path, text in texts_of(words, read) if path or words[0].rpartition("/")[2] in SHELLS]
     programs = {word for script in scripts for word in _programs(script)} if scripts else words[:1]
     if all(program.rpartition("/")[2] in _HARMLESS for program in programs):
-        return MasterActions(False, frozenset())
+        return MasterActions(may_start=False, words=frozenset())
     text = command_text(command, read)
     paths = list(dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run)/[\w./-]+", text)))[:_MAX_NESTED]
     nested = (script for script in map(read, paths) if script and script.startswith("#!"))
-    return MasterActions(True, _words("\n".join([text, *nested])))
+    return MasterActions(may_start=True, words=_words("\n".join([text, *nested])))
 
 
 def _programs(script: str) -> set[str]:

@@ -7,7 +7,7 @@ when the VIP arrives.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 from zlib import crc32
@@ -15,22 +15,12 @@ from zlib import crc32
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
-from pyvrrp.observe.master_actions import MasterActions, master_actions
+from pyvrrp.observe.master_actions import MasterActions, Start, master_actions
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.observe.ports import Origin, Port, find_ports, owners_of, virtual_server_ports
+from pyvrrp.observe.program_settings import DNSMASQ, Binding, binding
 from pyvrrp.observe.script_texts import Read
 
-_FOLLOW_ADDRESSES: Final = frozenset({"named", "ntpd", "dnsmasq"})
-"""Programs that can open a socket for each address as soon as the machine gets it."""
-_BIND_ONCE: Final = frozenset(
-    {
-        *("haproxy", "nginx", "apache2", "httpd", "lighttpd", "varnishd", "squid", "stunnel", "stunnel4", "sshd"),
-        *("unbound", "dnsdist", "postgres", "pgbouncer", "mysqld", "mariadbd", "proxysql", "redis-server"),
-    }
-)
-"""Programs that open their sockets only when they start or reload."""
-_RELOADS: Final = ("HUP", "SIGHUP", "USR2", "SIGUSR2", "docker", "podman", "pg")
-"""Words with which a script can reload a program without its name. The last one is from pg_ctl."""
 _INTERPRETERS: Final = r"python[\d.]*|perl|ruby|node|java|php[\d.]*|(?:ba|da)?sh"
 """Programs whose name says nothing about the service."""
 
@@ -40,16 +30,16 @@ class ServedPort(NamedTuple):
 
     protocol: str
     number: int
-    program: str
+    program: str = ""
     """Empty for a virtual server."""
-    unit: str
-    script: int
+    unit: str = ""
+    script: int = 0
     """A checksum of what an interpreter runs; 0 for other programs. A command line may contain passwords."""
-    is_bound: bool
+    is_bound: bool = False
     """Its socket is bound to the VIP."""
-    needs_vip: bool
+    needs_vip: bool = False
     """The kernel allowed that only because the machine had the VIP."""
-    is_everywhere: bool
+    is_everywhere: bool = False
     """The program has the same port on another address, too."""
 
 
@@ -64,6 +54,9 @@ class LocalFacts:
     """The IP versions for which ip_nonlocal_bind is on."""
     unread: Collection[str] = ()
     """The protocols whose sockets are not known."""
+    own_addresses: Collection[Address] = ()
+    read_settings: Callable[[str, Collection[Process]], Mapping[str, str]] = lambda program, processes: {}
+    """Returns the configuration files of a program, as `program_settings.read_settings` does."""
 
 
 def served_ports(facts: LocalFacts) -> dict[str, list[ServedPort]]:
@@ -78,15 +71,21 @@ def served_ports(facts: LocalFacts) -> dict[str, list[ServedPort]]:
     def describe(port: Port) -> ServedPort:
         listener, is_bound = port.listener, port.origin is Origin.BOUND
         if listener is None:
-            return ServedPort(port.protocol, port.number, "", "", 0, False, False, False)
+            return ServedPort(port.protocol, port.number)
         name, script = key = _key(listener)
-        unit = next((owner.unit for owner in owners_of(listener)), "")
-        needs_vip = is_bound and not listener.free_bind and port.address.version not in facts.nonlocal_bind
-        is_everywhere = (key, listener.protocol, listener.port) in elsewhere
-        return ServedPort(port.protocol, port.number, name, unit, script, is_bound, needs_vip, is_everywhere)
+        return ServedPort(
+            port.protocol,
+            port.number,
+            program=name,
+            unit=next((owner.unit for owner in owners_of(listener)), ""),
+            script=script,
+            is_bound=is_bound,
+            needs_vip=is_bound and not listener.free_bind and port.address.version not in facts.nonlocal_bind,
+            is_everywhere=(key, listener.protocol, listener.port) in elsewhere,
+        )
 
     found: dict[str, list[ServedPort]] = {}
-    for ports in find_ports(facts.config, facts.listeners, facts.read).values():
+    for ports in find_ports(facts.config, facts.listeners, facts.read, facts.own_addresses).values():
         for port in ports:
             found.setdefault(str(port.address), []).append(describe(port))
     return found
@@ -108,6 +107,7 @@ class Comparison:
     """Compares the ports of other directors with this machine."""
 
     def __init__(self, facts: LocalFacts) -> None:
+        """Reads scripts and configuration files. The other methods read nothing."""
         config = self._config = facts.config
         self._unread = facts.unread
         self._open: dict[tuple[Address | int, str], set[int]] = {}
@@ -125,9 +125,16 @@ class Comparison:
         self._has_marks = any(key.fwmark for virtual in config.virtual_servers for key in virtual.services())
         self._running = {_identity(process): process for process in facts.programs}
         self._actions = master_actions(config, facts.read)
+        by_name: dict[str, list[Process]] = {}
+        for process in facts.programs:
+            by_name.setdefault(process.name, []).append(process)
+        self._bindings = {
+            name: binding(name, processes, facts.read_settings(name, processes) if name == DNSMASQ else {})
+            for name, processes in by_name.items()
+        }
 
     def closed_ports(self, master: str, theirs: Mapping[str, Iterable[ServedPort]]) -> Iterator[ClosedPort]:
-        """Those of the ports of the director `master`, by VIP, that this director would not serve."""
+        """Yields the ports that this director would not serve. `theirs` has the ports of `master` by VIP."""
         for instance in self._config.vrrp_instances:
             for vip in dict.fromkeys(vip.address for vip in instance.addresses):
                 for port in theirs.get(str(vip), ()):
@@ -142,7 +149,7 @@ class Comparison:
                         )
 
     def _is_open(self, vip: Address, port: ServedPort) -> bool:
-        """Whether it is, or may be. Only the firewall knows the ports of a virtual server with a mark."""
+        """Whether the port is or may be open. Only the firewall knows the ports of a virtual server with a mark."""
         if port.protocol in self._unread or (self._has_marks and not port.program):
             return True
         found = (self._open.get((place, port.protocol), ()) for place in (vip, vip.version))
@@ -152,19 +159,24 @@ class Comparison:
         """Whether the program of the port starts, reloads or binds when this director becomes MASTER."""
         if not port.program:  # virtual servers exist on a backup, too
             return False
-        key = port.program, port.script
-        process = self._running.get(key)
-        if process is not None and (process.name in _BIND_ONCE or "--bind-interfaces" in process.command):
-            return actions.names(port.program, port.unit, process.unit, *_RELOADS)
-        if actions.may_start or process is None or not port.is_bound:
-            return actions.may_start
-        if process.name in _FOLLOW_ADDRESSES:
+        process, binds = self._running.get((port.program, port.script)), self._bindings.get(port.program)
+        names = [port.program, port.unit, process.unit] if process else [port.program, port.unit]
+        if actions.start(*names, binding=binds or Binding.UNKNOWN, is_running=process is not None) is not Start.NO:
             return True
-        # On the master, it has bound the VIP after that arrived. Here it waits, unless it listens in another way.
-        places, numbers = self._sockets.get(key, (set(), set()))
-        return port.needs_vip and (
-            port.is_everywhere if port.number in numbers else places.isdisjoint((vip, vip.version))
-        )
+        if process is None or not port.is_bound or binds is Binding.ONCE:
+            return False
+        return binds is Binding.DYNAMIC or self._waits_for(vip, port)
+
+    def _waits_for(self, vip: Address, port: ServedPort) -> bool:
+        """Decides whether a running program that we do not know binds the VIP as soon as it arrives."""
+        if not port.needs_vip:  # it could bind the VIP on a backup too, and has not done so
+            return False
+        places, numbers = self._sockets.get((port.program, port.script), (set(), set()))
+        if port.number in numbers:
+            # It has this port on another address. That is normal only if it does the same on the master.
+            return port.is_everywhere
+        # If it accepts clients of the VIP on another port, it does not wait: it has another configuration.
+        return places.isdisjoint((vip, vip.version))
 
 
 def _places(listener: Listener) -> tuple[Address | int, ...]:

@@ -8,21 +8,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from contextlib import closing
 from dataclasses import dataclass
 from enum import Enum
 from functools import cache
-from itertools import chain
 from typing import Final
 
-from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs
+from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
+from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.script_texts import Read, read_script
+from pyvrrp.observe.script_texts import Read
 from pyvrrp.observe.tracked_programs import Target, TrackedPrograms
 
-_EPHEMERAL: Final = 32768
+EPHEMERAL: Final = 32768
 """From this port on, the kernel has probably chosen the number."""
 _DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.daemon\."
 """The name and the command line of a process of this daemon."""
@@ -52,47 +54,77 @@ class Port:
     """None for a virtual server."""
 
 
-def read_ports(config: Config) -> dict[str, list[Port]]:
-    """`find_ports` for the current network namespace. Only root sees the sockets of all tracked programs. OSError.
+class ServiceSockets:
+    """Decides which sockets of this machine belong to the service of an instance."""
 
-    It reads scripts, and the open files of all processes: the daemon must call it in a child process.
-    """
-    return find_ports(config, list(read_listeners(read_programs())), cache(read_script))
+    def __init__(
+        self, config: Config, listeners: Collection[Listener], read: Read, own_addresses: Iterable[Address] = ()
+    ) -> None:
+        """A tracked script that connects to one of `own_addresses` tracks the program on that port."""
+        own = {*own_addresses, *(listener.address for listener in listeners)}
+        self._programs = TrackedPrograms(config, read, listeners, own)
+        self.all = list(services(listeners))
+        """The sockets that can belong to any service."""
+        self._by_address: dict[Address, list[Listener]] = {}
+        for listener in self.all:
+            self._by_address.setdefault(listener.address, []).append(listener)
+        self._on_loopback = {_place(listener) for listener in listeners if listener.address.is_loopback}
+        self._by_target: dict[Target, list[Listener]] = {}
+
+    def targets(self, instance: VrrpInstance) -> tuple[Target, ...]:
+        """Returns what the trackers of the instance look for."""
+        return tuple(self._programs.targets(instance))
+
+    def tracked(self, targets: Iterable[Target]) -> list[Listener]:
+        """Returns the sockets of tracked programs, on any address."""
+        found: list[Listener] = []
+        for target in targets:
+            if target not in self._by_target:
+                self._by_target[target] = [listener for listener in self.all if _belongs_to(listener, [target])]
+            found += self._by_target[target]
+        return found
+
+    def bound(self, vip: Address, targets: Collection[Target]) -> Iterator[Listener]:
+        """Yields the sockets that are bound to a VIP in order to serve it.
+
+        A program such as ntpd binds all addresses of the machine, including loopback, and a VIP is only one of them.
+        Such a socket counts only if its program is tracked, or if it is a DNS server.
+        """
+        for listener in self._by_address.get(vip, ()):
+            if _place(listener) not in self._on_loopback or listener.port == 53 or _belongs_to(listener, targets):
+                yield listener
 
 
-def find_ports(config: Config, listeners: Collection[Listener], read: Read) -> dict[str, list[Port]]:
-    """The ports of each instance by its name, in the order of its VIPs and then by number. Each is listed once."""
-    tracked = TrackedPrograms(config, read, listeners, {listener.address for listener in listeners})
+def read_own_addresses() -> set[Address]:
+    """Returns the addresses of all devices in the current network namespace. Raises KernelError."""
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        return {entry.address for entry in dump_addresses(netlink)}
+
+
+def find_ports(
+    config: Config, listeners: Collection[Listener], read: Read, own_addresses: Iterable[Address] = ()
+) -> dict[str, list[Port]]:
+    """Returns the ports of each instance by its name: each once, in the order of its VIPs and then by number."""
+    sockets = ServiceSockets(config, listeners, read, own_addresses)
     balanced: dict[Address, list[Port]] = {}
     for port in virtual_server_ports(config):
         balanced.setdefault(port.address, []).append(port)
-    bound: dict[Address, list[Listener]] = {}
-    wildcards: list[Listener] = []
-    for listener in services(listeners):
-        (wildcards if listener.address.is_unspecified else bound.setdefault(listener.address, [])).append(listener)
-    # A program such as ntpd binds all addresses of the machine one by one, and a VIP is only one of them.
-    everywhere = {
-        (listener.protocol, listener.port, program_of(listener))
-        for listener in listeners
-        if listener.address.is_loopback
-    }
 
     @cache
-    def wildcards_of(target: Target) -> list[Listener]:
-        return [listener for listener in wildcards if _belongs_to(listener, [target])]
+    def wildcards(targets: tuple[Target, ...]) -> list[Listener]:
+        return [listener for listener in sockets.tracked(targets) if listener.address.is_unspecified]
 
-    def ports_of(instance: VrrpInstance, vip: VirtualAddress, targets: list[Target]) -> Iterator[Port]:
+    def ports_of(instance: VrrpInstance, vip: VirtualAddress, targets: tuple[Target, ...]) -> Iterator[Port]:
         yield from balanced.get(vip.address, ())
-        for listener in bound.get(vip.address, ()):
-            if not _is_helper(listener, everywhere) or _belongs_to(listener, targets):
-                yield _port(vip, listener, Origin.BOUND)
-        for listener in chain.from_iterable(map(wildcards_of, targets)):
+        for listener in sockets.bound(vip.address, targets):
+            yield _port(vip, listener, Origin.BOUND)
+        for listener in wildcards(targets):
             if listener.accepts(vip.address) and listener.device in ("", vip.dev, instance.interface):
                 yield _port(vip, listener, Origin.TRACKED)
 
     found: dict[str, list[Port]] = {}
     for instance in config.vrrp_instances:
-        targets, found[instance.name] = list(tracked.targets(instance)), []
+        targets, found[instance.name] = sockets.targets(instance), []
         for vip in {vip.address: vip for vip in instance.addresses if not vip.address.is_link_local}.values():
             ports: dict[tuple[int, str], Port] = {}
             for port in ports_of(instance, vip, targets):
@@ -107,7 +139,7 @@ def program_of(listener: Listener) -> str:
 
 
 def owners_of(listener: Listener) -> Iterator[Process]:
-    """systemd keeps the sockets of all socket units open, but serves none of them."""
+    """Yields the processes that serve a socket. systemd keeps those of socket units open, but serves none."""
     return (owner for owner in listener.owners if owner.name != "systemd")
 
 
@@ -122,13 +154,12 @@ def _belongs_to(listener: Listener, targets: Iterable[Target]) -> bool:
     return any(target.finds(owner) for target in targets for owner in owners_of(listener))
 
 
-def _is_helper(listener: Listener, everywhere: Collection[tuple[str, int, str]]) -> bool:
-    """Whether it only listens on the VIP because it listens on each address. A DNS server does so to serve it."""
-    return listener.port != 53 and (listener.protocol, listener.port, program_of(listener)) in everywhere
+def _place(listener: Listener) -> tuple[str, int, str]:
+    return listener.protocol, listener.port, program_of(listener)
 
 
 def virtual_server_ports(config: Config) -> Iterator[Port]:
-    """Those with a firewall mark have neither address nor port."""
+    """Yields the ports of virtual servers. A virtual server with a firewall mark has neither address nor port."""
     for key in (key for virtual in config.virtual_servers for key in virtual.services()):
         if key.endpoint is not None and key.protocol is not None:
             address, number, protocol = key.endpoint.address, key.endpoint.port, key.protocol.name.lower()
@@ -136,16 +167,18 @@ def virtual_server_ports(config: Config) -> Iterator[Port]:
 
 
 def services(listeners: Collection[Listener]) -> Iterator[Listener]:
-    """The sockets without those of this daemon, and without those whose port is another one at each start.
-
-    Programs have such sockets for their own UDP requests, and for management. A high port counts if it is the only
-    kind that a program has, or if a TCP socket is bound to an address.
-    """
-    with_low_port = {program_of(listener) for listener in listeners if listener.port < _EPHEMERAL} - {""}
+    """Yields the sockets, except those of this daemon and those whose port changes at each start."""
+    with_low_port = {program_of(listener) for listener in listeners if listener.port < EPHEMERAL} - {""}
     for listener in listeners:
-        is_wildcard, is_udp = listener.address.is_unspecified, listener.protocol == "udp"
-        has_others = program_of(listener) in with_low_port
-        if listener.port >= _EPHEMERAL and is_wildcard + is_udp + has_others >= 2:
+        if listener.port >= EPHEMERAL and _is_temporary(listener, with_low_port):
             continue
         if not any(re.match(_DAEMON, f"{owner.name}\0{owner.command}", re.DOTALL) for owner in listener.owners[:1]):
             yield listener
+
+
+def _is_temporary(listener: Listener, with_low_port: Collection[str]) -> bool:
+    """Decides whether a socket on a high port is for the program's own UDP requests, or for its management."""
+    is_wildcard, is_udp = listener.address.is_unspecified, listener.protocol == "udp"
+    if program_of(listener) in with_low_port:
+        return is_wildcard or is_udp
+    return is_wildcard and is_udp

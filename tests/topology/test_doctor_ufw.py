@@ -6,6 +6,7 @@ import shutil
 import socket
 from contextlib import closing, suppress
 from pathlib import Path
+from socket import inet_aton
 
 import pytest
 
@@ -14,6 +15,7 @@ from tests.topology.lab import VIP, Lab, instance
 from tests.topology.listeners import Listeners
 from tests.topology.net import Host, inside
 
+GROUP = "224.0.0.18"
 UFW = shutil.which("ufw", path="/usr/sbin")
 pytestmark = [pytest.mark.root, pytest.mark.skipif(UFW is None, reason="needs ufw")]
 
@@ -51,6 +53,21 @@ def test_rules_that_come_after_a_deny(lab: Lab, tmp_path: Path) -> None:
         assert found["command"].count("prepend") == 3, "the others keep their place after rules that block a client"
         run(host, tmp_path, found["command"])
         assert [is_served(port) for port in (80, 81, 82, 83)] == [True] * 4
+
+
+def test_a_ban_of_the_other_director(lab: Lab, tmp_path: Path) -> None:
+    host, path = lab.hosts["d1"], conf(tmp_path, instance())
+    run(host, tmp_path, f"ufw deny from {lab.address('d2')}; ufw --force enable")
+    (found,) = of(doctor(host, path, "--listen", "0"), "firewall")
+    run(host, tmp_path, found["command"])
+    with inside(host.namespace):
+        receiver = socket.socket(socket.AF_INET, socket.SOCK_RAW, 112)
+        receiver.setsockopt(socket.SOL_IP, socket.IP_ADD_MEMBERSHIP, inet_aton(GROUP) + inet_aton(lab.address("d1")))
+    with receiver, inside(lab.hosts["d2"].namespace), socket.socket(socket.AF_INET, socket.SOCK_RAW, 112) as sender:
+        sender.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, b"eth0")
+        sender.sendto(bytes(8), (GROUP, 0))
+        receiver.settimeout(10)
+        assert receiver.recvfrom(100)[1][0] == lab.address("d2")
 
 
 def test_outgoing_advertisements(lab: Lab, tmp_path: Path) -> None:

@@ -26,6 +26,8 @@ from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
+from pyvrrp.observe.ports import read_own_addresses
+from pyvrrp.observe.program_settings import read_settings
 from pyvrrp.observe.script_texts import read_script
 
 _LIST_THROTTLE: Final = Throttle(factor=100, minimum=1.5, maximum=60.0)
@@ -115,6 +117,8 @@ def _examine(config: Config, sockets: Sockets, theirs: Mapping[str, tuple[str, .
         read=cache(read_script),
         nonlocal_bind=[version for version in (4, 6) if sysctls.read(f"net/ipv{version}/ip_nonlocal_bind") == "1"],
         unread=sockets.unread,
+        own_addresses=read_own_addresses(),
+        read_settings=read_settings,
     )
     closed: list[ClosedPort] = []
     if wanted := {address: ports for address, texts in theirs.items() if (ports := read_served_ports(texts))}:

@@ -45,7 +45,8 @@ class Seen:
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     """Ask the VIPs that a master has. `named`: ask these ports instead, also if no master is known."""
     maker = VipMaker(case.config)
-    ports = {} if named else find_ports(case.written or case.config, case.host.listeners, case.programs.read)
+    config, host = case.written or case.config, case.host
+    ports = {} if named else find_ports(config, host.listeners, case.programs.read, host.own_addresses)
     held, vips = {name: set(own) for name, own in case.host.addresses_by_device.items()}, list[Vip]()
     states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
     of_master: dict[str, list[tuple[Address, int, str]]] = {}

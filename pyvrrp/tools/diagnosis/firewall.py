@@ -7,7 +7,7 @@ address of an administrator: most packets come from others. It also leaves out r
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Any, Final, TypeAlias
@@ -105,11 +105,36 @@ class Firewall:
     def redirects(self, packet: Mapping[str, Value]) -> bool:
         """Whether DNAT sends the packet elsewhere, or leads other packets to its port."""
         packet = _completed("input", packet)
-        chains = [chain for chain in self.chains if chain.family in _families(packet)]
-        if any(rule.verdict == "dnat" and rule.target == str(packet["dport"]) for c in chains for rule in c.rules):
+        if str(packet["dport"]) in self.dnat_ports(packet):
             return True
-        called = (chain for chain in chains if chain.hook == "nat prerouting")
+        called = (c for c in self.chains if c.hook == "nat prerouting" and c.family in _families(packet))
         return any("dnat" in self._outcomes(chain, packet, 0, everybody=False) for chain in called)
+
+    def dnat_ports(self, packet: Mapping[str, Value]) -> set[str]:
+        """Returns the ports to which DNAT rules lead packets of this IP version."""
+        chains = (chain for chain in self.chains if chain.family in _families(packet))
+        return {rule.target for chain in chains for rule in chain.rules if rule.verdict == "dnat"}
+
+    def only_for(self, key: str, value: Value) -> Firewall:
+        """Returns the firewall as packets with this property see it, such as those with one destination address.
+
+        It has no rule that cannot match them, and no condition about `key`. So two addresses get equal results if the
+        rules treat them alike.
+        """
+
+        def remaining(rules: Iterable[Rule]) -> Iterator[Rule]:
+            for rule in rules:
+                decided = [condition for condition in rule.conditions if condition.key == key]
+                if not decided:
+                    yield rule
+                elif all(_matches(condition, {key: value}) for condition in decided):
+                    yield replace(rule, conditions=tuple(other for other in rule.conditions if other.key != key))
+
+        return replace(self, chains=tuple(replace(c, rules=tuple(remaining(c.rules))) for c in self.chains))
+
+    def may_drop(self, chain: Chain, direction: str, packet: Mapping[str, Value]) -> bool:
+        """Whether a rule of this chain drops at least some packets with these properties."""
+        return "drop" in self._outcomes(chain, _completed(direction, packet), 0, everybody=False)
 
     def dropped_by(self, direction: str, packet: Mapping[str, Value], *, everybody: bool = False) -> Chain | None:
         """The first chain that drops the packet; None if it may pass."""
@@ -138,11 +163,11 @@ class Firewall:
             found |= result - {"continue"}
             if None not in matches and "continue" not in result:
                 return found
-        return found | {chain.policy if chain.hook else "return"}
+        return found | {_at_the_end(chain)}
 
     def _verdict(self, chain: Chain, rule: Rule, packet: Mapping[str, Value], depth: int, everybody: bool) -> set[str]:
         if rule.verdict == "return":
-            return {chain.policy if chain.hook else "return"}
+            return {_at_the_end(chain)}
         if rule.verdict == "unknown":
             return {"accept", "drop", "continue"}
         if rule.verdict not in ("jump", "goto"):
@@ -152,8 +177,7 @@ class Firewall:
             return {"accept", "drop", "continue"}
         result = self._outcomes(target, packet, depth + 1, everybody and not rule.names_service)
         if "return" in result:
-            back = "continue" if rule.verdict == "jump" else chain.policy if chain.hook else "return"
-            return result - {"return"} | {back}
+            return result - {"return"} | {"continue" if rule.verdict == "jump" else _at_the_end(chain)}
         return result
 
     def find(self, near: Chain, name: str) -> Chain | None:
@@ -161,6 +185,11 @@ class Firewall:
         place = (near.family, near.table, near.tool, name)
         found = (chain for chain in self.chains if (chain.family, chain.table, chain.tool, chain.name) == place)
         return next(found, None)
+
+
+def _at_the_end(chain: Chain) -> str:
+    """Returns what happens to a packet for which no rule of the chain has decided."""
+    return chain.policy if chain.hook else "return"
 
 
 def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:

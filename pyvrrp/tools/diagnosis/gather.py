@@ -8,11 +8,10 @@ import os
 import re
 import shutil
 import subprocess
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
 from importlib.util import find_spec
-from itertools import islice
 from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
 from typing import Final, Literal, TypeVar
@@ -32,6 +31,7 @@ from pyvrrp.observe.control import (
     sockets,
 )
 from pyvrrp.observe.events import former_configurations
+from pyvrrp.observe.program_settings import read_settings
 from pyvrrp.observe.selection import is_elsewhere, own_namespace
 from pyvrrp.tools.diagnosis.facts import (
     CONNTRACKD,
@@ -70,16 +70,6 @@ _UNICAST: Final = 1
 _LINK_DOWN: Final = 16
 """The type of an ordinary route (RTN_UNICAST), and the flag of one whose device has no link (RTNH_F_LINKDOWN)."""
 _PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
-_SETTINGS_NAMES: Final = {
-    **dict.fromkeys(("postgres", "postmaster"), ("postgresql",)),
-    **dict.fromkeys(("mysqld", "mariadbd"), ("mysql", "my", "my.cnf")),
-    "redis-server": ("redis",),
-}
-"""The files and folders below /etc of programs that have another name, on Debian and on RHEL."""
-_UNUSED_FILES: Final = r"-available/|~$|\.(bak|old|orig|dpkg-\w+|rpm\w+|disabled|pem|key)$"
-_SETTINGS_MAX: Final = 500
-_SETTINGS_MAX_CHARACTERS: Final = 1 << 20
-"""Limits for the configuration of a service: number of files, and characters of each."""
 _SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
 """In the rules of iptables and nftables."""
 _TIMEOUT_SECONDS: Final = 20
@@ -95,12 +85,12 @@ class UnreadableError(Exception):
 
 
 def gather() -> Host:
-    """Collect the facts about the current network namespace. KernelError."""
+    """Collects the facts about the current network namespace. Raises KernelError."""
     unread: list[Unread] = []
 
-    def ask(what: str, question: Callable[[], T]) -> T | None:
+    def read(what: str, reader: Callable[[], T]) -> T | None:
         try:
-            return question()
+            return reader()
         except PermissionError:
             reason = NEEDS_ROOT if os.geteuid() else "the root user of this container may not read it"
             unread.append(Unread(what, reason, ""))
@@ -112,8 +102,8 @@ def gather() -> Host:
         routes = [route for family in (AF_INET, AF_INET6) for route in netlink.get_routes(family, type=_UNICAST)]
     defaults = [route for route in routes if not route["dst_len"] and not route["flags"] & _LINK_DOWN]
     by_routers = {route.get("oif") for route in defaults if route["proto"] == _BY_ROUTER}
-    programs, daemons = tuple(read_programs()), tuple(ask(DAEMONS, _daemons) or ())
-    network = read_network()
+    programs, daemons = tuple(read_programs()), tuple(read(DAEMONS, _daemons) or ())
+    network, listeners = read_network(), read(SOCKETS, lambda: _listeners(programs)) or ()
     # The files of systemd-networkd and NetworkManager are about the host's own devices.
     managers = Managers() if (first := in_first_namespace()) else None
     return replace(
@@ -124,15 +114,15 @@ def gather() -> Host:
         advertised_defaults=frozenset(name for index, name in if_nameindex() if index in by_routers),
         ipvs=os.path.exists("/proc/net/ip_vs"),
         modules=Asked(_module),
-        firewall=ask(FIREWALL, _firewall),
+        firewall=read(FIREWALL, _firewall),
         routing_daemon=find_routing_daemon(own_namespace()) is not None,
-        synchronised=ask("the clock", _is_clock_synchronized),
+        synchronised=read("the clock", _is_clock_synchronized),
         processes=tuple(_processes()),
         dhcp_clients=tuple(_dhcp_clients(network.devices)),
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
         daemons=daemons,
         programs=programs,
-        settings=Asked(_settings),
+        settings=Asked(lambda program: _settings(program, listeners)),
         is_disabled=lambda unit: _boot_state(unit) == "disabled" and not _is_wanted_at_boot(unit),
         was_killed=any(map(os.path.exists, _PID_FILES)),
         is_root=os.geteuid() == 0,
@@ -143,7 +133,7 @@ def gather() -> Host:
         unit_files=frozenset(path.name for path in _unit_files("*.*")),
         boot_units=frozenset(path.name for kind in ("wants", "requires") for path in _unit_files(f"*.{kind}/*")),
         has_dbus=find_spec("dbus_fast") is not None,
-        listeners=ask(SOCKETS, lambda: _listeners(programs)) or (),
+        listeners=listeners,
         networkd=() if managers is None else managers.networkd(),
         foreign_routes_managed=managers is not None and managers.foreign_routes_managed(),
         network_manager=frozenset() if managers is None else managers.network_manager(),
@@ -384,19 +374,9 @@ def _lost_program() -> Literal["replaced", "missing"] | None:
     return "replaced" if os.path.exists(KEEPALIVED) else "missing"
 
 
-def _settings(program: str) -> dict[str, str]:
-    """The configuration files of a program in the usual places, without backups and sites that are not enabled."""
-    if not re.fullmatch(r"\w[\w-]*", program):
-        return {}
-    names = _SETTINGS_NAMES.get(program, (program,))
-    patterns = [pattern for name in names for pattern in (f"{name}.c*", f"{name}.d/*", f"{name}/**/*")]
-    paths = (path for root in ("/etc", "/usr/local/etc") for pattern in patterns for path in Path(root).glob(pattern))
-    used = (path for path in paths if not re.search(_UNUSED_FILES, str(path)) and os.path.isfile(path))
-    texts = {}
-    for path in islice(used, _SETTINGS_MAX):
-        with suppress(OSError), path.open(errors="replace") as file:
-            texts[str(path)] = file.read(_SETTINGS_MAX_CHARACTERS)
-    return texts
+def _settings(program: str, listeners: Iterable[Listener]) -> dict[str, str]:
+    owners = {owner for listener in listeners for owner in listener.owners if owner.name == program}
+    return read_settings(program, owners)
 
 
 def _drops_unroutable_clients() -> bool:

@@ -172,7 +172,11 @@ def _other_addresses(
 def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> Iterator[ConfigProblem]:
     """`others`: those that advertise."""
     is_master = _is_master(case, instance)
-    if not others or len(others) + is_master < 2:
+    if not others:
+        return
+    if len(others) + is_master < 2:
+        if case.status is None:  # the split brain would begin with the start of the daemon
+            yield from _unreported(case, [blocked_director(instance, others[0], case.host, everybody=False)])
         return
     blocked = [found for sender in others if (found := blocked_director(instance, sender, case.host)) is not None]
     unlisted = [sender for sender in others if instance.unicast_peer and sender not in instance.unicast_peer]
@@ -183,10 +187,16 @@ def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> I
         hint = f"{unlisted[0]} is not in unicast_peer here, so it gets no advertisements: add it, and reload"
         command = edit(case.file)
     elif blocked:
-        known = " ".join(problem.command for problem in firewall(case))
-        yield from (problem for problem in blocked if problem.command not in known)
+        yield from _unreported(case, blocked)
         return
     yield finding("two-masters", f"{instance.name} has several masters: {names}", _BOTH, command, hint=hint)
+
+
+def _unreported(case: Case, blocked: Iterable[ConfigProblem | None]) -> Iterator[ConfigProblem]:
+    """Yields the findings whose command the examination of the firewall does not print anyway."""
+    for problem in filter(None, blocked):
+        if not any(problem.command in known.command for known in firewall(case)):
+            yield problem
 
 
 def _is_master(case: Case, instance: VrrpInstance) -> bool:

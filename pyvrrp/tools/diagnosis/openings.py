@@ -57,10 +57,12 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
     virtual = [vip.interface for instance in case.instances for vip in instance.addresses]
     unreadable: set[str] = set()
     for opening in openings(case.config):
-        packet = opening.packet
-        if opening.neighbors_on in host.devices and "saddr" not in packet:
+        packet = of_directors = opening.packet
+        if opening.neighbors_on in host.devices:
             near = _networks((*host.devices[opening.neighbors_on].addresses, *virtual), str(packet["family"]))
-            packet = {**packet, "saddr": near} if near else packet
+            if near:
+                packet = {"saddr": near, **packet}
+                of_directors = {"saddr" if opening.direction == "input" else "daddr": near, **opening.packet}
         severity, chains = Severity.WARNING, list(host.firewall.dropping(opening.direction, packet))
         if not chains and opening.direction == "input":
             chains = list(host.firewall.dropping(opening.direction, packet, everybody=True))
@@ -68,7 +70,9 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
                 severity = Severity.NOTICE  # the rule could be for the other director
         for chain in chains:
             dropped = found.setdefault((chain_name(chain), severity), {})
-            dropped.setdefault(opening.what, (opening.effect, accept(chain, opening.packet, host.firewall)))
+            if opening.what not in dropped:
+                needed = of_directors if opening.neighbors_on else None
+                dropped[opening.what] = opening.effect, accept(chain, opening.packet, host.firewall, needed=needed)
             if has_unreadable_rules(host.firewall, [chain]):
                 unreadable.add(chain_name(chain))
     for (name, severity), dropped in found.items():
@@ -94,16 +98,33 @@ def chain_name(chain: Chain) -> str:
     return f"chain {chain.name} of table {chain.family} {chain.table}{variant}"
 
 
-def blocked_director(instance: VrrpInstance, source: Address, host: Host) -> ConfigProblem | None:
-    """The firewall drops the advertisements of this director. None if it does not, or is unknown."""
-    opening = next(_advertisements(instance))
+def blocked_director(
+    instance: VrrpInstance, source: Address, host: Host, *, everybody: bool = True
+) -> ConfigProblem | None:
+    """Returns a finding if the firewall drops the advertisements of the director `source`.
+
+    `everybody`: rules that may accept them, but that are not understood, do not count.
+    """
+    if host.firewall is None:
+        return None
+    packets = [opening for opening in _advertisements(instance) if opening.direction == "input"]
+    opening = next((opening for opening in packets if opening.packet.get("saddr") == source), packets[0])
     packet = {**opening.packet, "saddr": source}
-    chain = None if host.firewall is None else host.firewall.dropped_by("input", packet, everybody=True)
-    if chain is None:
+    chains = list(host.firewall.dropping("input", packet, everybody=everybody))
+    if not chains:
         return None
     message = f"the firewall drops {opening.what.partition(' from ')[0]} from {source}"
-    command = accept(chain, opening.packet, host.firewall)
-    return finding("firewall", message, opening.effect, command, hint=zone(command))
+    commands = (accept(chain, opening.packet, host.firewall, needed=packet) for chain in chains)
+    command = " && ".join(dict.fromkeys(commands))
+    hint = zone(command)
+    if hint and host.firewall.only_for("saddr", source) != host.firewall.only_for("saddr", _nobody(source)):
+        hint += f". A rich rule or a zone for {source} takes precedence: firewall-cmd --list-all-zones shows it"
+    return finding("firewall", message, opening.effect, command, hint=hint)
+
+
+def _nobody(like: Address) -> Address:
+    """Returns an address of the same IP version that no firewall rule is meant for."""
+    return type(like)(0)
 
 
 def _networks(addresses: Iterable[Interface], family: str) -> tuple[Network, ...]:
@@ -228,15 +249,23 @@ def zone(command: str) -> str | None:
     return "if the interface is not in the default zone, add --zone=ZONE after --permanent" if is_for_default else None
 
 
-def accept(chain: Chain, packet: Mapping[str, Value], rules: Firewall | None = None) -> str:
+def accept(
+    chain: Chain,
+    packet: Mapping[str, Value],
+    rules: Firewall | None = None,
+    *,
+    needed: Mapping[str, Value] | None = None,
+) -> str:
     """The command that lets the packet pass the chain: with the program that manages the firewall, if it can.
 
     `rules`: all chains. They show whether a new rule must come before others.
+    `needed`: the packet with the addresses of the other directors. The new rule comes before a ban of those. It comes
+    after any other ban, so that a banned client stays banned.
     """
     if chain.hook in ("input", "output") and "sport" not in packet and packet.get("state") != "invalid":
         if chain.table == "firewalld" and chain.hook == "input":
             return _firewalld(packet)
-        if (command := _ufw(chain, packet, rules)) is not None:
+        if (command := _ufw(chain, packet, rules, needed)) is not None:
             return command
     if chain.tool != "nft":
         program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
@@ -255,15 +284,17 @@ def _firewalld(packet: Mapping[str, Value]) -> str:
     return f"firewall-cmd --permanent {opening} && firewall-cmd --reload"
 
 
-def _ufw(chain: Chain, packet: Mapping[str, Value], rules: Firewall | None) -> str | None:
-    """None if ufw does not manage the chain, or if none of its commands helps."""
+def _ufw(
+    chain: Chain, packet: Mapping[str, Value], rules: Firewall | None, needed: Mapping[str, Value] | None
+) -> str | None:
+    """Returns None if ufw does not manage the chain, or if none of its commands helps."""
     protocol = int(str(packet["protocol"]))
     prefix = "ufw6-" if chain.family == "ip6" else "ufw-"
     if protocol in (SCTP, ICMPV6) or not any(rule.target.startswith(prefix) for rule in chain.rules):
         return None
     port = f" port {packet['dport']}" if "dport" in packet else ""
     name = _PORT_NAMES.get(protocol) or _NAMES[protocol]
-    rule = f"allow {'out ' * (chain.hook == 'output')}proto {name}"
+    rule = f"allow out proto {name}" if chain.hook == "output" else f"allow proto {name}"
     rule += f" from {packet.get('saddr', 'any')} to {packet.get('daddr', 'any')}{port}"
     user = None if rules is None else rules.find(chain, f"{prefix}user-{chain.hook}")
     if rules is None or user is None:
@@ -273,15 +304,16 @@ def _ufw(chain: Chain, packet: Mapping[str, Value], rules: Firewall | None) -> s
 
     def helps(*order: Rule) -> bool:
         chains = tuple(replace(user, rules=order) if other is user else other for other in rules.chains)
-        return chain not in replace(rules, chains=chains).dropping(chain.hook, packet, everybody=True)
+        return chain not in replace(rules, chains=chains).dropping(chain.hook, needed or packet, everybody=True)
 
-    if helps(*user.rules, new):
+    is_banned = needed is not None and rules.may_drop(user, chain.hook, needed)
+    if not is_banned and helps(*user.rules, new):
         return f"ufw {rule}"
     if not helps(new, *user.rules):
         return None
     # ufw inserts no rule for the same packets as an existing one. `allow` replaces that one, whatever it does.
     is_taken = any({c.key for c in old.conditions} == {c.key for c in new.conditions} for old in user.rules)
-    return f"ufw {rule} && ufw delete {rule} && " * is_taken + f"ufw prepend {rule}"
+    return f"ufw {rule} && ufw delete {rule} && ufw prepend {rule}" if is_taken else f"ufw prepend {rule}"
 
 
 def _nft_words(packet: Mapping[str, Value]) -> list[str]:

@@ -15,15 +15,18 @@ from typing import Any
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import Host
+from pyvrrp.tools.diagnosis.facts import Heard, Host, Sender
 from pyvrrp.tools.diagnosis.firewall import Firewall, Value
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
+from pyvrrp.tools.diagnosis.network import other_masters
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
-from pyvrrp.tools.diagnosis.openings import accept, openings
+from pyvrrp.tools.diagnosis.openings import accept, blocked_director, openings
 from pyvrrp.tools.diagnosis.openings import firewall as judge
-from tests.unit.cli.hosts import pool, web
+from tests.unit.cli.examined import case_of, examine
+from tests.unit.cli.hosts import HOST, pool, web
 from tests.unit.config.files import source
 
 VRRP: dict[str, Value] = {
@@ -252,6 +255,58 @@ def test_ufw() -> None:
     assert accept(chain, VRRP) == "ufw allow proto vrrp from any to 224.0.0.18"
     opened = UFW.format(rule="-A ufw-user-input -d 224.0.0.18/32 -p vrrp -j ACCEPT")
     assert Firewall(tuple(read_iptables(opened, "ip"))).dropped_by("input", VRRP) is None
+
+
+def ufw_commands(rule: str, conf: str = web(), *, policy: str = "DROP", master: str = "") -> list[str]:
+    """The commands for a director with this rule of the user. `master`: the sender of advertisements."""
+    text = UFW.format(rule=f"-A ufw-user-input {rule}").replace("INPUT DROP", f"INPUT {policy}")
+    senders = {"web": {ip_address(master): Sender(b"", adverts=9)}} if master else {}
+    host = replace(HOST, firewall=Firewall(tuple(read_iptables(text, "ip"))), heard=Heard(senders=senders))
+    return [step for found in examine(conf, host, (judge, other_masters)) for step in found.command.split(" && ")]
+
+
+ALLOW_VRRP = "allow proto vrrp from any to 224.0.0.18"
+
+
+@pytest.mark.parametrize(
+    ("rule", "is_first"),
+    [
+        ("-s 192.0.2.2/32 -j DROP", True),
+        ("-s 192.0.2.0/28 -j REJECT", True),
+        ("-s 192.0.0.0/16 -i eth0 -j DROP", True),
+        ("-s 192.0.2.2/32 -p vrrp -j DROP", True),
+        ("-s 192.0.2.2/32 -p udp -j DROP", False),
+        ("-s 192.0.2.2/32 -i eth1 -j DROP", False),
+        ("-s 203.0.113.9/32 -j DROP", False),
+    ],
+)
+def test_ufw_allows_vrrp_before_a_ban_of_a_neighbor(rule: str, *, is_first: bool) -> None:
+    expected = f"ufw prepend {ALLOW_VRRP}" if is_first else f"ufw {ALLOW_VRRP}"
+    assert expected in ufw_commands(rule)
+    assert ufw_commands(rule, master="192.0.2.2") == ufw_commands(rule)
+
+
+def test_a_ban_stays_for_clients_but_not_for_the_connection_between_directors() -> None:
+    commands = ufw_commands("-s 192.0.2.2/32 -j DROP", web(more="keep_connections") + pool())
+    assert "ufw allow proto tcp from any to 192.0.2.10 port 80" in commands
+    assert f"ufw prepend allow proto tcp from any to any port {PORT}" in commands
+
+
+def test_a_ban_of_the_master_is_found_before_the_first_start() -> None:
+    ban = "-s 192.0.2.2/32 -j DROP"
+    assert ufw_commands(ban, policy="ACCEPT", master="192.0.2.2") == [f"ufw prepend {ALLOW_VRRP}"]
+    assert ufw_commands(ban, policy="ACCEPT", master="192.0.2.3") == []
+    behind = f"{ban}\n-A ufw-user-input -d 224.0.0.18/32 -p vrrp -j ACCEPT\n-A ufw-user-input -p igmp -j ACCEPT"
+    assert ufw_commands(behind, master="192.0.2.2")[-2:] == [f"ufw delete {ALLOW_VRRP}", f"ufw prepend {ALLOW_VRRP}"]
+
+
+@pytest.mark.parametrize(("banned", "is_named"), [("192.0.2.2", True), ("192.0.2.3", False)])
+def test_a_ban_in_firewalld_is_named(banned: str, *, is_named: bool) -> None:
+    rules = ruleset([match(payload("ip", "saddr"), banned), {"drop": None}])
+    host = replace(HOST, firewall=Firewall(tuple(replace(chain, table="firewalld") for chain in rules.chains)))
+    found = blocked_director(case_of(web()).instances[0], ip_address("192.0.2.2"), host)
+    assert found is not None
+    assert ("a zone for 192.0.2.2" in str(found.suggestion)) is is_named
 
 
 LAN = (ip_network("192.0.2.0/24"),)

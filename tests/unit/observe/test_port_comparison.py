@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -125,6 +126,12 @@ def test_services_that_bind_when_the_vip_arrives() -> None:
     assert closed(waiting, director("web 0.0.0.0:8080"))
     assert not closed(director(f"web {VIP}:80", "web 192.0.2.1:80", nonlocal_bind=False), director("web 192.0.2.2:80"))
     assert closed(director(f"haproxy {VIP}:80", nonlocal_bind=False), director(idle=[HAPROXY]))
+
+
+def test_ports_are_not_closed_if_the_kernel_cannot_list_their_sockets() -> None:
+    master, backup = director(f"unbound {VIP}:53/udp", f"unbound {VIP}:853"), director()
+    assert "UDP port 53" in closed(master, backup)
+    assert closed(master, replace(backup, unread=("udp",))) == closed(director(f"unbound {VIP}:853"), backup)
 
 
 def test_an_interpreter_is_known_by_its_script() -> None:
