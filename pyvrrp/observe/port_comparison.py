@@ -61,7 +61,7 @@ class LocalFacts:
 
 def served_ports(facts: LocalFacts) -> dict[str, list[ServedPort]]:
     """The ports of this director, by VIP."""
-    vips = {vip.address for instance in facts.config.vrrp_instances for vip in instance.addresses}
+    vips = facts.config.vips
     elsewhere = {
         (_key(listener), listener.protocol, listener.port)
         for listener in facts.listeners
@@ -180,7 +180,7 @@ class Comparison:
 
 
 def _places(listener: Listener) -> tuple[Address | int, ...]:
-    """Its address, or the IP versions that it accepts on a wildcard address."""
+    """Returns the address of a socket, or the IP versions that it accepts on a wildcard address."""
     if not listener.address.is_unspecified:
         return (listener.address,)
     return (4, 6) if listener.address.version == 6 and not listener.ipv6_only else (listener.address.version,)

@@ -34,7 +34,7 @@ def read_script(program: str) -> str | None:
 
 
 def without_comments(text: str) -> str:
-    """Its lines, without comments and very long ones."""
+    """Returns the lines of a script, without comments and very long ones."""
     lines = (line for line in text.splitlines() if len(line) <= LINE_MAX)
     return "\n".join(line for line in lines if line.strip() and not line.lstrip().startswith("#"))
 
@@ -44,7 +44,8 @@ def texts_of(words: tuple[str, ...], read: Callable[[str], str | None]) -> Itera
     direct = bool(words) and words[0].rpartition("/")[2] not in SHELLS
     if direct and len(words) > 1:
         yield "", " ".join(words)
-    for word in words[:1] if direct else words[1:]:
+    possible_scripts = words[:1] if direct else words[1:]
+    for word in possible_scripts:
         if " " in word:
             yield "", word
         elif not word.startswith("-") and (text := read(word)) is not None:

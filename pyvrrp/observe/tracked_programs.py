@@ -80,7 +80,7 @@ def _by_process(tracked: TrackProcess) -> Target:
 
 
 def _by_name(word: str) -> Target:
-    """`word`: the name of a process, a program file or a unit."""
+    """Returns the target for the name of a process, a program file or a unit."""
     name = word.rpartition("/")[2].removesuffix(".service").removesuffix(".socket")
 
     def finds(process: Process) -> bool:

@@ -32,7 +32,9 @@ _HOSTS: Final = ("unicast_peer", "virtual_ipaddress", "virtual_ipaddress_exclude
 def static_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Virtual addresses that the daemon also adds at its start."""
     static = {_on_link(entry) for entry in case.config.static_ipaddress}
-    for instance in case.instances if static else ():
+    if not static:
+        return
+    for instance in case.instances:
         if both := [vip.address for vip in instance.addresses if _on_link(vip) in static]:
             message = f"static_ipaddress has {_names(both)}, too"
             effect = "both directors have the address at the same time"
@@ -81,7 +83,9 @@ def _names(addresses: Iterable[Address]) -> str:
 def foreign_owners(case: Case) -> Iterator[ConfigProblem]:
     """Priority 255 on a host that is not the address owner."""
     held = case.host.own_addresses
-    for instance in case.instances if held else ():
+    if not held:
+        return
+    for instance in case.instances:
         foreign = [vip.address for vip in instance.virtual_ipaddress if vip.address not in held]
         if instance.is_owner and foreign:
             written = any(child.word == "priority" for child in case.block(instance).children)

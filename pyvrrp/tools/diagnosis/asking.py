@@ -1,11 +1,11 @@
-"""Asks the VIPs as a client does, and says what came back. Other examinations explain the causes."""
+"""Tests the VIPs as a client does, and says what came back. Other examinations explain the causes."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from ipaddress import ip_address
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
@@ -29,38 +29,44 @@ _UNKNOWN: Final = "the master"
 """A director whose advertisements do not arrive here."""
 _FAILURES: Final = (Result.REFUSED, Result.OTHER_ADDRESS, Result.SILENT)
 _MAX_LINES: Final = 4
-"""Of the lines about VIPs. The JSON has all."""
+"""The maximum number of lines about VIPs. The JSON has all."""
 _MAX_PORTS: Final = 8
-"""Of the ports with the same result that such a line names."""
-_DNS_SOURCES: Final = {"unbound": "or write `interface-automatic: yes`"}
+"""Such a line names at most this many ports with the same result."""
+_SENTENCES: Final = {
+    Result.ANSWERED: ("{ports} answers", "{ports} answer"),
+    Result.REFUSED: ("{ports} is refused", "{ports} are refused"),
+    Result.OTHER_ADDRESS: ("{ports} answers from {sender}", "{ports} answer from {sender}"),
+    Result.SILENT: ("{ports} does not answer", "{ports} do not answer"),
+    Result.NOT_ASKED: ("{ports} cannot be tested", "{ports} cannot be tested"),
+}
+"""The sentence for one port with this result, and that for several."""
 
 
 @dataclass(frozen=True, slots=True)
 class Seen:
     answers: tuple[VipAnswer, ...] = ()
     why_not: str = ""
-    """Why nothing was asked."""
+    """Why nothing was tested."""
 
 
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
-    """Ask the VIPs that a master has. `named`: ask these ports instead, also if no master is known."""
+    """Tests the ports of the VIPs that a master has; or the `named` ports, also if no master is known."""
     maker = VipMaker(case.config)
     config, host = case.written or case.config, case.host
     ports = {} if named else find_ports(config, host.listeners, case.programs.read, host.own_addresses)
-    held, vips = {name: set(own) for name, own in case.host.addresses_by_device.items()}, list[Vip]()
-    states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
+    mastered, vips = case.mastered, list[Vip]()
     of_master: dict[str, list[tuple[Address, int, str]]] = {}
-    for closed in () if case.status is None else case.status.closed_ports:
+    closed_here = () if case.status is None else case.status.closed_ports
+    for closed in closed_here:
         of_master.setdefault(closed.instance, []).append((ip_address(closed.address), closed.port, closed.protocol))
     for instance in case.instances:
-        here = {vip.address for vip in instance.addresses if vip.address in held.get(vip.dev, ())}
-        is_here = bool(here) and states.get(instance.name, "MASTER") == "MASTER"
+        is_here = instance.name in mastered
         if named:
             found = maker.named(instance, named, is_here=is_here)
         else:
             wanted = [(port.address, port.number, port.protocol) for port in ports.get(instance.name, ())]
             found = maker.vips(instance, (*wanted, *of_master.get(instance.name, ())), is_here=is_here)
-        taken = here if is_here else _addresses_of_master(case, instance)
+        taken = mastered.get(instance.name) or _addresses_of_master(case, instance)
         vips += (vip for vip in found if (vip.address.ip in taken or (named and not taken)) and _has_link(case, vip))
     if not vips:
         return Seen(why_not="no director is known to have a VIP" if case.instances else "there is no vrrp_instance")
@@ -104,40 +110,58 @@ def _addresses_of_master(case: Case, instance: VrrpInstance) -> set[Address]:
 # ---- What is wrong.
 
 
+class _Unreachable(NamedTuple):
+    """What VIPs have in common that share a finding because nobody answers ARP for them."""
+
+    device: str
+    master: str
+    must_answer_arp: bool
+
+
+class _Failed(NamedTuple):
+    """What ports have in common that share a finding."""
+
+    result: Result
+    sender: Address | None
+    master: str
+
+
 def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
-    """One finding for all ports that fail in the same way."""
+    """Yields one finding for all VIPs, or all ports, that fail in the same way."""
     instances = {vip.address: instance for instance in case.instances for vip in instance.addresses}
     masters = {instance.name: _master(case, instance) or _UNKNOWN for instance in case.instances}
-    groups: dict[tuple[object, ...], tuple[VipAnswer, PortAnswer | None, str, list[str]]] = {}
-    for answer in seen.answers:
-        address = answer.vip.address.ip
-        if not (answer.is_unreachable or any(port.result in _FAILURES for port in answer.ports)):
-            continue
-        master = "" if answer.vip.is_here else masters[instances[address].name]
+    vips: dict[_Unreachable, list[VipAnswer]] = {}
+    ports: dict[_Failed, list[tuple[VipAnswer, PortAnswer]]] = {}
+    for answer in filter(_has_failed, seen.answers):
+        instance = instances[answer.vip.address.ip]
+        master = "" if answer.vip.is_here else masters[instance.name]
         if answer.is_unreachable:
-            key = (answer.device, master, _must_answer_arp(case, instances[address], answer))
-            groups.setdefault(key, (answer, None, master, []))[-1].append(str(address))
+            must_answer = _must_answer_arp(case, instance, answer)
+            vips.setdefault(_Unreachable(answer.device, master, must_answer), []).append(answer)
             continue
         for port in (port for port in answer.ports if port.result in _FAILURES):
-            names = groups.setdefault((port.result, port.sender, master), (answer, port, master, []))[-1]
-            names.append(f"{port.port} of {address}")
-    for answer, failed, master, names in groups.values():
-        what, instance = listing(names, short=True), instances[answer.vip.address.ip]
-        if failed is None and master == _UNKNOWN and _must_answer_arp(case, instance, answer):
+            ports.setdefault(_Failed(port.result, port.sender, master), []).append((answer, port))
+    for unreachable, answers in vips.items():
+        what = listing((answer.vip.address.ip for answer in answers), short=True)
+        if unreachable.master == _UNKNOWN and unreachable.must_answer_arp:
             message, hint = f"no director has {what}", "run this on the other director too"
             yield finding(NO_MASTER, message, "clients are not served", "pyvrrp show", hint=hint)
-        elif failed is None:
-            yield _unreachable(answer, what, master, _must_answer_arp(case, instance, answer))
-        elif failed.result is Result.OTHER_ADDRESS:
-            yield _wrong_source(case, answer, failed, what, master)
-        elif failed.result is Result.SILENT and not instance.accept and not failed.port.is_virtual_server:
+        else:
+            yield _unreachable(answers[0], what, unreachable.master, is_sure=unreachable.must_answer_arp)
+    for failed, pairs in ports.items():
+        what = listing((f"{port.port} of {answer.vip.address.ip}" for answer, port in pairs), short=True)
+        answer, port = pairs[0]
+        instance = instances[answer.vip.address.ip]
+        if failed.result is Result.OTHER_ADDRESS:
+            yield _wrong_source(case, answer, port, what, failed.master)
+        elif failed.result is Result.SILENT and not instance.accept and not port.port.is_virtual_server:
             hint = "if clients need it, remove no_accept, or vrrp_strict from global_defs, on both directors"
             effect, command = f"{instance.name} drops packets to its VIPs", edit(case.file)
             yield finding(SILENT, f"there is no answer from {what}", effect, command, Severity.NOTICE, hint)
-        elif master:
-            yield _fails_there(answer, failed, what, master)
+        elif failed.master:
+            yield _fails_there(answer, port, what, failed.master)
         else:
-            yield _fails_here(case, answer, failed, what)
+            yield _fails_here(case, answer, port, what)
 
 
 def _must_answer_arp(case: Case, instance: VrrpInstance, answer: VipAnswer) -> bool:
@@ -150,7 +174,7 @@ def _must_answer_arp(case: Case, instance: VrrpInstance, answer: VipAnswer) -> b
     return any(near in own.network for own in device.addresses for near in (address, *instance.unicast_peer))
 
 
-def _unreachable(answer: VipAnswer, what: str, master: str, is_sure: bool) -> ConfigProblem:
+def _unreachable(answer: VipAnswer, what: str, master: str, *, is_sure: bool) -> ConfigProblem:
     message = f"nobody answers {_neighbor_protocol(answer)} for {what} on {answer.device}"
     effect = "clients in this network cannot reach it"
     hint = "if the master has the address, a switch or hypervisor drops its packets: allow the VIP for both directors"
@@ -187,7 +211,9 @@ def _sockets(port: Port) -> str:
 def _wrong_source(case: Case, answer: VipAnswer, failed: PortAnswer, what: str, master: str) -> ConfigProblem:
     name = _program(case, answer, failed.port)
     hint = f"{name} listens on all addresses, so the kernel chooses the source. On both directors, let it listen on"
-    hint += f" the VIP, with ip_nonlocal_bind{', ' * (name in _DNS_SOURCES)}{_DNS_SOURCES.get(name, '')}"
+    hint += " the VIP, with ip_nonlocal_bind"
+    if name == "unbound":
+        hint += ", or write `interface-automatic: yes`"
     command = _sockets(failed.port)
     if failed.port.is_virtual_server:
         hint, command = "the real server must answer from the VIP, or through the master with NAT", "pyvrrp doctor"
@@ -196,15 +222,15 @@ def _wrong_source(case: Case, answer: VipAnswer, failed: PortAnswer, what: str, 
 
 
 def _fails_there(answer: VipAnswer, failed: PortAnswer, what: str, master: str) -> ConfigProblem:
-    """Only the master can find the cause."""
-    command, asker = f"pyvrrp doctor --port {failed.port}", f"this machine ({answer.source})"
+    """Returns the finding for a port of another director. Only that one can find the cause."""
+    command, client = f"pyvrrp doctor --port {failed.port}", f"this machine ({answer.source})"
     if failed.result is Result.REFUSED:
-        message = f"the master refuses {asker} on {what}"
+        message = f"the master refuses {client} on {what}"
         hint = (
             "nothing listens there, or its firewall rejects the port. If clients do not use it, name others with --port"
         )
         return finding(REFUSED, message, "clients are refused", command, hint=hint, machine=master)
-    message, effect = f"{asker} gets no answer from {what}", "clients may get none either"
+    message, effect = f"{client} gets no answer from {what}", "clients may get none either"
     hint = "this is right if the firewall of the master opens the port to some clients only"
     return finding(SILENT, message, effect, command, Severity.NOTICE, hint, machine=master)
 
@@ -215,7 +241,7 @@ def _fails_here(case: Case, answer: VipAnswer, failed: PortAnswer, what: str) ->
     check, verb = (REFUSED, "refuses requests") if failed.result is Result.REFUSED else (SILENT, "does not answer")
     message, command = f"{name} {verb} on {what}", _sockets(failed.port)
     if has_socket and _firewall_drops_own_request(case, answer, failed.port):
-        hint = "the firewall does not let this machine ask itself: run pyvrrp doctor on the backup"
+        hint = "the firewall does not let this machine connect to itself: run pyvrrp doctor on the backup"
         return finding(check, message, "clients may get no answer either", command, Severity.NOTICE, hint)
     hint = "no program listens there: start the service, or add the VIP to its addresses"
     if has_socket:
@@ -240,20 +266,20 @@ def _firewall_drops_own_request(case: Case, answer: VipAnswer, port: Port) -> bo
 def describe(seen: Seen) -> Iterator[str]:
     """Sentences about each VIP, the worst first. VIPs with the same results share one."""
     if not seen.answers:
-        yield f"Nothing was asked: {seen.why_not}."
+        yield f"Nothing was tested: {seen.why_not}."
         return
     groups: dict[str, list[Address]] = {}
     for answer in sorted(seen.answers, key=lambda answer: (not _has_failed(answer), not answer.ports)):
         if results := "; ".join(_results(answer)):
             place = "the master itself" if answer.vip.is_here else f"{answer.source or 'here'} on {answer.device}"
-            groups.setdefault(f"asked from {place}: {results}", []).append(answer.vip.address.ip)
+            groups.setdefault(f"tested from {place}: {results}", []).append(answer.vip.address.ip)
     lines = [f"{listing(addresses, short=True)}, {text}." for text, addresses in groups.items()]
     yield from lines[:_MAX_LINES]
     if lines[_MAX_LINES:]:
         yield "--json has the results of the other VIPs."
     without = (answer.vip.address.ip for answer in seen.answers if not answer.ports)
     if shown := [address for address in without if not address.is_link_local]:
-        yield f"No port of {listing(shown, short=True)} was asked: no service is known. To name one, use --port."
+        yield f"No port of {listing(shown, short=True)} was tested: no service is known. To name one, use --port."
     if any(answer.vip.is_here and answer.ports for answer in seen.answers):
         yield "To test the firewall and the network too, run pyvrrp doctor on the backup."
 
@@ -278,18 +304,13 @@ def _results(answer: VipAnswer) -> Iterator[str]:
     for first, *others in groups.values():
         ports = [port.port for port in (first, *others)]
         names = listing(ports[:_MAX_PORTS], len(ports[_MAX_PORTS:])) if first.port.number else "its ports"
-        s, does, are = ("", "do", "are") if others else ("s", "does", "is")
-        yield {
-            Result.ANSWERED: f"{names} answer{s}",
-            Result.REFUSED: f"{names} {are} refused",
-            Result.OTHER_ADDRESS: f"{names} answer{s} from {first.sender}",
-            Result.SILENT: f"{names} {does} not answer",
-            Result.NOT_ASKED: f"{names} cannot be asked",
-        }[first.result] + f" ({first.detail})" * bool(first.detail)
+        for_one, for_several = _SENTENCES[first.result]
+        text = (for_several if others else for_one).format(ports=names, sender=first.sender)
+        yield f"{text} ({first.detail})" if first.detail else text
 
 
 def as_rows(answers: Iterable[VipAnswer]) -> list[dict[str, Any]]:
-    """For the JSON."""
+    """Returns the value of the key `asked` in the JSON."""
     return [
         {
             "address": str(answer.vip.address.ip),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, TypeAlias
 
@@ -21,6 +21,7 @@ from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.facts import Host, Service
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.lvs import VirtualServer
     from pyvrrp.model.real_server import RealServer
     from pyvrrp.observe.status import Status
@@ -83,13 +84,33 @@ class Case:
         return self.config.vrrp_instances
 
     @property
+    def snapshots(self) -> Sequence[InstanceSnapshot]:
+        """The instances as the running daemon reports them; empty without a daemon."""
+        return () if self.status is None else self.status.instances
+
+    @property
     def real_servers(self) -> list[RealServer]:
         return [real for virtual in self.config.virtual_servers for real in virtual.real_servers]
 
     @property
     def subnets(self) -> dict[str, list[Network]]:
         """The subnets of each device of the host, without those that only virtual addresses have."""
-        return self.host.subnets({vip.address for instance in self.instances for vip in instance.addresses})
+        return self.host.subnets(self.config.vips)
+
+    @property
+    def mastered(self) -> dict[str, set[Address]]:
+        """The instances of which this machine is master, by name, with the VIPs that it has.
+
+        A VIP on another device, such as lo, does not count.
+        """
+        held = {name: set(addresses) for name, addresses in self.host.addresses_by_device.items()}
+        others = {snapshot.name for snapshot in self.snapshots if snapshot.state != "MASTER"}
+        found = {
+            instance.name: {vip.address for vip in instance.addresses if vip.address in held.get(vip.dev, ())}
+            for instance in self.instances
+            if instance.name not in others
+        }
+        return {name: vips for name, vips in found.items() if vips}
 
     def block(self, one: Defined, name: str = "") -> Statement:
         """The block that defines this; the root if there is none."""

@@ -33,7 +33,7 @@ def with_causes(shown: Iterable[ConfigProblem], stopped: Iterable[ConfigProblem]
 
 
 def without_symptoms(symptoms: Iterable[ConfigProblem], found: Collection[ConfigProblem]) -> Iterator[ConfigProblem]:
-    """Those that no problem in `found` explains. The first lines of the report still name each port that fails."""
+    """Yields the symptoms that no problem in `found` explains. The report's first lines still name each failed port."""
     problems = {(problem.check, problem.machine) for problem in found if problem.severity is not Severity.NOTICE}
     for symptom in symptoms:
         causes = (_CAUSES_THERE if symptom.machine else _CAUSES_HERE).get(symptom.check, ())

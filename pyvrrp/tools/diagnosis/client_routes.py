@@ -17,13 +17,14 @@ from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 CLIENT_ROUTE: Final = "client-route"
 _OUTSIDE: Final = {4: "198.18.0.1", 6: "2001:2::1"}
 """Stands for a client in another network (RFC 2544, RFC 5180)."""
+_IP: Final = {4: "ip", 6: "ip -6"}
 _SAMPLES: Final = 4
 """Number of addresses that stand for the clients in a network."""
 
 
 def neighbor_routes(case: Case) -> Iterator[ConfigProblem]:
     """Clients in the network of a VIP, if another route or a rule takes precedence, such as that of a VPN."""
-    host, virtual = case.host, {vip.address for instance in case.instances for vip in instance.addresses}
+    host, virtual = case.host, case.config.vips
     own, subnets, seen = host.own_addresses, case.subnets, set()
     for instance in case.instances:
         parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
@@ -75,7 +76,7 @@ def _is_in_network(case: Case, subnets: Collection[Network], route: Route, clien
 
 
 def _diverted(network: Network, device: str, client: Address, route: Route, *, is_sure: bool) -> ConfigProblem:
-    ip = "ip -6" if network.version == 6 else "ip"
+    ip = _IP[network.version]
     message = f"answers to {'clients' if is_sure else 'some clients'} in {network} leave through {route.device}"
     hint, command = "remove this route, or give it a higher metric", f"{ip} route get fibmatch {client}"
     if route.table != MAIN_TABLE:
@@ -90,9 +91,7 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
     """Clients behind a router. Only the operator knows whether there are any, unless the kernel has dropped some."""
     host, config = case.host, case.config
     added = (*config.static_routes, *(route for instance in case.instances for route in instance.virtual_routes))
-    virtual = {
-        vip.address for instance in case.instances for vip in instance.addresses if not vip.address.is_link_local
-    }
+    virtual = {address for address in config.vips if not address.is_link_local}
     for version, vip in {vip.address.version: vip for vip in reversed(vips)}.items():
         if any(route.destination.version == version and not route.destination.network.prefixlen for route in added):
             continue
@@ -103,7 +102,7 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
             cause = "the default gateway is a VIP" if is_loop else f"there is no default route for IPv{version}"
             message = f"{cause}, so this director has no route to clients of {vip.address} in other networks"
             is_sure = vip.address.is_global or (host.drops_unroutable_clients and version not in host.gateways)
-            command = f"ip {'-6 ' * (version == 6)}route replace default via GATEWAY dev {quote(vip.dev)}"
+            command = f"{_IP[version]} route replace default via GATEWAY dev {quote(vip.dev)}"
             hint = "write the router of this network for GATEWAY"
             severity = Severity.WARNING if is_sure else Severity.NOTICE
             yield finding(CLIENT_ROUTE, message, "they get no answers from it", command, severity, hint)
@@ -116,9 +115,7 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
             yield finding(CLIENT_ROUTE, message, effect, command, Severity.NOTICE)
         elif route.table != MAIN_TABLE and (host.route_from(vip.address, outside) or route).device == route.device:
             message = f"answers to clients in other networks leave through {route.device} (table {route.table})"
-            effect, hint = (
-                "if that is a VPN, they get no answers",
-                "this lets answers from the VIP use the usual routes",
-            )
-            command = f"ip {'-6 ' * (version == 6)}rule add from {vip.address} table main pref 1"
+            effect = "if that is a VPN, they get no answers"
+            hint = "this lets answers from the VIP use the usual routes"
+            command = f"{_IP[version]} rule add from {vip.address} table main pref 1"
             yield finding("neighbor-route", message, effect, command, Severity.NOTICE, hint)

@@ -116,7 +116,8 @@ def _others(group: Sequence[ConfigProblem], first: ConfigProblem) -> str:
     more = "" if len(lines) <= LISTED_MAX else f" and {len(lines) - LISTED_MAX} more"
     is_same = all(problem.message == first.message for problem in group)
     count = f"the same {len(group)} times more" if is_same else f"{len(group)} similar ones"
-    return f"      … and {count}, in line{'s' * (len(lines) > 1)} {', '.join(lines[:LISTED_MAX])}{more}\n"
+    noun = "lines" if len(lines) > 1 else "line"
+    return f"      … and {count}, in {noun} {', '.join(lines[:LISTED_MAX])}{more}\n"
 
 
 def _summary(problems: Sequence[ConfigProblem], color: bool, compared: int) -> str:

@@ -148,8 +148,9 @@ def return_paths(case: Case) -> Iterator[ConfigProblem]:
         if instance.family != 4 or instance.interface not in case.host.devices:
             continue
         name = instance.interface
-        sources = instance.unicast_peer or tuple(neighbors(case.host.devices[name]))
-        for source in sources if case.host.effective("rp_filter", name) == STRICT else ():
+        if case.host.effective("rp_filter", name) != STRICT:
+            continue
+        for source in instance.unicast_peer or neighbors(case.host.devices[name]):
             route = case.host.routes.get(source)
             if route is not None and route.device not in (name, "lo"):
                 message = f"rp_filter drops advertisements on {name}, because the route to {source} uses {route.device}"
@@ -165,7 +166,9 @@ def rivals(host: Host) -> list[Process]:
 
 def neighbors(device: Device | None) -> Iterator[Address]:
     """An address for each IPv4 network of the device: where another director could be."""
-    for held in device.addresses if device is not None else ():
+    if device is None:
+        return
+    for held in device.addresses:
         if held.version == 4 and held.network.num_addresses > 2:
             first = held.network.network_address + 1
             yield first if first != held.ip else first + 1

@@ -34,6 +34,6 @@ def config(path: str, *, show_secrets: bool = False, origins: bool = False, conf
     sys.stdout.flush()
     problems = [problem for problem in loaded.problems if problem.severity is not Severity.NOTICE]
     if problems:
-        more = "s" * (len(problems) > 1)
-        sys.stderr.write(f"pyvrrp config: {len(problems)} problem{more}; see `pyvrrp check {shlex.quote(path)}`\n")
+        noun = "problems" if len(problems) > 1 else "problem"
+        sys.stderr.write(f"pyvrrp config: {len(problems)} {noun}; see `pyvrrp check {shlex.quote(path)}`\n")
     return check_status(loaded.problems) or error_status(loaded.problems)

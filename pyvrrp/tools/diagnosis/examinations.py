@@ -24,6 +24,7 @@ from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.facts import Host
+from pyvrrp.tools.diagnosis.finding import edit
 from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
@@ -109,11 +110,21 @@ def diagnose(case: Case, examinations: Iterable[Examination]) -> Iterator[Config
 
 
 def far_servers(case: Case) -> Iterator[ConfigProblem]:
-    """`pyvrrp check` may run on another machine than the director, which may have other routes to the real servers."""
-    if case.config.virtual_servers:
-        from pyvrrp.tools.diagnosis.routes import routes
+    """Yields doctor's findings about the routes to real servers as notices, for `pyvrrp check`.
 
-        yield from (replace(problem, severity=Severity.NOTICE) for problem in routes(case))
+    That command may run on another machine than the director, with other routes. It prints no commands, and the hints
+    of doctor are about its commands.
+    """
+    if not case.config.virtual_servers:
+        return
+    from pyvrrp.tools.diagnosis.routes import routes
+
+    for problem in routes(case):
+        fix = problem.suggestion
+        if problem.command != edit(case.file):
+            place = f" for {problem.machine}" if problem.machine else ""
+            fix = f"run `pyvrrp doctor` on the director: it prints the command{place}"
+        yield replace(problem, severity=Severity.NOTICE, suggestion=fix)
 
 
 def _programs() -> Programs:

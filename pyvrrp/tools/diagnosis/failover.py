@@ -28,7 +28,7 @@ _COMPARED_MAX: Final = 8
 
 
 def shared_segments(case: Case) -> Iterator[ConfigProblem]:
-    """The same virtual router id on two interfaces that seem to be on one segment, because of their subnet."""
+    """Finds one virtual router id on two interfaces that seem to be on one segment, because of their subnet."""
     first: dict[tuple[int, Network], VrrpInstance] = {}
     for instance in case.instances:
         networks = dict.fromkeys(address.interface.network for address in instance.virtual_ipaddress)
@@ -172,7 +172,9 @@ def units(case: Case) -> Iterator[ConfigProblem]:
     defined: tuple[VrrpInstance | SyncGroup, ...] = (*case.instances, *case.config.vrrp_sync_groups)
     users: dict[str, list[VrrpInstance | SyncGroup]] = {}
     for owner in defined:
-        for unit in dict.fromkeys(owner.options.run_unit) if owner.options else ():
+        if owner.options is None:
+            continue
+        for unit in dict.fromkeys(owner.options.run_unit):
             users.setdefault(unit, []).append(owner)
     for unit, found in users.items():
         if len(found) > 1:
@@ -181,10 +183,14 @@ def units(case: Case) -> Iterator[ConfigProblem]:
             lines = (line for line in case.block(found[0]).children if line.word == "run_unit")
             line = next((line.line for line in lines if unit in map(unit_name, line.words[1:])), case.line(found[0]))
             yield case.problem(line, message, f"only {names[-1]} counts", fix, Severity.ERROR)
-    for instance in case.instances if users else ():
+    if not users:
+        return
+    for instance in case.instances:
         groups = [instance, *(group for group in case.config.vrrp_sync_groups if instance.name in group.members)]
         runs = sorted(unit for unit, found in users.items() if any(group in found for group in groups))
-        for kind, track in instance.tracked if runs else ():
+        if not runs:
+            continue
+        for kind, track in instance.tracked:
             line = case.line(instance, kind)
             if (kind, track.name) in instance.unit_checks:
                 from pyvrrp.core.vrrp.unit_checks import START_TIME  # it loads the state machine

@@ -68,7 +68,7 @@ def with_command(problem: ConfigProblem) -> ConfigProblem:
 
 
 def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
-    """The same for a network namespace other than the host's first: its settings cannot be made persistent.
+    """Adapts a command to a network namespace other than the host's first, whose settings cannot be persistent.
 
     `namespace`: its name, if the shell of the user is not in it.
     """

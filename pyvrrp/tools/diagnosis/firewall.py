@@ -187,6 +187,11 @@ class Firewall:
         return next(found, None)
 
 
+def hook_name(hook: str, *, is_nat: bool) -> str:
+    """Returns the value for `Chain.hook`."""
+    return f"nat {hook}" if is_nat else hook
+
+
 def _at_the_end(chain: Chain) -> str:
     """Returns what happens to a packet for which no rule of the chain has decided."""
     return chain.policy if chain.hook else "return"
@@ -217,7 +222,7 @@ def _families(packet: Mapping[str, Value]) -> tuple[str, ...]:
 
 
 def _matches(condition: Condition, packet: Mapping[str, Value]) -> bool | None:
-    """None if the packet's property is not known."""
+    """Whether the packet meets the condition; None if the packet's property is not known."""
     value = packet.get(condition.key or "")
     if value is None:
         # All packets come from other hosts or go there, and no address of theirs was translated.

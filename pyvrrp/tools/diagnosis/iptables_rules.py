@@ -19,6 +19,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     Rule,
     Wanted,
     address,
+    hook_name,
 )
 
 _HOOKS: Final = {name.upper(): name for name in ("prerouting", "input", "forward", "output", "postrouting")}
@@ -119,7 +120,7 @@ def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]
             continue
         elif found := re.match(r":(\S+) (\S+)", line):
             name, policy = found.groups()
-            hook = "nat " * (table == "nat") + _HOOKS[name] if policy != "-" else ""
+            hook = hook_name(_HOOKS[name], is_nat=table == "nat") if policy != "-" else ""
             chains.add(
                 Chain(
                     family=family,
@@ -139,7 +140,7 @@ def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]
 
 
 def _rule(words: list[str]) -> Rule | None:
-    """None for a rule that neither accepts nor drops."""
+    """Returns None for a rule that neither accepts nor drops."""
     conditions: list[Condition] = []
     rest = iter(words)
     negated = False

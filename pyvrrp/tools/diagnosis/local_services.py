@@ -321,7 +321,7 @@ def _on_own_addresses(
     held = host.addresses_by_device
     devices = {instance.interface for instance in instances} | {vip.dev for vip in _vips(instances)}
     own = {address for device in devices for address in held.get(device, ())}
-    own -= {vip.address for instance in case.instances for vip in instance.addresses}
+    own -= case.config.vips
     near = [s for s in sockets if _is_public(s) and (s.address in own or s.address.is_unspecified)]
     for vips in _not_balanced(case, _vips(instances)):
         lacking = _lacking(case, near, vips)

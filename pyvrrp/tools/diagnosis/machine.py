@@ -44,7 +44,9 @@ def foreign_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Addresses of another machine, from which the file was copied."""
     bare = {device.name for device in case.host.devices.values() if not device.addresses}
     held, named = case.host.own_addresses, set()
-    for required in own_addresses(case.loaded.config) if held else ():
+    if not held:  # nothing is known about this machine
+        return
+    for required in own_addresses(case.loaded.config):
         peers = () if required.sender is None else required.sender.unicast_peer
         may_be_invented = required.sender is not None and not peers and required.sender.interface in bare
         if required.address in held or may_be_invented:
@@ -107,7 +109,7 @@ class OwnAddress(NamedTuple):
 
 def own_addresses(config: Config) -> Iterator[OwnAddress]:
     """All such addresses of a configuration, except those that the daemon itself adds."""
-    added = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+    added = set(config.vips)
     added |= {static.address for static in config.static_ipaddress}
     added |= {announced.interface.ip for server in config.virtual_servers for announced in server.announce}
     vmacs = (vmac for instance in config.vrrp_instances for vmac in instance.vmacs)

@@ -96,8 +96,9 @@ def _stopped(instance: VrrpInstance, read: ReadText) -> Mapping[str, str]:
     """The services that a notify command of a backup stops and does not start again, with the keyword."""
     found: dict[str, str] = {}
     for word in ("notify_backup", "notify_fault"):
-        command = getattr(instance.notify, word, None)
-        for text in () if command is None else _everything(command.words, read):
+        if (command := getattr(instance.notify, word, None)) is None:
+            continue
+        for text in _everything(command.words, read):
             commands = without_comments(text)
             for match in (match for pattern in _STOPS for match in re.finditer(pattern, commands)):
                 name = re.split(r"[.@]", match[1])[0]

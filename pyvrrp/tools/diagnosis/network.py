@@ -8,7 +8,6 @@ from contextlib import closing
 from shlex import join, quote
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.config.agreement import DRAINED
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.errors import ConfigProblem
@@ -40,7 +39,10 @@ _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|c
 
 
 def ask(case: Case) -> Neighborhood:
-    """Ask who has the VIPs, and this machine's addresses. What arrives meanwhile is for `hear`. KernelError."""
+    """Sends ARP requests and neighbor solicitations for the VIPs and for this machine's addresses.
+
+    `hear` reads what arrives from now on. Raises KernelError.
+    """
     devices = {device.name for device in case.host.devices.values() if device.up and device.carrier}
     # The others hear no master.
     own = [instance for instance in case.instances if instance.cloud is None and instance.interface in devices]
@@ -53,7 +55,7 @@ def ask(case: Case) -> Neighborhood:
 def _own_places(case: Case) -> list[Place]:
     """The addresses of this machine on the interfaces of instances, without VIPs."""
     held = case.host.addresses_by_device
-    vips = {vip.address for instance in case.instances for vip in instance.addresses}
+    vips = case.config.vips
     devices = dict.fromkeys(instance.interface for instance in case.instances)
     return [(device, address) for device in devices for address in held.get(device, ()) if address not in vips]
 
@@ -89,9 +91,7 @@ def _is_from_clone(case: Case, name: str, device: str, advert: Advert) -> bool:
 
     A copy of a virtual machine can also have the same MAC address, and then answers no probe in a way that counts.
     """
-    ours = (
-        next((instance for instance in case.status.instances if instance.name == name), None) if case.status else None
-    )
+    ours = next((instance for instance in case.snapshots if instance.name == name), None)
     if ours is None or device != ours.interface:
         return False
     return ours.state != "MASTER" or advert.priority != ours.effective_priority
@@ -106,8 +106,10 @@ def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> Non
     answers, doubtful = neighborhood.all_answers, {}
     for instance in case.instances:
         senders = heard.senders.get(instance.name, {})
+        if not senders:
+            continue
         known = {sender.mac for sender in senders.values()}
-        for place in _places(instance) if senders else ():
+        for place in _places(instance):
             if macs := {mac for mac in answers.get(place, ()) if mac not in known and not is_virtual_mac(mac)}:
                 doubtful[place] = macs, [(place[0], source) for source in senders if source.version == 4]
     if questions := {own for _, places in doubtful.values() for own in places}:
@@ -128,6 +130,7 @@ def _places(instance: VrrpInstance) -> list[Place]:
 
 def other_masters(case: Case) -> Iterator[ConfigProblem]:
     """Other directors that advertise for our instances."""
+    mastered = case.mastered
     for instance in case.instances:
         masters = []
         for source, sender in case.host.heard.senders.get(instance.name, {}).items():
@@ -138,7 +141,7 @@ def other_masters(case: Case) -> Iterator[ConfigProblem]:
             elif sender.adverts >= STEADY:
                 masters.append(source)
                 yield from _other_addresses(case, instance, source, sender.addresses)
-        yield from _two_masters(case, instance, masters)
+        yield from _two_masters(case, instance, masters, is_master=instance.name in mastered)
 
 
 def _refused(case: Case, instance: VrrpInstance, source: Address, refusal: str) -> ConfigProblem:
@@ -157,7 +160,7 @@ def _refused(case: Case, instance: VrrpInstance, source: Address, refusal: str) 
 def _other_addresses(
     case: Case, instance: VrrpInstance, source: Address, theirs: Collection[Address]
 ) -> Iterator[ConfigProblem]:
-    """`theirs`: the addresses that another director advertises for the instance."""
+    """Compares the VIPs of an instance with `theirs`, which another director advertises."""
     device = case.host.devices.get(instance.interface)
     ours = () if device is None else addresses_that_fit(instance, device.mtu)
     others = () if case.status is None else case.status.other_directors or ()
@@ -169,9 +172,10 @@ def _other_addresses(
     yield differing_settings(f"virtual_ipaddress of {instance.name} differs from that of {source}: {only}", case.file)
 
 
-def _two_masters(case: Case, instance: VrrpInstance, others: list[Address]) -> Iterator[ConfigProblem]:
-    """`others`: those that advertise."""
-    is_master = _is_master(case, instance)
+def _two_masters(
+    case: Case, instance: VrrpInstance, others: list[Address], *, is_master: bool
+) -> Iterator[ConfigProblem]:
+    """Finds a split brain. `others` are the other directors that advertise for the instance."""
     if not others:
         return
     if len(others) + is_master < 2:
@@ -197,15 +201,6 @@ def _unreported(case: Case, blocked: Iterable[ConfigProblem | None]) -> Iterator
     for problem in filter(None, blocked):
         if not any(problem.command in known.command for known in firewall(case)):
             yield problem
-
-
-def _is_master(case: Case, instance: VrrpInstance) -> bool:
-    """Whether this machine is master. The address on another device, such as lo, does not make it one."""
-    states = {} if case.status is None else {snapshot.name: snapshot.state for snapshot in case.status.instances}
-    held = case.host.addresses_by_device
-    return states.get(instance.name, "MASTER") == "MASTER" and any(
-        vip.address in held.get(vip.dev, ()) for vip in instance.addresses
-    )
 
 
 def duplicate_addresses(case: Case) -> Iterator[ConfigProblem]:
@@ -348,7 +343,9 @@ def role_checks(case: Case) -> set[str]:
 def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
     """A replica in FAULT is healthy only if another director is master."""
     roles, heard = role_checks(case), case.host.heard
-    for instance in case.status.instances if case.status is not None and heard.has_listened else ():
+    if not heard.has_listened:
+        return
+    for instance in case.snapshots:
         failed = [tracker.name for tracker in instance.failed_trackers if tracker.name in roles]
         if instance.state == "FAULT" and failed and not heard.senders.get(instance.name):
             message = f"no director is master of {instance.name}: {failed[0]} fails here, and no other one advertises"
@@ -360,12 +357,12 @@ NETWORK: Final[tuple[Examination, ...]] = (other_masters, duplicate_addresses, s
 """The examinations that need `Host.heard`."""
 
 
-def differing_settings(message: str, file: str) -> ConfigProblem:
-    """Two directors with different configurations."""
+def differing_settings(message: str, file: str, *, has_servers: bool = False) -> ConfigProblem:
+    """Returns the finding for two directors with different configurations. `has_servers`: they balance load."""
     effect = "a takeover changes what clients get"
     hint = "make the configurations of both directors equal, then run pyvrrp reload on them"
-    if DRAINED in message:
-        hint += ". For drained servers, run pyvrrp drain or pyvrrp undrain on one of them"
+    if has_servers:
+        hint += ". If a real server is drained on one of them only, run pyvrrp drain or pyvrrp undrain instead"
     return finding("differing-settings", message, effect, edit(file), hint=hint)
 
 

@@ -17,6 +17,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     Rule,
     Wanted,
     address,
+    hook_name,
 )
 
 ICMPV6_TYPES: Final = {"mld-listener-query": 130, "nd-neighbor-solicit": 135, "nd-neighbor-advert": 136}
@@ -106,7 +107,7 @@ def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> li
                         table=chain["table"],
                         name=chain["name"],
                         tool="nft",
-                        hook="nat " * (chain.get("type") == "nat") + chain.get("hook", ""),
+                        hook=hook_name(chain.get("hook", ""), is_nat=chain.get("type") == "nat"),
                         priority=chain.get("prio", 0),
                         policy=chain.get("policy", "accept"),
                     )
@@ -175,8 +176,10 @@ def _verdict_map(
             continue
         wanted, verdict = entry
         ((kind, target),) = verdict.items()
+        if kind == "continue":
+            continue
         match = {"op": "==", "left": value["key"], "right": {"set": _elements([wanted])}}
-        for chosen in _alternatives(match, sets) if kind != "continue" else ():
+        for chosen in _alternatives(match, sets):
             yield Rule((*conditions, *chosen), kind, target["target"] if target else "")
 
 

@@ -113,7 +113,7 @@ def blocked_director(
     chains = list(host.firewall.dropping("input", packet, everybody=everybody))
     if not chains:
         return None
-    message = f"the firewall drops {opening.what.partition(' from ')[0]} from {source}"
+    message = f"the firewall drops {_advertisements_name(instance)} from {source}"
     commands = (accept(chain, opening.packet, host.firewall, needed=packet) for chain in chains)
     command = " && ".join(dict.fromkeys(commands))
     hint = zone(command)
@@ -169,14 +169,20 @@ def _packet(version: int, protocol: int, **more: Value) -> dict[str, Value]:
     return {"family": f"ipv{version}", "protocol": protocol, **more}
 
 
+def _uses_ah(instance: VrrpInstance) -> bool:
+    return instance.authentication is not None and instance.authentication.type is AuthType.AH
+
+
+def _advertisements_name(instance: VrrpInstance) -> str:
+    return "VRRP advertisements with AH" if _uses_ah(instance) else "VRRP advertisements"
+
+
 def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
-    authentication = instance.authentication
-    signed = authentication is not None and authentication.type is AuthType.AH
-    protocol = IPPROTO_AH if signed else IPPROTO_VRRP
+    protocol = IPPROTO_AH if _uses_ah(instance) else IPPROTO_VRRP
     version = (instance.unicast_peer[0] if instance.unicast_peer else instance.mcast_dst_ip).version
     here = {"iifname": instance.advert_dev} if instance.advert_dev else {}
     there = {"state": "new", "oifname": instance.advert_dev} if instance.advert_dev else {"state": "new"}
-    name = "VRRP advertisements with AH" if signed else "VRRP advertisements"
+    name = _advertisements_name(instance)
     packet = _packet(version, protocol, state="new", **here)
     received = Opening(name, "both directors become master (split brain)", "input", packet, instance.interface)
     sent = replace(received, direction="output", what=f"{name} of this machine")
@@ -325,7 +331,9 @@ def _nft_words(packet: Mapping[str, Value]) -> list[str]:
     ports = [f"{_PORT_NAMES[protocol]} {key} {packet[key]}" for key in ("sport", "dport") if key in packet]
     if "type" in packet:
         return [f"icmpv6 type {packet['type']}"]
-    return words + ports if ports else [f"{family} {'protocol' if family == 'ip' else 'nexthdr'} {protocol}"]
+    if ports:
+        return words + ports
+    return [f"ip protocol {protocol}" if family == "ip" else f"ip6 nexthdr {protocol}"]
 
 
 def _iptables_words(packet: Mapping[str, Value]) -> list[str]:

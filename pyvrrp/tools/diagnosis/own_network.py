@@ -77,7 +77,7 @@ class _Routes(Asked[Address, Route]):
 
 
 def read_network() -> Host:
-    """The facts about the current network namespace that need no privileges. KernelError if it refuses."""
+    """Returns the facts about the current network namespace that need no privileges. Raises KernelError."""
     held: dict[int, list[Interface]] = {}
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         bodies = netlink.dump(rt.RTM_GETLINK, 0, rt.IFINFOMSG.pack(0, 0, 0, 0, 0), "list links")

@@ -34,7 +34,9 @@ def other_prefixes(case: Case) -> Iterator[ConfigProblem]:
     """The daemon removes a VIP only with its configured prefix length. The command does not remove it either: it may be
     the address by which the operator is logged in."""
     found = held_with_other_prefix(case)
-    for instance in case.instances if found else ():
+    if not found:
+        return
+    for instance in case.instances:
         for vip in (vip for vip in instance.addresses if vip in found):
             message = f"another program has added the VIP {vip.address} to {vip.dev} as {found[vip]}"
             effect = "this machine keeps it as backup, and clients reach one director or the other"
@@ -45,7 +47,7 @@ def other_prefixes(case: Case) -> Iterator[ConfigProblem]:
 
 def hidden_own_addresses(case: Case) -> Iterator[ConfigProblem]:
     """A VIP on a VMAC device adds a route to its subnet. If that wins, arp_filter silences the parent's address."""
-    host, virtual = case.host, {vip.address for instance in case.instances for vip in instance.addresses}
+    host, virtual = case.host, case.config.vips
     seen: set[tuple[str, object]] = set()
     for instance in case.instances:
         vmacs = {vmac.name: vmac for vmac in instance.vmacs if vmac.kind is DeviceKind.MACVLAN and vmac.family == 4}

@@ -147,7 +147,9 @@ def _tunnel(service: Service, host: Host, tunnels: list[Device]) -> Iterator[Con
         message = f"{name} is down" if tunnels else "there is no tunnel device"
         command = f"{load}ip link set dev {quote(name)} up"
         yield finding("tunnel", message, "packets from the director are not decapsulated", command)
-    for device in working if service.address.version == 4 else ():
+    if service.address.version != 4:
+        return
+    for device in working:
         if host.effective("rp_filter", device.name) == STRICT:
             command = set_sysctls((f"net/ipv4/conf/{device.name}/rp_filter", 2))
             message = (
@@ -210,6 +212,8 @@ def arp(case: Case) -> Iterator[ConfigProblem]:
     virtual += [vip.address for vip in asked if devices[vip.dev].is_asked]
     for address in dict.fromkeys(virtual):
         hidden = [device.name for device, _ in _holders(case.host, address) if not device.is_asked]
-        for found in arp_settings(case.host, address) if isinstance(address, IPv4Address) and hidden else ():
+        if not (hidden and isinstance(address, IPv4Address)):
+            continue
+        for found in arp_settings(case.host, address):
             fix = "strictARP: true in the configuration of kube-proxy does the same" if KUBE_DEVICE in hidden else None
             yield replace(found, suggestion=fix)

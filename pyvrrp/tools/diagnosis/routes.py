@@ -27,7 +27,9 @@ _METHOD: Final = ("lb_kind", "lvs_method")
 def direct_answers(case: Case) -> Iterator[ConfigProblem]:
     """NAT for clients in the network of the real servers, which answer them without the director."""
     networks = [network for found in case.subnets.values() for network in found] if case.host.has_routes else []
-    for server in case.config.virtual_servers if networks else ():
+    if not networks:
+        return
+    for server in case.config.virtual_servers:
         virtual = [key.endpoint for key in server.services() if key.endpoint is not None]
         for network in networks:
             port = next((endpoint.port for endpoint in virtual if endpoint.address in network), None)
@@ -36,7 +38,7 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
             if first is not None:
                 address = first.endpoint.address
                 message = f"with NAT, {address} answers clients in {network} directly, from its own address"
-                fix = "use DR" + f", and port {port} on the real servers" * (port not in (0, first.endpoint.port))
+                fix = "use DR" if port in (0, first.endpoint.port) else f"use DR, and port {port} on the real servers"
                 block = real_server(case, server, address)
                 line = last_line(block, *_METHOD)
                 line = case.line(server, *_METHOD) if line is block.line else line
@@ -56,11 +58,13 @@ def _is_near(case: Case, server: RealServer, network: Network) -> bool:
 
 def routes(case: Case) -> Iterator[ConfigProblem]:
     """One finding for all real servers with the same problem: there can be hundreds in one network."""
+    if not case.host.has_routes:
+        return
     found: dict[ConfigProblem, list[Address]] = {}
     places: dict[Address, tuple[VirtualServer, RealServer]] = {
         real.endpoint.address: (server, real) for server in case.config.virtual_servers for real in server.real_servers
     }
-    for address, (_, real) in places.items() if case.host.has_routes else ():
+    for address, (_, real) in places.items():
         route = case.host.routes.get(address)
         if route is not None or address in case.host.routes:
             for problem in _route_problems(case, real, route):
@@ -90,7 +94,7 @@ def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterat
     elif real.forwarding is Forwarding.TUN and device.mtu < _CLIENT_MTU + _TUNNEL_HEADERS[address.version]:
         yield _small_packets(device, address.version)
     elif real.forwarding is Forwarding.NAT and route.gateway is None:
-        virtual = [vip.address for instance in case.instances for vip in instance.addresses]
+        virtual = case.config.vips
         networks = [held.network for held in device.addresses if address in held.network]
         if virtual and networks and not any(vip in network for vip in virtual for network in networks):
             message = f"there is no virtual address in {networks[0]}, the network of"

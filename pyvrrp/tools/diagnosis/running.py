@@ -32,7 +32,7 @@ def not_loaded(case: Case) -> Iterator[ConfigProblem]:
 
 def given_up(case: Case) -> Iterator[ConfigProblem]:
     """After a planned failover, any other director takes over."""
-    for instance in () if case.status is None else case.status.instances:
+    for instance in case.snapshots:
         if instance.failover == "on":
             name, effect = instance.sync_group or instance.name, "any other director takes over from this one"
             message = f"pyvrrp failover is in effect for {name}"
@@ -58,13 +58,15 @@ def differing_directors(case: Case) -> Iterator[ConfigProblem]:
     for director in case.status.other_directors or ():
         if director.differences:
             message = f"the configuration of {director.address} differs ({'; '.join(director.differences)})"
-            yield differing_settings(message, case.file)
+            yield differing_settings(message, case.file, has_servers=bool(case.config.virtual_servers))
 
 
 def shown(case: Case) -> Iterator[ConfigProblem]:
     """The problems in the first lines of `pyvrrp show` whose cause is known there."""
+    if case.status is None:
+        return
     roles = role_checks(case)
-    for sentence in () if case.status is None else summarize(case.status):
+    for sentence in summarize(case.status):
         if sentence.command:
             is_replica = bool(sentence.backup_checks) and roles.issuperset(sentence.backup_checks)
             severity = Severity.NOTICE if sentence.can_be_meant or is_replica else Severity.WARNING
@@ -81,7 +83,7 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
 
 
 def unexplained(status: Status) -> Iterator[ConfigProblem]:
-    """The same for the case that no examination knows the cause."""
+    """Yields the problems in the first lines of `pyvrrp show` whose cause no examination knows."""
     for sentence in summarize(status):
         if sentence.style is Style.BAD and not sentence.command:
             yield finding(

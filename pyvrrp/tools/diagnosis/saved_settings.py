@@ -16,8 +16,9 @@ _OTHER_NAMES: Final = {"net/ipv4/conf/all/forwarding": "net/ipv4/ip_forward"}
 
 
 def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Iterator[ConfigProblem]:
-    """`setting`: a path below /proc/sys. `is_sure`: clients depend on it, and no other program is known to set it.
+    """Yields a finding if a reboot would switch this sysctl off. `setting` is its path below /proc/sys.
 
+    `is_sure` says that clients depend on it, and that no other program is known to set it.
     If pyvrrpd does not start at boot either, something else may prepare this machine, as in a container.
     """
     host = case.host
@@ -36,7 +37,7 @@ def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Ite
 
 
 def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
-    """Only a notice, because Docker, firewalld and network managers switch forwarding on, too."""
+    """Yields only notices, because Docker, firewalld and network managers switch forwarding on, too."""
     versions = {real.endpoint.address.version for real in case.real_servers if real.forwarding is Forwarding.NAT}
     versions |= {4 for instance in case.instances if instance.options and instance.options.dhcp_address}
     for version in sorted(versions):

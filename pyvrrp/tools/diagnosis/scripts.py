@@ -39,13 +39,15 @@ _BY_ENV: Final = r"#! *\S*/env +(?:-S *)?(\w[\w.+-]*)(?!\S)"
 _SERVICE_PATH: Final = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 _OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|pidof|ps +-C|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
 """Commands that can notice a dead service although a search for its process cannot."""
+_NOTHING: Final = "(?!)"
+"""A pattern that matches no text."""
 
 
 def other_names(case: Case) -> Iterator[ConfigProblem]:
     """Scripts that use the name keepalived for a daemon with another name."""
-    missing = "|".join(rf"{re.escape(path)}\b" for path in case.programs.missing_init_scripts) or "(?!)"
+    missing = "|".join(rf"{re.escape(path)}\b" for path in case.programs.missing_init_scripts) or _NOTHING
     patterns = [f"(?!{missing})(?:{_BY_NAME[kind]})" for kind in case.programs.unlike_keepalived]
-    for use, command, _ in _commands(case, "|".join(patterns)) if patterns else ():
+    for use, command, _ in _commands(case, "|".join(patterns) or _NOTHING):
         message = f"{command} does not find pyvrrp, which runs under another name"
         effect, fix = "the script cannot look for, stop or restart the daemon", "pyvrrp install --as-keepalived --yes"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
@@ -59,7 +61,9 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
 
 def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
     """Scripts that change the IPVS table behind the daemon's back."""
-    for use, command, match in _commands(case, _IPVSADM) if case.config.virtual_servers else ():
+    if not case.config.virtual_servers:
+        return
+    for use, command, match in _commands(case, _IPVSADM):
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"
         fix = f"use `{_PERSISTENT_COMMANDS.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)

@@ -120,7 +120,7 @@ def _finds_the_opposite(command: str) -> tuple[str, str] | None:
 
 
 def _commands(script: str) -> Iterator[_Command]:
-    """The simple commands of a shell script. ValueError."""
+    """The simple commands of a shell script. Raises ValueError."""
     for line in script.replace("\\\n", " ").splitlines():
         lexer = shlex.shlex(line, posix=True, punctuation_chars=True)
         lexer.whitespace_split = True

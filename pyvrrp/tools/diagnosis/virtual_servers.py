@@ -109,7 +109,9 @@ def lost_quorums(case: Case) -> Iterator[ConfigProblem]:
 def dead_servers(case: Case) -> Iterator[ConfigProblem]:
     """Virtual servers whose clients stay with a real server that has failed."""
     sysctls, effect = case.host.sysctls, "their packets are lost, although another server works"
-    for server in case.config.virtual_servers if case.host.devices else ():
+    if not case.host.devices:
+        return
+    for server in case.config.virtual_servers:
         for message, setting in staying_clients(server):
             line = case.line(server, "persistence_timeout" if setting == WITHOUT_WEIGHT else "protocol")
             if line is case.line(server):

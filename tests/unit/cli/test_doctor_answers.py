@@ -12,10 +12,12 @@ from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.observe.others import Successor
+from pyvrrp.tools.diagnosis import asking
 from pyvrrp.tools.diagnosis.asking import Seen, failures
 from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
+from pyvrrp.tools.diagnosis.client_routes import neighbor_routes
 from pyvrrp.tools.diagnosis.doctor import render, to_json
-from pyvrrp.tools.diagnosis.facts import Device, Heard, Host, Sender
+from pyvrrp.tools.diagnosis.facts import Device, Heard, Host, Route, Sender
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall
 from tests.unit.cli.examined import case_of
@@ -53,11 +55,11 @@ def test_the_first_lines() -> None:
     assert render([], "192.0.2.10", SUCCESSOR, seen=seen).splitlines() == [
         "# No problem was found here, but a VIP did not answer: test it from a client.",
         (
-            "# 192.0.2.10, asked from 192.0.2.2 on eth0: 53/udp answers from 192.0.2.1; 80/tcp and 443/tcp answer;"
-            " 1194/udp cannot be asked (unknown protocol); 8404/tcp does not answer."
+            "# 192.0.2.10, tested from 192.0.2.2 on eth0: 53/udp answers from 192.0.2.1; 80/tcp and 443/tcp answer;"
+            " 1194/udp cannot be tested (unknown protocol); 8404/tcp does not answer."
         ),
-        "# 192.0.2.11 and 192.0.2.12, asked from 192.0.2.2 on eth0: ARP is answered.",
-        "# No port of 192.0.2.11 and 192.0.2.12 was asked: no service is known. To name one, use --port.",
+        "# 192.0.2.11 and 192.0.2.12, tested from 192.0.2.2 on eth0: ARP is answered.",
+        "# No port of 192.0.2.11 and 192.0.2.12 was tested: no service is known. To name one, use --port.",
     ]
     asked = json.loads(to_json([], 0, seen))["asked"][2]
     assert asked == asked | {"address": "192.0.2.10", "source": "192.0.2.2", "interface": "eth0", "is_master": False}
@@ -69,7 +71,7 @@ def test_the_first_lines() -> None:
         "sender": "192.0.2.1",
     }
     nothing = Seen(why_not="no director is known to have a VIP")
-    assert render([], seen=nothing).splitlines()[1] == "# Nothing was asked: no director is known to have a VIP."
+    assert render([], seen=nothing).splitlines()[1] == "# Nothing was tested: no director is known to have a VIP."
     assert json.loads(to_json([], 0, nothing))["not_asked"] == nothing.why_not
 
 
@@ -120,6 +122,38 @@ def test_arp_counts_only_between_neighbors(vip: str, more: str, severity: Severi
 def test_a_vip_that_nobody_has_is_no_fault_of_the_network() -> None:
     host = replace(HOST, heard=Heard(has_listened=True))
     assert judged(answer(arp=False), host=host) == [("no-master", Severity.WARNING, "")]
+
+
+def test_only_the_vips_that_the_master_advertises_are_tested(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(asking, "ask", lambda vips, virtual: [answer(vip=str(vip.address)) for vip in vips])
+
+    def tested(*advertised: str) -> list[str]:
+        sender = Sender(b"", addresses=tuple(map(ip_address, advertised)))
+        host = replace(HOST, heard=Heard(senders={"web": {MASTER: sender}}))
+        case = case_of(CONF % ("virtual_ipaddress_excluded {\n192.0.2.12\n}", "192.0.2.10\n192.0.2.11"), host)
+        return [str(found.vip.address.ip) for found in asking.ask_vips(case).answers]
+
+    assert tested("192.0.2.10") == ["192.0.2.10", "192.0.2.12"], "no master advertises an excluded address"
+    assert tested("192.0.2.10", "192.0.2.11") == tested() == ["192.0.2.10", "192.0.2.11", "192.0.2.12"]
+
+
+@pytest.mark.parametrize(
+    ("more", "is_master", "severity"),
+    [
+        ("", False, Severity.WARNING),
+        ("virtual_rules {\nto 192.0.2.0/24 table 7\n}", False, Severity.NOTICE),
+        ("virtual_routes {\n192.0.2.0/24 dev eth0 table 52\n}", False, Severity.NOTICE),
+        ("virtual_rules {\nto 192.0.2.0/24 table 7\n}", True, Severity.WARNING),
+    ],
+)
+def test_a_takeover_may_correct_the_route_to_neighbors(more: str, severity: Severity, *, is_master: bool) -> None:
+    eth0 = HOST.devices["eth0"]
+    if is_master:
+        eth0 = replace(eth0, addresses=(*eth0.addresses, ip_interface("192.0.2.10/24")))
+    host = replace(HOST, devices={"eth0": eth0}, route_from=lambda source, client: Route(device="wg0", table=52))
+    assert [problem.severity for problem in neighbor_routes(case_of(CONF % (more, "192.0.2.10/24"), host))] == [
+        severity
+    ]
 
 
 def test_no_accept_explains_silence() -> None:
