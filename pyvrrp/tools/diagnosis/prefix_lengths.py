@@ -67,7 +67,7 @@ def hidden_own_addresses(case: Case) -> Iterator[ConfigProblem]:
                 yield with_command(case.problem(line, message, effect, fix, word=0, check="vmac-route"))
 
 
-def _loses_route(host: Host, own: Interface, vip: VirtualAddress, vmac: Vmac, virtual: set[Address]) -> bool:
+def _loses_route(host: Host, own: Interface, vip: VirtualAddress, vmac: Vmac, virtual: frozenset[Address]) -> bool:
     """Whether packets from the own address to neighbors leave through the VMAC device, now or after a takeover."""
     network = vip.interface.network
     if own.version != 4 or vip.address not in own.network:

@@ -6,6 +6,7 @@ from ipaddress import ip_interface
 
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.firewall import Firewall
+from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 
 WEB = """
 vrrp_instance web {{
@@ -40,3 +41,10 @@ def web(vip: str = "192.0.2.10/24", more: str = "") -> str:
 
 def pool(kind: str = "NAT", vip: str = "192.0.2.10", server: str = "10.0.0.5") -> str:
     return POOL.format(kind=kind, vip=vip, server=server)
+
+
+def allowing(*rules: str, nat: str = "") -> Firewall:
+    """Returns a firewall that drops all input except what these iptables rules match."""
+    lines = "".join(f"-A INPUT {rule} -j ACCEPT\n" for rule in rules)
+    text = f"*nat\n:PREROUTING ACCEPT [0:0]\n{nat}\nCOMMIT\n*filter\n:INPUT DROP [0:0]\n{lines}COMMIT\n"
+    return Firewall((*read_iptables(text, "ip"), *read_iptables(text, "ip6")))

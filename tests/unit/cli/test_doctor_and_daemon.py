@@ -14,8 +14,7 @@ from pyvrrp.observe.ports import find_ports
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
 from tests.unit.cli.examined import case_of
-from tests.unit.cli.hosts import HOST, web
-from tests.unit.cli.test_doctor_services import allowing
+from tests.unit.cli.hosts import HOST, allowing, web
 from tests.unit.observe.listeners import VIP, listener
 
 OWN = "192.0.2.1"

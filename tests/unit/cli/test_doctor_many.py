@@ -12,8 +12,7 @@ from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
 from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
-from tests.unit.cli.hosts import ETH0, HOST, web
-from tests.unit.cli.test_doctor_services import allowing
+from tests.unit.cli.hosts import ETH0, HOST, allowing, web
 from tests.unit.observe.listeners import listener
 
 TRACKER = "vrrp_track_process shop {\nprocess shop\n}\n"

@@ -22,7 +22,7 @@ from pyvrrp.tools.diagnosis.local_services import local_services, stopped_servic
 from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from tests.unit.cli.examined import examine
-from tests.unit.cli.hosts import ETH0, HOST, pool, web
+from tests.unit.cli.hosts import ETH0, HOST, allowing, pool, web
 
 HAPROXY = Process(name="haproxy", pid=7, unit="haproxy.service", command="/usr/sbin/haproxy\0-f\0/etc/lb.cfg\0")
 OTHER = Process(name="exporter", pid=8, command="exporter\0")
@@ -39,12 +39,6 @@ TRACKED = by_script("/usr/bin/killall -0 haproxy")
 def listener(text: str, owner: Process = HAPROXY, protocol: str = "tcp", **more: Any) -> Listener:
     address, _, port = text.rpartition(":")
     return Listener(protocol=protocol, address=ip_address(address), port=int(port), owners=(owner,), **more)
-
-
-def allowing(*rules: str, nat: str = "") -> Firewall:
-    lines = "".join(f"-A INPUT {rule} -j ACCEPT\n" for rule in rules)
-    text = f"*nat\n:PREROUTING ACCEPT [0:0]\n{nat}\nCOMMIT\n*filter\n:INPUT DROP [0:0]\n{lines}COMMIT\n"
-    return Firewall((*read_iptables(text, "ip"), *read_iptables(text, "ip6")))
 
 
 def found(conf: str, *sockets: Listener | str, script: str = "", **facts: Any) -> list[str]:
