@@ -23,7 +23,7 @@ from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
 from pyvrrp.model.globals import SyncDaemon
-from pyvrrp.wire.ipvs_connections import Services, message, uncertain
+from pyvrrp.wire.ipvs_connections import Services, message, uncertain, with_configured_time
 
 _TABLE: Final = "/proc/net/ip_vs_conn"
 _GROUP: Final = IPv4Address("224.0.0.81")
@@ -133,6 +133,11 @@ class Receiver:
         Nobody knows which of them ended when another director was MASTER, or together with it.
         """
         self.add(list(filter(None, (uncertain(line.split()) for line in read()))))
+
+    def reset_persistence(self) -> None:
+        """Give persistent clients the configured time. IPVS would keep renewing the longer time of their copy."""
+        settings = services()
+        self.add(list(filter(None, (with_configured_time(line.split(), settings) for line in read()))))
 
     def close(self) -> None:
         self._socket.close()

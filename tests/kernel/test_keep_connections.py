@@ -73,6 +73,25 @@ def test_connections_continue_after_a_takeover(tmp_path: Path) -> None:
             bed.until(lambda: active(bed, "d2") == 4, what="all connections are active")
 
 
+def test_a_short_persistence_is_short_after_a_takeover(tmp_path: Path) -> None:
+    persistent = "persistence_timeout 120"
+    with contextlib.closing(TrafficBed(tmp_path, directors=2)) as bed:
+        for server in bed.servers.values():
+            server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
+        bed.start(configuration(150, persistent), "d1")
+        bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 12, what="d1 balances")
+        bed.connect().close()
+        bed.start(configuration(100, persistent), "d2")
+        bed.until(lambda: lines(bed, 0), what="d2 has the client's real server")
+        real_server = lines(bed, 0)[0][5]
+        for device in ("eth0", "eth1"):
+            bed.net.set_cable(bed.directors["d1"], device, up=False)
+        bed.until(
+            lambda: [(line[5], int(line[8]) <= 120) for line in lines(bed, 0)] == [(real_server, True)],
+            what="the client has its real server for the configured time",
+        )
+
+
 def lines(bed: TrafficBed, client_port: int) -> list[list[str]]:
     """The connections of d2 from this port; 0: those that say which real server a client gets."""
     with inside(bed.directors["d2"].namespace):
