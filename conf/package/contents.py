@@ -80,10 +80,10 @@ def begin(what: str, program: str, package: str) -> Iterator[Build]:
         fail(str(error))
 
 
-def add_files(build: Build, places: Mapping[str, str], python: str, minors: range) -> None:
+def add_files(build: Build, places: Mapping[str, str], python: str, minors: range, kill_mode: str) -> None:
     """Write all files to the stage. `python`: runs the programs, and has one of these minor versions."""
     add_programs(build, python, minors)
-    add_system_files(build.stage, places)
+    add_system_files(build.stage, places, kill_mode)
     add_manual(build.stage)
     for page in (build.stage / "usr/share/man").glob("*/*"):
         compress(page)
@@ -183,11 +183,12 @@ def add_programs(build: Build, python: str, minors: range) -> None:
     (prefix / "bin").mkdir()
     (prefix / "bin/python3").symlink_to(python)
     (stage / "usr/bin").mkdir(parents=True)
+    # The files are in /usr/bin, because SELinux confines a service whose program is in /usr/lib.
     for name in PROGRAMS:
         _, _, script = (packages / "bin" / name).read_text().partition("\n")
-        (prefix / "bin" / name).write_text(f"#!{PACKAGE}/bin/python3\n{script}")
-        (prefix / "bin" / name).chmod(0o755)
-        (stage / "usr/bin" / name).symlink_to(os.path.relpath(f"{PACKAGE}/bin/{name}", "/usr/bin"))
+        (stage / "usr/bin" / name).write_text(f"#!{PACKAGE}/bin/python3\n{script}")
+        (stage / "usr/bin" / name).chmod(0o755)
+        (prefix / "bin" / name).symlink_to(os.path.relpath(f"/usr/bin/{name}", f"{PACKAGE}/bin"))
     shutil.rmtree(packages / "bin")
     shutil.copyfile(HERE / "steps", prefix / "steps")
     (prefix / "steps").chmod(0o755)
@@ -199,8 +200,8 @@ def add_programs(build: Build, python: str, minors: range) -> None:
             path.unlink()
 
 
-def add_system_files(stage: Path, places: Mapping[str, str]) -> None:
-    for file in files(places, "/usr/bin/pyvrrpd"):
+def add_system_files(stage: Path, places: Mapping[str, str], kill_mode: str) -> None:
+    for file in files(places, "/usr/bin/pyvrrpd", kill_mode):
         path = stage / file.path[1:]
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(file.text)

@@ -23,7 +23,7 @@ NEWEST = 15
 def main() -> int:
     with contents.begin("Debian package", "dpkg-deb", "dpkg") as build:
         python, minors, dependency = choose_python()
-        contents.add_files(build, DEBIAN, python, minors)
+        contents.add_files(build, DEBIAN, python, minors, kill_mode="control-group")
         shutil.copy(SOURCES / "copyright", build.stage / MANUAL)
         add_changelog(build)
         add_control_files(build, dependency)

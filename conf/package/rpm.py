@@ -25,7 +25,7 @@ OPTIONAL = ("/etc/needrestart", "/usr/share/fish", "/usr/share/zsh")
 
 def main() -> int:
     with contents.begin("RPM", "rpmbuild", "rpm" if contents.is_debian() else "rpm-build") as build:
-        contents.add_files(build, RPM, PYTHON, range(MINOR, MINOR + 1))
+        contents.add_files(build, RPM, PYTHON, range(MINOR, MINOR + 1), kill_mode="process")
         (build.stage / LICENSES).mkdir(parents=True)
         shutil.copyfile(ROOT / "LICENSE", build.stage / LICENSES / "LICENSE")
         spec = build.work / "pyvrrp.spec"

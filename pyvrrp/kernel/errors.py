@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import Final
 
 from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.selinux import denial_hint
 
 _FAULTS: Final = {
     errno.ENOENT: KernelFault.ABSENT,
@@ -41,6 +42,8 @@ def kernel_error(number: int, operation: str, detail: str = "") -> KernelError:
         text = f"{text} ({detail})"
     if number == errno.EPERM:
         text = f"{text}: {_ROOTLESS if in_user_namespace() else _CAPABILITIES}"
+    if fault is KernelFault.DENIED:
+        text += denial_hint()
     return KernelError(number, operation, fault, text)
 
 

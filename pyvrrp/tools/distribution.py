@@ -20,6 +20,8 @@ class Distribution(NamedTuple):
     """Where a DHCP client that runs by itself is configured."""
     apache: str = "apache2"
     """The unit of the Apache web server."""
+    kill_mode: str = "process"
+    """KillMode= of its keepalived.service. Most have the unit of the keepalived project, but Debian has its own."""
 
     def install(self, package: str) -> str:
         """The command that installs a package; empty if it is unknown."""
@@ -38,10 +40,10 @@ class Distribution(NamedTuple):
 
 MODULE_HINT: Final = "if it fails, install the distribution's full kernel package and reboot"
 _KERNEL: Final = os.uname().release
-_DEBIAN: Final = Distribution("apt-get install", network_settings="/etc/network/interfaces")
+_DEBIAN: Final = Distribution("apt-get install", network_settings="/etc/network/interfaces", kill_mode="control-group")
 _FAMILIES: Final = {
     "debian": _DEBIAN,
-    "ubuntu": Distribution("apt-get install", f"linux-modules-extra-{_KERNEL}", "/etc/netplan"),
+    "ubuntu": _DEBIAN._replace(modules=f"linux-modules-extra-{_KERNEL}", network_settings="/etc/netplan"),
     **dict.fromkeys(
         ("rhel", "centos", "fedora"),
         Distribution("dnf install", f"kernel-modules-extra-{_KERNEL}", "/etc/sysconfig/network-scripts", "httpd"),

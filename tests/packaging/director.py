@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import re
 import shlex
+import sys
+import sysconfig
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 from examples.lab.tracebacks import find_tracebacks
 from tests.packaging.system_copy import BootedCopy
+from tests.releases import ROOT
 
 VIP = "192.0.2.10"
 CONF = "/etc/keepalived/keepalived.conf"
@@ -61,3 +64,20 @@ class Director(BootedCopy):
         journal = self.journal()
         super().close()
         assert not find_tracebacks(journal), journal
+
+
+def install_as_pip(director: Director, *, release: bool = False) -> None:
+    """Install this checkout in /opt/pyvrrp, or the release in /tmp/files. It uses the libraries of the tests."""
+    copy = "cp -r /tmp/files/pyvrrp .; cp -r /tmp/files/conf pyvrrp" if release else f"echo {ROOT} >>tests.pth"
+    director(f"""
+        {sys.executable} -m venv --without-pip /opt/pyvrrp
+        cd /opt/pyvrrp/lib/*/site-packages
+        echo "import sys; sys.pycache_prefix = {sys.pycache_prefix!r}" >tests.pth
+        echo {sysconfig.get_path("purelib")} >>tests.pth
+        rm -rf pyvrrp
+        {copy}
+        cd /opt/pyvrrp/bin
+        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' main >pyvrrp
+        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' compat >pyvrrpd
+        chmod +x pyvrrp pyvrrpd
+    """)

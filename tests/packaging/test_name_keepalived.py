@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import shutil
-import sys
-import sysconfig
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -13,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import __version__
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director
-from tests.releases import ROOT, unpack
+from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
+from tests.releases import unpack
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -30,23 +28,6 @@ def director(tmp_path: Path) -> Iterator[Director]:
     with closing(Director(tmp_path / "copy", files=tmp_path / "files")) as director:
         director.write(CONF, INSTANCE)
         yield director
-
-
-def install_as_pip(director: Director, *, release: bool = False) -> None:
-    """Install this checkout in /opt/pyvrrp, or the release in /tmp/files. It uses the libraries of the tests."""
-    copy = "cp -r /tmp/files/pyvrrp .; cp -r /tmp/files/conf pyvrrp" if release else f"echo {ROOT} >>tests.pth"
-    director(f"""
-        {sys.executable} -m venv --without-pip /opt/pyvrrp
-        cd /opt/pyvrrp/lib/*/site-packages
-        echo "import sys; sys.pycache_prefix = {sys.pycache_prefix!r}" >tests.pth
-        echo {sysconfig.get_path("purelib")} >>tests.pth
-        rm -rf pyvrrp
-        {copy}
-        cd /opt/pyvrrp/bin
-        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' main >pyvrrp
-        printf '#!/opt/pyvrrp/bin/python\\nfrom pyvrrp.cli.%s import main\\nmain()\\n' compat >pyvrrpd
-        chmod +x pyvrrp pyvrrpd
-    """)
 
 
 def take_name(director: Director) -> None:
@@ -208,7 +189,9 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
         cp files/conf/deb/p* old/DEBIAN
         rm old/usr/lib/pyvrrp/steps
         sed -i /compileall/d old/DEBIAN/postinst
-        sed -i s/cli.entry/cli.main/ old/usr/lib/pyvrrp/bin/pyvrrp
+        sed -i s/cli.entry/cli.main/ old/usr/bin/pyvrrp
+        mv old/usr/bin/pyvrrp* old/usr/lib/pyvrrp/bin
+        ln -s ../lib/pyvrrp/bin/pyvrrp ../lib/pyvrrp/bin/pyvrrpd old/usr/bin
         sed -i 's/^Version: .*/Version: 0.1/' old/DEBIAN/control
         dpkg-deb -Znone --build old old.deb
         dpkg --force-unsafe-io --install old.deb
@@ -220,6 +203,7 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
     with director.stays_master():
         assert "No state has changed." in director("dpkg --force-unsafe-io --install /tmp/files/new.deb")
     assert_is_renamed(director)
+    director("[ $(realpath /usr/sbin/keepalived) = /usr/bin/pyvrrpd ]")
     director("dpkg --force-unsafe-io --remove pyvrrp")
     director(HAS_VIP, 1)
     assert_has_no_name(director)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from conf.package.contents import SITE_PACKAGES, Build
+from conf.package.contents import PROGRAMS, SITE_PACKAGES, Build
 from conf.package.rpm import specification
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director
 from tests.releases import ROOT
@@ -68,13 +68,16 @@ def build(name: str, spec: str, files: Path) -> None:
 
 @pytest.fixture(scope="module")
 def files(rpm: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The packages. The old one is the new one with a lower version, and with a Python package more."""
+    """The packages. The old one is the new one with a lower version, a Python package more, and links in /usr/bin."""
     files = tmp_path_factory.mktemp("packages") / "files"
     old = Build(files, files.with_name("work"), version="0.1", now=0)
     files.mkdir()
     old.stage.mkdir(parents=True)
     shutil.copy(rpm, files / "new.rpm")
     run("sh", "-c", 'rpm2archive - <"$0" | tar -xzC "$1"', rpm, old.stage)
+    for name in PROGRAMS:
+        (old.stage / "usr/bin" / name).replace(old.stage / "usr/lib/pyvrrp/bin" / name)
+        (old.stage / "usr/bin" / name).symlink_to(f"../lib/pyvrrp/bin/{name}")
     (old.stage / FORMER_MODULE).mkdir()
     (old.stage / FORMER_MODULE / "__init__.py").touch()
     for name, spec in (("old", specification(old)), ("system", SYSTEM), ("keepalived", KEEPALIVED)):
@@ -124,8 +127,12 @@ def test_install_beside_keepalived_upgrade_and_remove(files: Path, tmp_path: Pat
             assert "No state has changed." in run_rpm(director, "--upgrade new.rpm")
             director(f"[ ! -e /{FORMER_MODULE} ]; ls /{SITE_PACKAGES}/pyvrrp/tools/sniff/__pycache__")
             assert director("systemctl is-enabled pyvrrp") == "enabled"
+            assert director.show("KillMode") == "process"
             run_rpm(director, "--erase keepalived")
             director("pyvrrp install --as-keepalived --yes")
+            # SELinux gives files in /usr/bin the type with which a service runs unconfined.
+            started = director("realpath /usr/sbin/keepalived /usr/{bin,lib/pyvrrp/bin}/pyvrrp{,d}")
+            assert set(started.split()) == {"/usr/bin/pyvrrp", "/usr/bin/pyvrrpd"}
         director("systemctl restart keepalived")
         director.until(HAS_VIP)
         director.until_program_is_copied()

@@ -62,7 +62,7 @@ from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hea
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
-from pyvrrp.tools.diagnosis.programs import clock, network_services, others, service, units
+from pyvrrp.tools.diagnosis.programs import clock, confinement, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
@@ -427,6 +427,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     judge_answers,
     load_balancing.announcements,
     network_services,
+    confinement,
     clock,
     units,
     load_balancing.connection_sync,

@@ -224,6 +224,8 @@ class Host:
     """Returns them in the order in which they are set. None: they are not for this network namespace."""
     route_precedence: Callable[[Address, Address], tuple[int, int] | None] = lambda source, address: None
     """Returns the prefix length and the metric of the route that `route_from` finds."""
+    confined_programs: Mapping[str, str] = field(default_factory=dict)
+    """The programs of the service that an enforcing SELinux confines, with their types."""
 
     @property
     def is_enabled(self) -> bool:

@@ -19,6 +19,7 @@ from typing import Final, Literal, TypeVar
 from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
+from pyvrrp.kernel import selinux
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, read_stat, service_of
 from pyvrrp.observe.control import (
     OVERVIEW,
@@ -53,7 +54,14 @@ from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import Asked, read_network
 from pyvrrp.tools.distribution import this_distribution
-from pyvrrp.tools.install import KEEPALIVED, has_name_keepalived, leads_to_pyvrrp
+from pyvrrp.tools.install import (
+    KEEPALIVED,
+    InstallError,
+    confined_programs,
+    has_name_keepalived,
+    leads_to_pyvrrp,
+    program_directory,
+)
 from pyvrrp.tools.routing_daemon import find_routing_daemon
 
 T = TypeVar("T")
@@ -128,6 +136,7 @@ def gather() -> Host:
         is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
         lost_program=_lost_program() if first else None,
+        confined_programs=_confined_programs() if selinux.is_enforcing() else {},
         former_configurations=former_configurations() if first else frozenset(),
         enabled_units=frozenset(_enabled_units() if first else ()),
         unit_files=frozenset(path.name for path in _unit_files("*.*")),
@@ -372,6 +381,18 @@ def _lost_program() -> Literal["replaced", "missing"] | None:
     if not has_name_keepalived() or leads_to_pyvrrp(KEEPALIVED):
         return None
     return "replaced" if os.path.exists(KEEPALIVED) else "missing"
+
+
+def _confined_programs() -> dict[str, str]:
+    """Examine the programs that the unit starts, or those of this installation if there is no unit yet."""
+    started = re.search(r"\bpath=(\S+)", _systemctl("show", "--property=ExecStart", "pyvrrp.service"))
+    if started is not None:
+        daemon = Path(started[1]).resolve()
+        return confined_programs(daemon.parent) if daemon.name == "pyvrrpd" else {}
+    try:
+        return confined_programs(program_directory())
+    except InstallError:
+        return {}
 
 
 def _settings(program: str, listeners: Iterable[Listener]) -> dict[str, str]:

@@ -5,9 +5,10 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Iterator
-from shlex import quote
+from shlex import join, quote
 
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.kernel.selinux import PROGRAM_TYPE
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS
@@ -74,6 +75,16 @@ def _lost_program(*, is_replaced: bool) -> ConfigProblem:
     )
     removal = this_distribution().remove("keepalived") or f"rm {KEEPALIVED}"
     return finding("service", message, effect, f"{removal} && {repair}", hint=hint)
+
+
+def confinement(case: Case) -> Iterator[ConfigProblem]:
+    """Find programs of the service that SELinux confines."""
+    if programs := case.host.confined_programs:
+        program, found = next(iter(programs.items()))
+        message = f"SELinux is enforcing, and {program} has the type {found} instead of {PROGRAM_TYPE}"
+        effect = "systemd starts it confined, so it cannot open its sockets"
+        hint = "then restart the service if it runs. After a relabeling, repeat this unless pyvrrp is in /opt"
+        yield finding("selinux", message, effect, join(["chcon", "-t", PROGRAM_TYPE, *programs]), hint=hint)
 
 
 def network_services(case: Case) -> Iterator[ConfigProblem]:

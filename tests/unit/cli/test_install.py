@@ -163,7 +163,7 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
     before, entries = files(root), set(root.rglob("*"))
     assert write(root, as_keepalived=True) == 0
     added = (KEEPALIVED, RENAMED_UNIT, f"/{ALIAS}", command.KEEPALIVED_INIT, "/usr/bin/genhash")
-    assert files(root) ^ before == {UNIT, *(path[1:] for path in added)}
+    assert files(root) ^ before == {UNIT, f"{RENAMED_UNIT[1:]}.d", *(path[1:] for path in added)}
     assert os.readlink(root / ALIAS) == "keepalived.service"
     settings = [line for line in (root / ALIAS).read_text().splitlines() if not line.startswith("#")]
     assert not [line for line in settings if "keepalived.service" in line]
@@ -229,6 +229,61 @@ def test_a_copy_of_the_renamed_unit_is_accepted(root: Path, capsys: pytest.Captu
     assert f"CAUTION: {KEEPALIVED_UNIT} changes the service of keepalived only" in capsys.readouterr().out
 
 
+def read_by_systemd_239(root: Path) -> list[str]:
+    """Return the texts of the drop-ins of the real name. A file in /etc hides one with the same name."""
+    paths = [path for unit in (RENAMED_UNIT, KEEPALIVED_UNIT) for path in Path(f"{root}{unit}.d").glob("*.conf")]
+    return sorted(path.read_text() for path in {path.name: path for path in paths}.values())
+
+
+def write_drop_in(root: Path, unit: str, name: str) -> None:
+    path = root / f"etc/systemd/system/{unit}.service.d/{name}.conf"
+    path.parent.mkdir(parents=True, exist_ok=True)
+    path.write_text(f"{unit} {name}")
+
+
+@pytest.mark.parametrize("before", [(), ("pyvrrp",), ("keepalived",), ("pyvrrp", "keepalived")])
+def test_systemd_239_reads_earlier_and_later_drop_ins(root: Path, before: tuple[str, ...]) -> None:
+    for unit in before:
+        write_drop_in(root, unit, "override")
+    write(root)
+    entries = files(root)
+    for _ in range(2):
+        assert write(root, as_keepalived=True) == 0
+    write_drop_in(root, "pyvrrp", "hardened")
+    assert read_by_systemd_239(root) == sorted(["pyvrrp hardened", *(f"{unit} override" for unit in before)])
+    remove(as_keepalived=True, root=str(root))
+    assert files(root) == {*entries, f"{UNIT}.d/hardened.conf"}
+
+
+@pytest.mark.parametrize("has_foreign_file", [False, True])
+def test_an_upgrade_replaces_the_former_directory_of_links(root: Path, has_foreign_file: bool) -> None:
+    for unit in ("pyvrrp", "keepalived"):
+        write_drop_in(root, unit, "override")
+    installed = command.Installed(str(root))
+    link = command.SystemFile(f"{RENAMED_UNIT}.d/override.pyvrrp.conf", link=f"/{UNIT}.d/override.conf")
+    installed.carry_out(installed.additions([*command.name_files(command.LOCAL, "/opt/pyvrrp/bin/pyvrrpd"), link]))
+    if has_foreign_file:
+        Path(f"{root}{RENAMED_UNIT}.d/mine.conf").write_text("mine")
+    assert write(root) == 0
+    write_drop_in(root, "pyvrrp", "hardened")
+    further = "mine" if has_foreign_file else "pyvrrp hardened"
+    assert read_by_systemd_239(root) == ["keepalived override", further, "pyvrrp override"]
+
+
+@pytest.mark.parametrize(
+    ("system", "mode"),
+    [("debian", "control-group"), ("ubuntu", "control-group"), ("rhel", "process"), ("suse", "process")],
+)
+def test_the_kill_mode_is_that_of_keepalived_on_this_system(
+    root: Path, system: str, mode: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("platform.freedesktop_os_release", lambda: {"ID": "derived", "ID_LIKE": system})
+    write(root)
+    assert f"\nKillMode={mode}\n" in (root / UNIT).read_text()
+    write(root, as_keepalived=True)
+    assert f"\nKillMode={mode}\n" in (root / ALIAS).read_text()
+
+
 def test_both_names_share_the_drop_ins_of_pyvrrp(root: Path) -> None:
     """Otherwise, a later `systemctl edit` would write an override.conf that hides the existing one."""
     drop_in = root / f"{UNIT}.d/override.conf"
@@ -239,7 +294,7 @@ def test_both_names_share_the_drop_ins_of_pyvrrp(root: Path) -> None:
     for _ in range(2):
         write(root, as_keepalived=True)
         assert drop_in.samefile(f"{root}{KEEPALIVED_UNIT}.d/override.conf")
-        assert not Path(f"{root}{RENAMED_UNIT}.d").exists()
+        assert read_by_systemd_239(root) == ["mine"]
     remove(as_keepalived=True, root=str(root))
     assert files(root) == before
 

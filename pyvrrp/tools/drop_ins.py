@@ -1,0 +1,44 @@
+"""Keeps the drop-ins of pyvrrp.service in effect while the unit has the name keepalived.
+
+systemd 239 (RHEL 8) reads only the drop-ins of the real name. Newer versions read those of an alias too. All read only
+one of two files with the same name, such as override.conf.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import Final
+
+OWN: Final = "/etc/systemd/system/pyvrrp.service.d"
+KEEPALIVED: Final = "/etc/systemd/system/keepalived.service.d"
+"""What `systemctl edit keepalived` writes."""
+BESIDE_UNIT: Final = "/usr/local/lib/systemd/system/keepalived.service.d"
+"""A link to OWN, through which systemd also finds the files that are written later."""
+_FORMER_NAME_FILE: Final = "keepalived-name.conf"
+"""Versions before 0.3.0 wrote it, and an upgrade removes it."""
+
+
+def links(root: str) -> dict[str, str]:
+    """Return the targets of the needed links, by their paths."""
+    own, other = Path(root, OWN[1:]), Path(root, KEEPALIVED[1:])
+    target = os.path.relpath(own.parent.resolve() / own.name, Path(root, BESIDE_UNIT[1:]).parent.resolve())
+    found = {BESIDE_UNIT: target}
+    files = [name for name in names(root, OWN) if name != _FORMER_NAME_FILE]
+    if other.exists() and other.resolve() != own.resolve():
+        for name in files:
+            if (other / name).exists():
+                found[f"{KEEPALIVED}/{name.removesuffix('.conf')}.pyvrrp.conf"] = f"../{own.name}/{name}"
+    elif files:  # otherwise a later `systemctl edit keepalived` could hide one of them
+        found[KEEPALIVED] = own.name
+    return found
+
+
+def is_link_path(path: str) -> bool:
+    """Return whether this version or an earlier one may have written a link at this path."""
+    return any(Path(path).is_relative_to(directory) for directory in (KEEPALIVED, BESIDE_UNIT))
+
+
+def names(root: str, directory: str) -> list[str]:
+    """Return the names of the drop-ins in a directory."""
+    return sorted(path.name for path in Path(root, directory[1:]).glob("*.conf"))
