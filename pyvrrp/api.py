@@ -3,27 +3,45 @@
 Later releases keep these names and their signatures. docs/api.md has examples.
 
 `socket` and `netns` choose one of several daemons, as the options of the commands do. Times are microseconds.
+
+The functions that change the daemon need root. Each does what it is told, or raises a ControlError. An unknown argument
+or one of a wrong type changes nothing. If a command succeeds only in part, for example because a change cannot be
+saved, it issues a RuntimeWarning.
+
+Read: read_config, check_config, status, events, replay.
+Change: failover, resume, drain, undrain, drain_director, undrain_director, add_server, remove_server, set_weight,
+reload, restart, command.
 """
 
 from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import closing
-from typing import Any, Final
+from dataclasses import dataclass, is_dataclass, replace
+from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
-from pyvrrp.cli.new_program import check_release
+from pyvrrp.cli.new_program import check_release, replace_program
 from pyvrrp.config import load
+from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.daemon.commands.arguments import ARGUMENTS, check_arguments
+from pyvrrp.daemon.commands.failover import Outcome
 from pyvrrp.daemon.configuration import format_problem
 from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.model.config import Config
+from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.real_server import RealServer
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.observe.codec import MismatchError, from_json
 from pyvrrp.observe.control import (
     DAEMON,
     OVERVIEW,
+    BadRequestError,
     ControlError,
     NoDaemonError,
     NotAllowedError,
@@ -33,38 +51,71 @@ from pyvrrp.observe.control import (
     run_command,
 )
 from pyvrrp.observe.events import Event, find_events, read_batches
-from pyvrrp.observe.selection import AmbiguousError, find_daemon
+from pyvrrp.observe.failover_report import PortRow, Verdict
+from pyvrrp.observe.reload_plan import Change, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
+from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
 from pyvrrp.tools.replay.replay import Decision
 from pyvrrp.tools.replay.replay import replay as replay_recording
+from pyvrrp.units import SECOND, Micros
 
 __all__ = [
     "AmbiguousError",
+    "Change",
     "Config",
     "ConfigError",
     "ConfigProblem",
     "ControlError",
     "Decision",
+    "DrainResult",
     "Event",
+    "FailoverResult",
+    "InstanceSnapshot",
+    "Kept",
     "NoDaemonError",
     "NotAllowedError",
+    "Outcome",
+    "PortRow",
+    "RealServer",
+    "RealServerSnapshot",
     "RecordingError",
     "RefusedError",
+    "ReloadReport",
+    "ServerResult",
+    "Setting",
     "Severity",
     "SilentError",
     "Status",
+    "Verdict",
     "VersionError",
+    "VirtualServer",
+    "VirtualServerSnapshot",
+    "VrrpInstance",
+    "add_server",
     "check_config",
     "command",
+    "drain",
+    "drain_director",
     "events",
+    "failover",
     "read_config",
+    "reload",
+    "remove_server",
     "replay",
+    "restart",
+    "resume",
+    "set_weight",
     "status",
+    "undrain",
+    "undrain_director",
 ]
 
+StrPath: TypeAlias = str | os.PathLike[str]
+_Result = TypeVar("_Result")
 _COMMAND_TIMEOUT_SECONDS: Final = 60.0
 """A daemon does not answer while it reads a large configuration."""
 
@@ -100,42 +151,254 @@ def check_config(
     return tuple(problem for problem in examine(os.fspath(path), config_id, advice=True) if not problem.harmless)
 
 
-def status(*, socket: str | None = None, netns: str | None = None) -> Status:
+def status(*, socket: StrPath | None = None, netns: str | None = None) -> Status:
     """The status of the running daemon, as in `pyvrrp show`. Raises ControlError."""
-    return find_daemon(path=socket, netns=netns).status
+    return _find(socket, netns, part="").status
 
 
 def events(
-    *, since: int | None = None, follow: bool = False, socket: str | None = None, netns: str | None = None
+    *, since: int | None = None, follow: bool = False, socket: StrPath | None = None, netns: str | None = None
 ) -> Iterator[Event]:
     """Yield the stored events, oldest first. No daemon needs to run. Raises ControlError.
 
     `since`: skip events before this time (microseconds since 1970). With `follow`, wait for new events without end,
     also across restarts of the daemon.
     """
-    with closing(read_batches(find_events(socket=socket, netns=netns), follow=follow)) as batches:
+    with closing(read_batches(find_events(socket=_text(socket), netns=netns), follow=follow)) as batches:
         yield from (event for batch in batches for event in batch if since is None or event.at >= since)
-
-
-def command(name: str, /, *, socket: str | None = None, netns: str | None = None, **arguments: Any) -> Any:
-    """Run a command in the daemon, and return its result. Needs root. Raises ControlError.
-
-    If the command succeeds only in part, for example because a change cannot be saved, it issues a RuntimeWarning.
-    """
-    is_checked = name == "failover" and not arguments.get("force")
-    daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW if is_checked else DAEMON)
-    if is_checked:
-        check_successor(daemon.status, str(arguments.get("name")))
-    if name != "restart":
-        check_release(daemon, "run this command")
-    partial: list[str] = []
-    result = run_command(daemon.path, name, arguments, _COMMAND_TIMEOUT_SECONDS, partial.append)
-    for text in partial:
-        warnings.warn(text, RuntimeWarning, stacklevel=2)
-    return result
 
 
 def replay(path: str | os.PathLike[str]) -> Iterator[Decision]:
     """Replay a file of `pyvrrp record`, and yield the decision for each event. Raises RecordingError, OSError."""
     with open_input(os.fspath(path)) as file:
         yield from replay_recording(Recording(read_lines(file)))
+
+
+# ---- Commands
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class FailoverResult:
+    """The result of `failover`."""
+
+    outcome: Outcome
+    """TAKEN_OVER: another director is master. INACTIVE: the instance was not running here. NO_MASTER, only with
+    `force`: no other director took over. In each case, the instance stays backup until `resume`."""
+    master: str | None = None
+    """The address of the director that took over."""
+    refused: str | None = None
+    """The address of a director whose advertisements were refused meanwhile. It may be master."""
+    answers: tuple[PortRow, ...] = ()
+    """How the VIPs and their ports answer on the new master."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DrainResult:
+    """The result of `drain`."""
+
+    server: str
+    """The real server or the machine, as `status` spells it."""
+    virtual_servers: tuple[str, ...]
+    """The names of the virtual servers in which it is drained."""
+    alone: tuple[str, ...] = ()
+    """Those virtual servers in which no other real server takes new connections."""
+    others: bool = False
+    """Whether there may be other directors. The command does not affect them."""
+    persistence: Micros = 0
+    """How long its clients may still return to it, because of persistence_timeout."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServerResult:
+    """The result of `add_server`, `remove_server` and `set_weight`."""
+
+    virtual_servers: tuple[str, ...]
+    """The names of the changed virtual servers."""
+    file: str | None = None
+    """With `save`, the file that has the change."""
+    drained: bool = False
+    """Whether the real server is drained, and so gets no new connections."""
+    checked_first: bool = False
+    """Whether the added server gets connections only after its health checks have succeeded."""
+    alone: tuple[str, ...] = ()
+    """Those virtual servers in which no real server takes new connections now."""
+    others: bool = False
+    """Whether there may be other directors. The command does not affect them."""
+
+
+def failover(
+    name: str, *, force: bool = False, socket: StrPath | None = None, netns: str | None = None
+) -> FailoverResult:
+    """Hand the instance or sync group `name` over to another director, until `resume`.
+
+    Raises RefusedError if the other director is known to be broken, or if none takes over: this one then stays master.
+    With `force`, it gives up the VIPs in any case.
+    """
+    result = _read(FailoverResult, _run("failover", {"name": name, "force": force}, socket, netns))
+    if result.outcome is Outcome.RETURNED:
+        refused = f"; advertisements of {result.refused} were refused" if result.refused else ""
+        raise RefusedError(f"no other director took over {name}, so this one is master again{refused}")
+    return result
+
+
+def resume(name: str, *, socket: StrPath | None = None, netns: str | None = None) -> bool:
+    """Let the instance or sync group `name` take part in elections again. Returns False if it already did."""
+    return _read(bool, _run("resume", {"name": name}, socket, netns))
+
+
+def drain(
+    server: str, *, virtual_server: str | None = None, socket: StrPath | None = None, netns: str | None = None
+) -> DrainResult:
+    """Send no new connections to a real server, until `undrain`. This does not wait for its connections to end.
+
+    `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
+    """
+    result = _read(DrainResult, _run("drain", {"server": server, "from": virtual_server}, socket, netns))
+    return replace(result, persistence=result.persistence * SECOND)  # the daemon sends seconds
+
+
+def undrain(
+    server: str, *, virtual_server: str | None = None, socket: StrPath | None = None, netns: str | None = None
+) -> bool:
+    """Undo `drain`. Returns False if the server was not drained."""
+    return _read(bool, _run("undrain", {"server": server, "from": virtual_server}, socket, netns))
+
+
+def drain_director(*, socket: StrPath | None = None, netns: str | None = None) -> tuple[str, ...]:
+    """Withdraw the addresses of `announce`, until `undrain_director`. Returns the names of their virtual servers."""
+    return tuple(_run("drain", {"director": True}, socket, netns)["virtual_servers"])
+
+
+def undrain_director(*, socket: StrPath | None = None, netns: str | None = None) -> bool:
+    """Undo `drain_director`. Returns False if this director was not drained."""
+    return _read(bool, _run("undrain", {"director": True}, socket, netns))
+
+
+def add_server(
+    server: str,
+    *,
+    virtual_server: str,
+    weight: int = 1,
+    save: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
+) -> ServerResult:
+    """Add the real server ``ADDRESS:PORT`` to a virtual server. The next reload undoes that, unless `save` is true."""
+    arguments = {"action": "add", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
+    return _read(ServerResult, _run("server", arguments, socket, netns))
+
+
+def remove_server(
+    server: str,
+    *,
+    virtual_server: str | None = None,
+    save: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
+) -> ServerResult:
+    """Remove a real server from one virtual server, or from all. The next reload undoes that, unless `save` is true."""
+    arguments = {"action": "remove", "server": server, "virtual_server": virtual_server, "save": save}
+    return _read(ServerResult, _run("server", arguments, socket, netns))
+
+
+def set_weight(
+    server: str,
+    weight: int,
+    *,
+    virtual_server: str | None = None,
+    save: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
+) -> ServerResult:
+    """Change the weight of a real server in one virtual server, or in all.
+
+    The next reload undoes that, unless `save` is true.
+    """
+    arguments = {"action": "weight", "server": server, "virtual_server": virtual_server, "weight": weight, "save": save}
+    return _read(ServerResult, _run("server", arguments, socket, netns))
+
+
+def reload(
+    *, plan: bool = False, previous: bool = False, socket: StrPath | None = None, netns: str | None = None
+) -> ReloadReport:
+    """Reload the configuration, and return what has changed. Raises RefusedError if the daemon refuses the file.
+
+    `plan` is a dry run: it only reports the changes, the messages about the file, and whether it would be refused.
+    `previous` returns to the configuration before the last reload.
+    """
+    before = _find(socket, netns, part="")
+    report = _read(ReloadReport, _run("reload", {"plan": plan, "previous": previous}, before.path, None))
+    if report.applied is False and not plan:
+        raise RefusedError(f"the reload is refused: {'; '.join(report.problems)}")
+    return replace(report, changes=with_effects(report.changes, before.status))
+
+
+def restart(*, plan: bool = False, socket: StrPath | None = None, netns: str | None = None) -> None:
+    """Replace the daemon's program with the installed one, without a failover, and wait until the new one works.
+
+    This also reloads the configuration. `plan` is a dry run: it only raises RefusedError if the restart would fail.
+    """
+    _check("restart", {"plan": plan})
+    if not plan:
+        replace_program(_find(socket, netns, part=OVERVIEW))
+        return
+    _run("restart", {"plan": True}, socket, netns)
+    report = _read(ReloadReport, _run("reload", {"plan": True}, socket, netns))
+    if report.applied is False:
+        raise RefusedError(f"the restart would be refused: {'; '.join(report.problems)}")
+
+
+def command(name: str, /, *, socket: StrPath | None = None, netns: str | None = None, **arguments: Any) -> Any:
+    """Run a command by its name on the control socket, and return its result as JSON values. Prefer the functions.
+
+    docs/api.md lists the names and arguments. A failover that nobody takes over and a refused reload raise no error
+    here: read `outcome` and `applied` in the result.
+    """
+    if name == "failover-test" and arguments.get("check") is not None:
+        raise RefusedError("only the function failover_test can run a check. Nothing was changed")
+    return _run(name, arguments, socket, netns)
+
+
+def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns: str | None) -> Any:
+    """Run a command. Only public functions call this, so that a warning names the line of their caller."""
+    _check(name, arguments)
+    hands_over = name in ("failover", "failover-test") and not arguments.get("end")
+    is_checked = hands_over and not arguments.get("force")
+    daemon = _find(socket, netns, part=OVERVIEW if is_checked else DAEMON)
+    if is_checked:
+        check_successor(daemon.status, arguments["name"])
+    if name != "restart" or arguments.get("plan"):  # such a daemon may ignore `plan`
+        check_release(daemon, "run this command")
+    partial: list[str] = []
+    result = run_command(daemon.path, name, arguments, _COMMAND_TIMEOUT_SECONDS, partial.append)
+    for text in partial:
+        warnings.warn(text, RuntimeWarning, stacklevel=3)
+    return result
+
+
+def _check(name: str, arguments: Mapping[str, Any]) -> None:
+    """Check the arguments as the daemon does, because daemons of earlier releases do not. Raises RefusedError."""
+    if name not in ARGUMENTS:
+        raise RefusedError(f"there is no command {name!r}. Nothing was changed")
+    try:
+        check_arguments(name, arguments)
+    except BadRequestError as error:
+        raise RefusedError(str(error)) from None
+
+
+def _find(socket: StrPath | None, netns: str | None, *, part: str) -> FoundDaemon:
+    return find_daemon(path=_text(socket), netns=netns, part=part)
+
+
+def _text(path: StrPath | None) -> str | None:
+    return None if path is None else os.fsdecode(path)
+
+
+def _read(wanted: type[_Result], answer: object) -> _Result:
+    try:
+        return from_json(wanted, answer, lenient=True)
+    except MismatchError as error:
+        raise VersionError(f"the daemon ran the command, but its answer is of another release ({error})") from error
+
+
+add_to_help(value for value in map(globals().get, __all__) if isinstance(value, type) and is_dataclass(value))

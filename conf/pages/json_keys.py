@@ -2,13 +2,8 @@
 
 from __future__ import annotations
 
-import ast
-import inspect
-import sys
 import types
 from dataclasses import fields
-from functools import cache
-from itertools import pairwise
 from typing import Any, get_type_hints
 
 from pyvrrp.core.notes import Kind
@@ -16,6 +11,7 @@ from pyvrrp.observe.events import Event
 from pyvrrp.observe.json_times import SUFFIX, dataclass_in, is_instant
 from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.status import Status
+from pyvrrp.tools.field_docs import docstrings
 
 INTRODUCTION = """\
 # JSON
@@ -92,17 +88,3 @@ def meaning(cls: Any, name: str) -> str:
     )
     text = " ".join(text.replace("None", "null").split())
     return text[:1].upper() + text[1:].removesuffix(".")
-
-
-@cache
-def docstrings(cls: Any) -> dict[str, str]:
-    """Return the docstrings below the fields of a class, or below the members of an enumeration."""
-    tree = ast.parse(inspect.getsource(sys.modules[cls.__module__]))
-    body = next(node.body for node in tree.body if isinstance(node, ast.ClassDef) and node.name == cls.__name__)
-    return {
-        ast.unparse(before.target if isinstance(before, ast.AnnAssign) else before.targets[0]): node.value.value
-        for before, node in pairwise(body)
-        if isinstance(before, (ast.AnnAssign, ast.Assign))
-        and isinstance(node, ast.Expr)
-        and isinstance(node.value, ast.Constant)
-    }

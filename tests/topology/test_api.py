@@ -29,14 +29,50 @@ vrrp_instance VI_1 {
     }
 }
 """
+VIRTUAL_SERVER = """\
+virtual_server 192.0.2.10 80 {
+    protocol TCP
+    real_server 192.0.2.21 80 {
+    }
+}
+"""
+COMMANDS = """
+import pathlib, pytest
+from pyvrrp import api
+
+VIP, OLD, NEW = "192.0.2.10:80", "192.0.2.21:80", "192.0.2.22:80"
+def servers():
+    return {real.address: real for real in api.status().virtual_servers[0].real_servers}
+
+drained = api.drain(OLD, virtual_server=VIP)
+assert (drained.server, drained.alone, drained.others, servers()[OLD].drained) == (OLD, (VIP,), True, True)
+assert [api.undrain(OLD), api.undrain(OLD), api.undrain_director(), api.resume("VI_1")] == [True, False, False, False]
+with pytest.raises(api.RefusedError, match="no virtual server has the keyword announce"):
+    api.drain_director()
+assert api.add_server(NEW, virtual_server=VIP, weight=3).virtual_servers == drained.virtual_servers
+assert api.set_weight(NEW, 7).file is None
+assert api.remove_server(OLD).alone == ()
+assert {address: real.weight for address, real in servers().items()} == {NEW: 7}
+changes = {(change.name, change.how) for change in api.reload(plan=True).changes if change.within}
+assert changes == {(OLD, "added"), (NEW, "removed")}, changes
+assert list(servers()) == [NEW]
+assert api.reload().applied and list(servers()) == [OLD]
+
+before = api.status(socket=next(pathlib.Path("/run/pyvrrp").glob("*.sock"))).daemon
+api.restart(plan=True)
+assert api.status().daemon.started == before.started
+api.restart()
+assert api.status().daemon.started > before.started
+print("done")
+"""
 
 
 @pytest.fixture
 def machines(tmp_path: Path) -> Iterator[Machines]:
     with ExitStack() as stack:
         made = Machines(tmp_path, {"first": ["192.0.2.1"], "second": ["192.0.2.2"]}, stack)
-        for name, priority in (("first", 150), ("second", 100)):
-            (tmp_path / name / "keepalived.conf").write_text(CONFIGURATION % priority)
+        (tmp_path / "first/keepalived.conf").write_text(CONFIGURATION % 150 + VIRTUAL_SERVER)
+        (tmp_path / "second/keepalived.conf").write_text(CONFIGURATION % 100)
         yield made
 
 
@@ -55,7 +91,7 @@ def test_the_examples_of_the_manual(machines: Machines) -> None:
     assert "7 error `colour` is not a keyword of vrrp_instance" in lines
 
     machines.run("first", "pyvrrp record start vrrp.recording")
-    assert python(machines, hand_over) == ["taken over"]
+    assert python(machines, hand_over) == ["192.0.2.2"]
     until(lambda: "This machine has" in machines.run("first", "pyvrrp show"), "the first director is master again")
     machines.run("first", "pyvrrp record stop")
 
@@ -68,3 +104,4 @@ def test_the_examples_of_the_manual(machines: Machines) -> None:
     assert python(machines, "from pyvrrp import api; print(type(api.command('reload', plan=True)).__name__)") == [
         "dict"
     ]
+    assert python(machines, COMMANDS) == ["done"]

@@ -1,13 +1,24 @@
-"""`pyvrrp.api` without a daemon. tests/topology/test_api.py runs the examples of the manual."""
+"""`pyvrrp.api` without a real daemon. tests/topology/test_api.py runs the examples of the manual."""
 
 from __future__ import annotations
 
+import json
 import pickle
+import pydoc
+import socketserver
+import threading
+from collections.abc import Callable, Iterator
+from dataclasses import fields, replace
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any
 
 import pytest
 
 from pyvrrp import api
+from pyvrrp.core.vrrp.snapshot import InstanceTracker
+from pyvrrp.observe.control import done_line, error_line, run_command, status_line
+from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, OTHER, READY
 
 INSTANCE = "vrrp_instance V {\ninterface absent0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n192.0.2.10\n}\n}\n"
 
@@ -32,6 +43,7 @@ def test_a_fatal_problem_is_an_exception(tmp_path: Path) -> None:
 
 def test_errors_without_a_daemon(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path))
+    monkeypatch.setattr("pyvrrp.observe.events.STATE_DIRECTORY", str(tmp_path))
     socket = str(tmp_path / "1.sock")
     with pytest.raises(api.NoDaemonError):
         api.status(socket=socket)
@@ -45,3 +57,140 @@ def test_a_file_that_is_not_a_recording(tmp_path: Path) -> None:
     (tmp_path / "text").write_text("hello\n")
     with pytest.raises(api.RecordingError):
         next(api.replay(tmp_path / "text"))
+
+
+@pytest.mark.parametrize("result", [api.FailoverResult, api.DrainResult, api.ServerResult, api.ReloadReport])
+def test_pydoc_describes_each_field_of_a_result(result: Any) -> None:
+    text = pydoc.plain(pydoc.render_doc(result))
+    assert [field.name for field in fields(result) if f"|  {field.name}: " not in text] == []
+
+
+def test_pydoc_describes_the_classes_of_the_examples() -> None:
+    text = pydoc.plain(pydoc.render_doc(api))
+    assert "effective_priority: Priority after" in text
+    assert "class VrrpInstance" in text
+
+
+class OldDaemon(socketserver.UnixStreamServer):
+    """Answers on a control socket like the releases that ignore unknown arguments."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__(str(path), socketserver.BaseRequestHandler)
+        self.path = path
+        self.status = EXAMPLE_STATUS
+        self.result: Any = {"outcome": "taken over", "master": "192.0.2.2"}
+        self.warning: str | None = None
+        self.commands: list[tuple[str, dict[str, object]]] = []
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        with request.makefile("rb") as file:
+            message = json.loads(file.readline())
+        if message["request"] == "picture":
+            request.sendall(status_line(self.status))
+        elif message["request"] == "command":
+            self.commands.append((message["name"], message["arguments"]))
+            request.sendall(done_line(self.result, self.warning))
+        else:
+            request.sendall(error_line(f"unknown request {message['request']!r}"))
+
+
+@pytest.fixture
+def daemon() -> Iterator[OldDaemon]:
+    with TemporaryDirectory() as directory, OldDaemon(Path(directory, "1.sock")) as server:  # the path must be short
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        yield server
+        server.shutdown()
+        thread.join()
+
+
+GROUP = MASTER.sync_group or MASTER.name
+SERVER = "192.0.2.21:80"
+
+
+def test_the_socket_can_be_a_path_object(daemon: OldDaemon) -> None:
+    assert api.status(socket=daemon.path).daemon == DAEMON
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        lambda socket: api.command("reload", dry_run=True, socket=socket),
+        lambda socket: api.command("reload", plan=1, socket=socket),
+        lambda socket: api.command("failover", name=GROUP, test=True, socket=socket),
+        lambda socket: api.command("failover-test", name=GROUP, check="true", socket=socket),
+        lambda socket: api.command("drain", server=SERVER, virtual_server="192.0.2.10:80", socket=socket),
+        lambda socket: api.command("server", action="delete", server=SERVER, weight=1, socket=socket),
+        lambda socket: api.command("fly", socket=socket),
+        lambda socket: api.reload(plan="yes", socket=socket),
+        lambda socket: api.restart(plan=0, socket=socket),
+        lambda socket: api.failover(GROUP, force="no", socket=socket),
+        lambda socket: api.drain(None, socket=socket),
+        lambda socket: api.set_weight(SERVER, 1, save="no", socket=socket),
+        lambda socket: run_command(str(socket), "resume", {"name": GROUP, "later": 0}),
+    ],
+)
+def test_a_wrong_argument_never_runs_a_command_in_an_old_daemon(
+    call: Callable[[Path], object], daemon: OldDaemon
+) -> None:
+    with pytest.raises(api.RefusedError, match="Nothing was changed"):
+        call(daemon.path)
+    assert daemon.commands == []
+
+
+def test_a_daemon_that_may_ignore_plan_gets_no_restart(daemon: OldDaemon) -> None:
+    daemon.status = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, own_program=False))
+    with pytest.raises(api.RefusedError, match="before the upgrade"):
+        api.command("restart", plan=True, socket=daemon.path)
+    assert daemon.commands == []
+
+
+@pytest.mark.parametrize(
+    "hand_over",
+    [
+        lambda socket: api.failover(GROUP, socket=socket),
+        lambda socket: api.command("failover", name=GROUP, socket=socket),
+        lambda socket: api.command("failover-test", name=GROUP, socket=socket),
+    ],
+)
+def test_a_broken_director_gets_the_addresses_only_by_force(
+    hand_over: Callable[[Path], object], daemon: OldDaemon
+) -> None:
+    failing = replace(READY, failed_trackers=(InstanceTracker(kind="track_script", name="web", failure="fails"),))
+    daemon.status = replace(EXAMPLE_STATUS, other_directors=(replace(OTHER, instances=(failing,)),))
+    with pytest.raises(api.RefusedError, match=r"stays master here.*track_script web fails"):
+        hand_over(daemon.path)
+    assert daemon.commands == []
+    result = api.failover(GROUP, force=True, socket=daemon.path)
+    assert result == api.FailoverResult(outcome=api.Outcome.TAKEN_OVER, master="192.0.2.2")
+
+
+def test_a_failover_that_nobody_takes_over_is_an_error(daemon: OldDaemon) -> None:
+    daemon.result = {"outcome": "returned", "master": None, "refused": "192.0.2.2"}
+    with pytest.raises(api.RefusedError, match=r"master again; advertisements of 192\.0\.2\.2 were refused"):
+        api.failover(GROUP, socket=daemon.path)
+    assert api.command("failover", name=GROUP, socket=daemon.path) == daemon.result
+
+
+def test_a_refused_file_is_an_error_except_in_the_dry_run_of_a_reload(daemon: OldDaemon) -> None:
+    daemon.result = {"file": "k.conf", "applied": False, "problems": ["a brace is missing"]}
+    with pytest.raises(api.RefusedError, match="the reload is refused: a brace is missing"):
+        api.reload(socket=daemon.path)
+    with pytest.raises(api.RefusedError, match="the restart would be refused: a brace is missing"):
+        api.restart(plan=True, socket=daemon.path)
+    assert api.reload(plan=True, socket=daemon.path).applied is False
+
+
+def test_a_drain_is_limited_to_its_virtual_server_and_warns_its_caller(daemon: OldDaemon) -> None:
+    daemon.result, daemon.warning = {"server": SERVER, "virtual_servers": ["V"], "persistence": 50}, "not saved"
+    with pytest.warns(RuntimeWarning, match="not saved") as warned:
+        result = api.drain(SERVER, virtual_server="V", socket=daemon.path)
+    assert daemon.commands == [("drain", {"server": SERVER, "from": "V"})]
+    assert result == api.DrainResult(server=SERVER, virtual_servers=("V",), persistence=50_000_000)
+    assert warned[0].filename == __file__
+
+
+def test_the_director_is_drained_as_a_whole(daemon: OldDaemon) -> None:
+    daemon.result = {"virtual_servers": ["V"]}
+    assert api.drain_director(socket=daemon.path) == ("V",)
+    assert daemon.commands == [("drain", {"director": True})]
