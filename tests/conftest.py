@@ -11,23 +11,15 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 import pytest
-from hypothesis import HealthCheck, settings
 
+from tests import profiles
 from tests.logs import new_tracebacks
 from tests.passed import LeaveOutPassed, NotePassed
 
 if TYPE_CHECKING:
     from tests.topology.lab import Lab
 
-# No time limit for an example, because the machine may be busy.
-# The same examples are tried each time, except in a long run (docs/development/testing.md).
-settings.register_profile(
-    "pyvrrp",
-    deadline=None,
-    suppress_health_check=[HealthCheck.too_slow],
-    derandomize="PYVRRP_SIM_EXAMPLES" not in os.environ,
-)
-settings.load_profile("pyvrrp")
+profiles.register()
 
 # A shell starts background jobs with SIGINT ignored, and programs under test would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from pyvrrp.errors import WireError
 from pyvrrp.wire.agentx import Kind, Message, SearchRange, Type, Value, VarBind, decode, encode
+from tests.profiles import examples
 
 u32 = st.integers(0, 2**32 - 1)
 oids = st.one_of(
@@ -34,13 +35,13 @@ messages = st.one_of(
 )
 
 
-@settings(max_examples=200, derandomize=True, deadline=None)
+@settings(max_examples=examples(200))
 @given(messages)
 def test_round_trip(message: Message) -> None:
     assert decode(encode(message)) == message
 
 
-@settings(max_examples=300, derandomize=True, deadline=None)
+@settings(max_examples=examples(300))
 @given(messages, st.data())
 def test_damaged_messages_are_read_or_refused(message: Message, data: st.DataObject) -> None:
     damaged = bytearray(encode(message))

@@ -24,6 +24,7 @@ from pyvrrp.wire.ah import AuthenticationHeader, decode_ah, encode_ah
 from pyvrrp.wire.auth_hmac import Trailer, decode_trailer, encode_trailer, sequence_at
 from pyvrrp.wire.vrrp import AdvertV2, decode_v2, encode_v2
 from tests.conformance.play import instance
+from tests.profiles import examples
 
 OWN, PEER = IPv4Address("192.0.2.1"), IPv4Address("192.0.2.2")
 NOW = 1_700_000_000 * SECOND
@@ -89,7 +90,6 @@ steps = st.lists(
 
 
 @given(st.sampled_from([AH, HMAC]), steps)
-@settings(deadline=None)
 def test_repeated_and_forged_packets_are_refused(config: VrrpInstance, script: list[tuple[str, int, Micros]]) -> None:
     sender, receiver = peer(config), peer(config)
     received: list[DatagramReceived] = []
@@ -116,7 +116,7 @@ def test_repeated_and_forged_packets_are_refused(config: VrrpInstance, script: l
 
 
 @given(st.sampled_from([AH, HMAC]), steps)
-@settings(deadline=None, max_examples=50)
+@settings(max_examples=examples(50))
 def test_only_valid_packets_restart_the_timer_of_a_backup(
     config: VrrpInstance, script: list[tuple[str, int, Micros]]
 ) -> None:

@@ -11,6 +11,7 @@ from pyvrrp.core.bfd.messages import ReportSession, SendPacket
 from pyvrrp.errors import WireError
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
+from tests.profiles import examples
 from tests.unit.bfd.link import A, connected, pair, session
 
 u32 = st.integers(0, 2**32 - 1)
@@ -54,7 +55,7 @@ def test_any_bytes(data) -> None:
     assert packet.my_discriminator
 
 
-@settings(max_examples=150, deadline=None, derandomize=True)
+@settings(max_examples=examples(150))
 @given(st.lists(steps, max_size=30))
 def test_any_packets_in_any_order(plan) -> None:
     """Each transition is in the table, no deadline is in the past, and the reports have the present state. With a
@@ -83,7 +84,7 @@ def test_any_packets_in_any_order(plan) -> None:
     assert a.view().state == b.view().state == "Up"
 
 
-@settings(max_examples=60, deadline=None, derandomize=True)
+@settings(max_examples=examples(60))
 @given(
     st.integers(2, 6),
     st.sampled_from((10, 50, 300)),

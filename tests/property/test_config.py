@@ -8,6 +8,7 @@ from hypothesis import strategies as st
 from pyvrrp.config import exit_status, load
 from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
+from tests.profiles import examples
 from tests.property.strategies import ARGUMENTS, LINES
 from tests.unit.config.files import source
 from tests.unit.config.reference import TEXT
@@ -36,7 +37,7 @@ def test_any_text(text: str) -> None:
     judge(text.encode("utf-8", "replace"))
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(LINES)
 def test_keywords_in_any_order(lines: list[str]) -> None:
     judge("\n".join(lines).encode("utf-8", "replace"))
@@ -45,7 +46,7 @@ def test_keywords_in_any_order(lines: list[str]) -> None:
 REFERENCE = TEXT.splitlines(keepends=True)
 
 
-@settings(max_examples=300)
+@settings(max_examples=examples(300))
 @given(st.data())
 def test_the_reference_configuration_with_random_changes(data: st.DataObject) -> None:
     lines = list(REFERENCE)

@@ -7,6 +7,7 @@ from hypothesis import strategies as st
 
 from pyvrrp.config.language.schema import schema
 from pyvrrp.config.lvs.checkers import CHECKS
+from tests.profiles import examples
 from tests.property.strategies import LINES
 from tests.unit.config.rendering import AROUND, same_again
 
@@ -54,13 +55,13 @@ def server(draw: st.DrawFn) -> str:
     return f"{head} {{\n{inner}\n{check} {{\n{probe}\n}}\n}}\n"
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150))
 @given(body("global_defs"), body("vrrp_instance"))
 def test_instances(definitions: str, instance: str) -> None:
     same_again(f"global_defs {{\n{definitions}\n}}\n" + AROUND["V"] % instance)
 
 
-@settings(max_examples=150, deadline=None)
+@settings(max_examples=examples(150))
 @given(
     st.sampled_from(["10.0.0.1 80", "10.0.0.1", "fwmark 7"]),
     body("virtual_server"),
@@ -71,7 +72,7 @@ def test_virtual_servers(head: str, before: str, servers: list[str], after: str)
     same_again(f"virtual_server {head} {{\n{before}\n{''.join(servers)}\n{after}\n}}\n")
 
 
-@settings(max_examples=100, deadline=None)
+@settings(max_examples=examples(100))
 @given(LINES)
 def test_keywords_in_any_order(lines: list[str]) -> None:
     same_again("\n".join(lines).encode("utf-8", "replace"))

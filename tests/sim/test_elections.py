@@ -7,6 +7,7 @@ import os
 import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
+from tests.profiles import examples
 from tests.sim.worlds import Scene, masters, report, scenes
 
 EXAMPLES = int(os.environ.get("PYVRRP_SIM_EXAMPLES", "200"))
@@ -15,7 +16,7 @@ EXAMPLES = int(os.environ.get("PYVRRP_SIM_EXAMPLES", "200"))
 @pytest.mark.timeout(0)
 @given(scenes())
 @settings(
-    max_examples=EXAMPLES,
+    max_examples=examples(EXAMPLES),
     deadline=None,
     suppress_health_check=list(HealthCheck),
     phases=(Phase.explicit, Phase.reuse, Phase.generate, Phase.shrink),
