@@ -1,4 +1,5 @@
-"""Write all generated files: man pages, shell completions, the page of common keywords, state diagram.
+"""Write all generated files: man pages, shell completions, the pages of common keywords and of doctor's checks,
+and the state diagram.
 
     .venv/bin/python conf/make.py                 write the files that are out of date
     .venv/bin/python conf/make.py --check         only list them; exit status 1 if there are any
@@ -24,7 +25,6 @@ from pyvrrp.cli.compat import FLAGS, Argument, Flag
 from pyvrrp.cli.parser import app, with_default
 
 ROOT = Path(__file__).resolve().parent.parent
-ARCHITECTURE = "docs/development/architecture.md"
 
 DAEMON = r""".Sh DESCRIPTION
 .Nm
@@ -312,6 +312,7 @@ def generate() -> dict[str, str]:
         "conf/completions/_pyvrrpd": daemon_zsh(),
         "conf/completions/pyvrrpd.fish": daemon_fish(),
         "docs/configuration.md": keywords["common_page"](),
+        "docs/doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
         "docs/show.md": show_page(),
         "docs/development/architecture.md": state_diagram["insert"](
             (ROOT / "docs/development/architecture.md").read_text()

@@ -1,14 +1,39 @@
 """``pyvrrp doctor`` and ``pyvrrp check``: find what keeps clients from being served, or prevents a failover.
 
-All findings are a `ConfigProblem`, and all examinations are functions from a `Case`, which has the facts.
+An examination is a function that gets a `Case`, which has the facts, and yields findings. A finding is a
+`ConfigProblem`. CONTRIBUTING.md says how to add one.
 
-- `facts` describes a host as data. `own_network`, `sockets` and `gather` collect it; `firewall` reads the rules.
-- `examinations` lists what both commands find, in the modules that it imports. `check` prints it.
-- `director`, `running` and `network` examine more for `doctor`: the machine, its daemon, and other directors.
-- `local_services` examines a service on the director, such as HAProxy.
-- `own_rules` tries the nftables rules of the daemon in the kernel.
-- `asking` asks the VIPs as a client does. `causes` joins a symptom and its cause into one finding.
-- `client_routes` follows the answers to clients. `saved_settings` finds sysctls that a reboot loses.
-- `load_balancing` also checks a real server.
-- `doctor` prints the findings. `severity` says which of `check` are only notices there.
+| topic | modules |
+|---|---|
+| **Commands** | |
+| pyvrrp doctor, with the list of its examinations; the names of its checks | `doctor`, `check_names` |
+| pyvrrp check; the list of the examinations that both commands run | `check`, `examinations` |
+| pyvrrp config | `effective` |
+| **Facts** | |
+| a configuration with its host; the host as data | `case`, `facts` |
+| reading devices, routes and sysctls, for both commands | `own_network` |
+| reading all other facts, for doctor; the files of network managers and of sysctl | `gather`, `managers` |
+| whether firewall rules drop a packet; reading the rules | `firewall`, `iptables_rules`, `nft_rules` |
+| **Examinations of the file, for both commands** | |
+| VIPs and other addresses; unused definitions | `addresses`, `definitions` |
+| bridge ports and source addresses that do not fit this machine | `machine` |
+| settings that prevent a failover; checks that only a master can pass | `failover`, `master_only` |
+| scripts; exit statuses that say nothing | `scripts`, `statuses` |
+| virtual servers; the routes to real servers | `virtual_servers`, `routes` |
+| **Examinations of the machine, for doctor** | |
+| interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |
+| the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
+| what the firewall must accept, and commands that open it; the daemon's own rules | `openings`, `own_rules` |
+| a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
+| the routes of answers to clients | `client_routes` |
+| IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server` |
+| dhcp_address; the API of a cloud | `internet`, `clouds` |
+| **Examinations of the daemon and the network, for doctor** | |
+| the status of the running daemon | `running` |
+| other masters, and other machines that have our addresses | `network` |
+| connecting to the VIPs; connecting to the real servers | `asking`, `answers` |
+| **Findings and output** | |
+| creating a finding with its command; joining a symptom and its cause | `finding`, `causes` |
+| which problems of check are only notices for doctor | `severity` |
+| the output of check as text, and as SARIF | `compiler_format`, `sarif` |
 """
