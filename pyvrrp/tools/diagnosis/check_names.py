@@ -42,6 +42,7 @@ CHECKS: Final = {
         "module": "The kernel lacks a module for VMAC or ipvlan devices.",
         "networkd": "systemd-networkd would remove what the daemon adds, or has an outdated setting.",
         "network-manager": "NetworkManager would remove the VIPs after a link failure.",
+        "selinux": "SELinux would confine the daemon, so that it cannot open its sockets.",
         "clock": "The clock is not synchronized.",
         "dhcp-address": "`dhcp_address` lacks an interface, a lease or firewall rules, or another DHCP client runs.",
         "cloud": "The cloud's API would not move the VIP to this director.",

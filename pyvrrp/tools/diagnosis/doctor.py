@@ -35,7 +35,7 @@ from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import load_balancing
+from pyvrrp.tools.diagnosis import load_balancing, network
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
@@ -58,7 +58,7 @@ from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
 from pyvrrp.tools.diagnosis.managers import Managers
-from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK, ask, hear
+from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
@@ -101,7 +101,7 @@ def check_director(
     """Check this machine against a configuration. Returns the exit status.
 
     `listen`: how long to wait for advertisements, in seconds; None: 2.5 advertisement intervals, at most ten seconds.
-    `ports`: ask these ports of the VIPs, instead of those that are found.
+    `ports`: test these ports of the VIPs, instead of those that are found.
     """
     source = expand_pattern(path, config_id)
     loaded = load(source)
@@ -131,31 +131,24 @@ def check_director(
 def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -> tuple[list[ConfigProblem], Seen]:
     unread, begin, neighborhood = list(case.host.unread), time.monotonic(), None
     try:
-        neighborhood = ask(case) if case.instances and listen != 0 else None
+        neighborhood = network.ask(case) if case.instances and listen != 0 else None
     except KernelError as error:
         reason = NEEDS_ROOT if os.geteuid() else str(error)
         unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
     found = with_causes(diagnose(case, DAEMON), stopped_services(case))  # meanwhile, the network answers
-    found += [
-        *diagnose(
-            case,
-            (
-                *MACHINE,
-                own_rules,
-            ),
-        ),
-        *_of_file(case),
-    ]
+    # `own_rules` is not in MACHINE, because it tries rules in this kernel, whatever the host of the case is.
+    found += diagnose(case, (*MACHINE, own_rules))
+    found += _of_file(case)
     if neighborhood is not None:
         interval = max(SECOND, *(instance.advert_int for instance in case.instances))
         wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
         seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
         with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
-            heard = hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
+            heard = network.hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
         case.host = replace(case.host, heard=heard)
     seen = Seen(why_not="--listen 0 skips that")
     if ports or listen != 0:
-        with _progress("Asking the VIPs …"):
+        with _progress("Connecting to the VIPs …"):
             seen = ask_vips(case, ports)
     found = [*diagnose(case, NETWORK), *without_symptoms((*failures(case, seen), *found), found)]
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
@@ -339,7 +332,8 @@ def render(
     """
     room = UNLIMITED if width is None else width
     lines = _comment(_answer(findings, goal, successor, seen), room)
-    lines += (line for text in (describe(seen) if seen else ()) for line in _comment(text, room, indent=4))
+    if seen is not None:
+        lines += (line for text in describe(seen) for line in _comment(text, room, indent=4))
     labels = [_LABELS[problem.severity] for problem in findings]
     for number, (label, problem) in enumerate(zip(labels, findings, strict=True)):
         text = f"{problem.message}: {problem.effect}" if problem.effect else problem.message
@@ -434,4 +428,4 @@ MACHINE: Final[tuple[Examination, ...]] = (
     internet,
     clouds,
 )
-"""The examinations that need all facts about this machine, and those that ask the real servers."""
+"""The examinations that need all facts about this machine, and those that connect to the real servers."""

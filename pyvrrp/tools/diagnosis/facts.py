@@ -238,7 +238,7 @@ class Host:
 
     @property
     def has_routes(self) -> bool:
-        """False: this machine is not connected, such as a container in which files are only checked."""
+        """Whether this machine is connected. A container in which files are only checked may not be."""
         return not self.devices or any(device.addresses and not device.loopback for device in self.devices.values())
 
     @property

@@ -189,7 +189,11 @@ def _firewall() -> Firewall:
     for family, program in (("ip", "iptables"), ("ip6", "ip6tables")):
         # The kernel has two firewalls with this language, and the command without a suffix is for one of them.
         is_legacy = "legacy" in os.path.realpath(shutil.which(f"{program}-save", path=_PATH) or "")
-        suffixes = ["", "-nft"] if is_legacy else ["", "-legacy"] if _has_legacy_tables(program) else [""]
+        suffixes = [""]
+        if is_legacy:
+            suffixes.append("-nft")
+        elif _has_legacy_tables(program):
+            suffixes.append("-legacy")
         for suffix in suffixes:
             if (text := _run(f"{program}{suffix}-save")) is not None:
                 found = read_iptables(text, family, f"iptables{suffix}")
@@ -280,7 +284,7 @@ def _daemons() -> list[Daemon]:
 
 
 def _own_pids() -> set[int]:
-    """Those of running pyvrrpd. Another program may have got the pid of a crashed one."""
+    """Returns the pids of running pyvrrpd. Another program may have got the pid of a crashed one."""
     try:
         return {int(Path(path).stem) for path in sockets() if is_open(path) or has_restart_mark(path)}
     except NotAllowedError:
