@@ -52,7 +52,7 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.events import Event, find_events, read_batches
 from pyvrrp.observe.failover_report import PortRow, Verdict
-from pyvrrp.observe.reload_plan import Change, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.tools.compressed import open_input
@@ -74,6 +74,7 @@ __all__ = [
     "DrainResult",
     "Event",
     "FailoverResult",
+    "Forecast",
     "InstanceSnapshot",
     "Kept",
     "NoDaemonError",
@@ -330,7 +331,7 @@ def reload(
     report = _read(ReloadReport, _run("reload", {"plan": plan, "previous": previous}, before.path, None))
     if report.applied is False and not plan:
         raise RefusedError(f"the reload is refused: {'; '.join(report.problems)}")
-    return replace(report, changes=with_effects(report.changes, before.status))
+    return replace(report, changes=with_effects(report.changes, before.status, report.forecasts))
 
 
 def restart(*, plan: bool = False, socket: StrPath | None = None, netns: str | None = None) -> None:

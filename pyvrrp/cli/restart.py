@@ -24,7 +24,7 @@ def restart(
         if daemon.status.daemon.own_program:
             planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
             if plan or planned.changes or planned.applied is False:
-                print_plan(planned, previous=False)
+                print_plan(planned, previous=False, status=daemon.status)
         if plan:
             answer = run_command(daemon.path, "restart", {"plan": True}, TEST_TIMEOUT_SECONDS)
             assert isinstance(answer, dict)

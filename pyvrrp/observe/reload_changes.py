@@ -6,7 +6,7 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from dataclasses import MISSING, fields, is_dataclass
 from enum import Enum
-from typing import Any, Final, TypeVar
+from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.config.effective_values import FIELDS
 from pyvrrp.core.lvs.check_schedule import identity
@@ -28,7 +28,9 @@ _KEYWORDS: Final = {
     "ipvs.lvs_timeouts.tcp": "lvs_timeouts tcp",
     "ipvs.lvs_timeouts.tcpfin": "lvs_timeouts tcpfin",
     "ipvs.lvs_timeouts.udp": "lvs_timeouts udp",
+    "connect.timeout": "connect_timeout",
     "vmac": "use_vmac",
+    "vmac.name": "use_vmac",
     "forwarding": "lvs_method",
 }
 """The keywords of fields that are not named after them."""
@@ -56,6 +58,7 @@ _ELSEWHERE: Final[dict[type, frozenset[str]]] = {
 """Fields whose content is compared as blocks of its own, or follows from other keywords."""
 
 T = TypeVar("T")
+_Check: TypeAlias = Checker | TrackedCheckConfig
 
 
 def compare(old: Config, new: Config) -> tuple[tuple[Change, ...], tuple[Kept, ...]]:
@@ -96,8 +99,12 @@ def _block(
     """The change of one block and those of the blocks in it. None for `old` or `new`: the block is not there."""
     inner = list(inner)
     settings: tuple[Setting, ...] = ()
-    how = How.ADDED if old is None else How.REMOVED if new is None else How.CHANGED
-    if how is How.CHANGED:
+    if old is None:
+        how = How.ADDED
+    elif new is None:
+        how = How.REMOVED
+    else:
+        how = How.CHANGED
         settings = tuple(_settings(old, new)) if old != new else ()
         if not (settings or inner or restarts):
             kept[counted_as or what] += 1
@@ -135,18 +142,14 @@ def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]
 
 
 def _instance_pairs(old: Config, new: Config) -> Iterator[tuple[VrrpInstance | None, VrrpInstance | None, bool]]:
-    """Instances of the same name, and renamed ones. True if a reload starts the instance again (`core.vrrp.router`)."""
+    """Pairs of instances as the router finds them, and then those of the same name. True for these: they restart."""
     before = instances_by_key(old)
     after = instances_by_key(new, before)
-    by_name = {instance.name: (key, instance) for key, instance in before.items()}
-    names = {instance.name for instance in after.values()}
+    ended = {instance.name: instance for key, instance in before.items() if key not in after}
     for key, instance in after.items():
-        name = instance.name
-        if name not in by_name and key in before and before[key].name not in names:
-            name = before[key].name
-        former_key, former = by_name.pop(name, (key, None))
-        yield former, instance, former_key != key
-    yield from ((instance, None, False) for _, instance in by_name.values())
+        former = before.get(key) or ended.pop(instance.name, None)
+        yield former, instance, former is not None and key not in before
+    yield from ((instance, None, False) for instance in ended.values())
 
 
 def _virtual_servers(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]:
@@ -171,18 +174,26 @@ def _real_server(virtual: str, old: RealServer | None, new: RealServer | None, k
     name = str((new if old is None else old).endpoint)  # type: ignore[union-attr]
     checks, new_checks = ((*server.checkers, *server.tracked_checks) if server else () for server in (old, new))
     inner: list[Change] = []
-    for before, after in _pairs(checks, new_checks, _check_identity):
+    for before, after in _check_pairs(checks, new_checks):
         what, target = _check_name(after if before is None else before)  # type: ignore[arg-type]
         inner += _block(what, target, before, after, kept, within=(virtual, name), counted_as="check")
     return _block("real_server", name, old, new, kept, within=(virtual,), inner=inner)
 
 
-def _check_identity(check: Checker | TrackedCheckConfig) -> Hashable:
-    """Equal for two checks of which the second continues from the state of the first."""
+def _check_pairs(old: Iterable[_Check], new: Iterable[_Check]) -> Iterator[tuple[_Check | None, _Check | None]]:
+    """Pairs of the same check, and then of an edited one: it has the same keyword and target."""
+    pairs = list(_pairs(old, new, _check_identity))
+    yield from ((before, after) for before, after in pairs if before is not None and after is not None)
+    removed = [before for before, after in pairs if before is not None and after is None]
+    added = [after for before, after in pairs if before is None and after is not None]
+    yield from _pairs(removed, added, _check_name)
+
+
+def _check_identity(check: _Check) -> Hashable:
     return _check_name(check) if isinstance(check, (FileCheck, BfdCheck)) else identity(check)
 
 
-def _check_name(check: Checker | TrackedCheckConfig) -> tuple[str, str]:
+def _check_name(check: _Check) -> tuple[str, str]:
     """Its keyword, and what it checks."""
     if isinstance(check, FileCheck):
         return "FILE_CHECK", check.track_file

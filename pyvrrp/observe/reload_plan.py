@@ -1,12 +1,12 @@
 """The dry run of a reload: what it changes, as `pyvrrp reload` prints it.
 
-The daemon compares the configurations (`reload_changes`). `with_effects` adds what that means for the present
-masters and connections.
+The daemon compares the configurations (`reload_changes`), and predicts the states (`reload_forecast`). `with_effects`
+says what that means for the present masters and connections.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
@@ -54,6 +54,11 @@ class Change:
     effect: str | None = None
     """What happens to mastership or connections; null if nothing does."""
 
+    @property
+    def new_name(self) -> str:
+        """Its name after the reload."""
+        return next((setting.new for setting in self.settings if setting.keyword == "name" and setting.new), self.name)
+
 
 UNLISTED: Final = Change(what="configuration", name="(not enough memory to list the changes)", how=How.CHANGED)
 """Replaces a list of changes that is too long for the memory of the daemon."""
@@ -67,6 +72,24 @@ class Kept:
     """Keyword of the block; `check` for all health checks."""
     number: int
     """How many."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Forecast:
+    """The predicted state of an instance directly after the reload. Elections follow as usual."""
+
+    name: str
+    """Name of the instance after the reload."""
+    state: str
+    """MASTER, BACKUP or FAULT; INIT while a new instance waits for a script."""
+    reason: str
+    """Why it is in this state."""
+    priority: int
+    """Its effective priority."""
+    may_fault: tuple[str, ...] = ()
+    """New or edited trackers without a weight, whose results are unknown: `track_script chk`."""
+    may_change_priority: tuple[str, ...] = ()
+    """The same for trackers with a weight."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,6 +108,8 @@ class ReloadReport:
     """What the reload changes."""
     kept: tuple[Kept, ...] = ()
     """Blocks that do not change."""
+    forecasts: tuple[Forecast, ...] = ()
+    """The instances that the reload adds, edits or affects."""
 
 
 _MUST_BE_EQUAL: Final = frozenset(
@@ -92,22 +117,38 @@ _MUST_BE_EQUAL: Final = frozenset(
     | {"authentication", "auth_type", "auth_pass", "auth_hmac"}
 )
 """Keywords of an instance that must be the same on all its directors."""
+_ADDRESSES_LEAVE: Final = "its addresses leave this director, and a backup takes over"
 _NONE: Final = (None, "none")
 """The value of a setting without a value."""
 
 
-def with_effects(changes: tuple[Change, ...], status: Status) -> tuple[Change, ...]:
+def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterable[Forecast] = ()) -> tuple[Change, ...]:
     """The changes, with what they mean for the masters and connections of this status."""
     instances = {instance.name: instance for instance in status.instances}
     services = {service_name(service): service for service in status.virtual_servers}
     replaced = {name for name, instance in instances.items() if _has_other_addresses(instance, changes)}
+    predicted = {forecast.name: forecast for forecast in forecasts}
     found = []
     for change in changes:
-        effect = _effect(change, instances, services)
-        if change.what == "vrrp_instance" and change.name in replaced:
-            effect = "; ".join(filter(None, [effect, _two_masters("virtual_ipaddress")]))
-        found.append(replace(change, effect=effect))
+        if change.what != "vrrp_instance":
+            found.append(replace(change, effect=_effect(change, instances, services)))
+            continue
+        effects = list(_instance_effects(change, instances.get(change.name), predicted.get(change.new_name)))
+        if change.name in replaced:
+            effects.append(_two_masters("virtual_ipaddress"))
+        found.append(replace(change, effect="; ".join(effects) or None))
     return tuple(found)
+
+
+def side_effects(report: ReloadReport, status: Status) -> Iterator[tuple[str, str]]:
+    """Names of instances that were not edited, and what happens to them because of their sync group or a tracker."""
+    instances = {instance.name: instance for instance in status.instances}
+    edited = {change.new_name for change in report.changes if change.what == "vrrp_instance"}
+    for forecast in report.forecasts:
+        if forecast.name not in edited:
+            unchanged = Change(what="vrrp_instance", name=forecast.name, how=How.CHANGED)
+            if effect := "; ".join(_instance_effects(unchanged, instances.get(forecast.name), forecast)):
+                yield forecast.name, effect
 
 
 def _two_masters(keyword: str) -> str:
@@ -135,8 +176,6 @@ def service_name(service: VirtualServerSnapshot) -> str:
 def _effect(
     change: Change, instances: dict[str, InstanceSnapshot], services: dict[str, VirtualServerSnapshot]
 ) -> str | None:
-    if change.what == "vrrp_instance" and change.name in instances:
-        return "; ".join(_instance_effects(change, instances[change.name])) or None
     if change.what.startswith("virtual_ipaddress") and (instance := instances.get(change.within[0])) is not None:
         if change.how is How.REMOVED and instance.state == "MASTER":
             return "clients of this address lose their connections"
@@ -157,16 +196,52 @@ def _effect(
     return None
 
 
-def _instance_effects(change: Change, instance: InstanceSnapshot) -> Iterator[str]:
-    is_master = instance.state == "MASTER"
+def _instance_effects(change: Change, instance: InstanceSnapshot | None, forecast: Forecast | None) -> Iterator[str]:
     if change.how is How.REMOVED:
-        if is_master:
-            yield "it is MASTER now: its addresses leave this director, and a backup takes over"
+        if instance is not None and instance.state == "MASTER":
+            yield f"it is MASTER now: {_ADDRESSES_LEAVE}"
         return
-    if change.restarts:
+    if change.how is How.ADDED:
+        instance = None  # the one with this name gets another name
+        if forecast is not None and forecast.state == "FAULT":
+            yield f"it starts in FAULT ({forecast.reason})"
+    if instance is not None:
+        yield from _state_effects(change, instance, forecast)
+    if forecast is not None:
+        yield from _untested_effects(forecast)
+    if instance is not None:
+        yield from _settings_effects(change, instance)
+
+
+def _state_effects(change: Change, instance: InstanceSnapshot, forecast: Forecast | None) -> Iterator[str]:
+    is_master = instance.state == "MASTER"
+    if forecast is not None and forecast.state == "FAULT":
+        if is_master:
+            yield f"it is MASTER now, and goes to FAULT ({forecast.reason}): {_ADDRESSES_LEAVE}"
+        elif instance.state != "FAULT":
+            yield f"it goes to FAULT ({forecast.reason}), and cannot take over"
+    elif change.restarts and forecast is not None and forecast.state == "MASTER":
+        yield "it starts again as MASTER"
+    elif change.restarts:
         lost = ", so its addresses leave until a master is elected" if is_master else ""
         yield f"it starts again as BACKUP{lost}"
-    yield from _election_effect(instance, {setting.keyword: setting for setting in change.settings})
+    elif forecast is not None and is_master and forecast.state != "MASTER":
+        yield f"it is MASTER now, and becomes BACKUP ({forecast.reason}): its addresses leave this director"
+    elif forecast is not None and instance.state == "FAULT":
+        yield f"it leaves FAULT, and takes part in elections with priority {forecast.priority}"
+    else:
+        yield from _election_effect(instance, {setting.keyword: setting for setting in change.settings}, forecast)
+
+
+def _untested_effects(forecast: Forecast) -> Iterator[str]:
+    """A dry run starts no script, and opens no BFD session."""
+    outcome = "may keep it in FAULT" if forecast.state == "FAULT" else "may send it to FAULT"
+    for trackers, effect in ((forecast.may_fault, outcome), (forecast.may_change_priority, "may change its priority")):
+        if trackers:
+            yield f"not tested yet: {', '.join(trackers)}, which {effect}"
+
+
+def _settings_effects(change: Change, instance: InstanceSnapshot) -> Iterator[str]:
     for setting in change.settings:
         if setting.keyword in _MUST_BE_EQUAL or (setting.keyword == "advert_int" and instance.version == 2):
             yield _two_masters(setting.keyword)
@@ -188,11 +263,17 @@ def _peers_effect(setting: Setting) -> Iterator[str]:
         yield f"no more advertisements go to {' and '.join(lost)}: a director there becomes MASTER, too"
 
 
-def _election_effect(instance: InstanceSnapshot, settings: Mapping[str, Setting]) -> Iterator[str]:
+def _election_effect(
+    instance: InstanceSnapshot, settings: Mapping[str, Setting], forecast: Forecast | None
+) -> Iterator[str]:
     """Whether another director takes over, or this one."""
     changed, preempt = settings.get("priority"), settings.get("preempt")
-    difference = int(changed.new) - int(changed.old) if changed and changed.old and changed.new else 0
-    priority = max(1, min(254, instance.effective_priority + difference))
+    priority = instance.effective_priority
+    if forecast is not None:
+        priority = forecast.priority
+    elif changed and changed.old and changed.new:  # a daemon of an earlier release
+        priority = max(1, min(254, priority + int(changed.new) - int(changed.old)))
+    difference = priority - instance.effective_priority
     preempts = preempt.new == "on" if preempt else instance.preempt
     is_better = (instance.master_priority or 255) < priority
     if instance.state == "MASTER" and difference < 0:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import subprocess
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -26,6 +27,23 @@ def reload(lab: Lab, *arguments: str, status: int = 0) -> str:
 
 def write(lab: Lab, *conf: str) -> None:
     lab.daemons["d1"].conf.write_text("".join(conf))
+
+
+def test_the_plan_predicts_a_fault_of_the_whole_group(lab: Lab, tmp_path: Path) -> None:
+    group = "vrrp_sync_group both {\ngroup {\nfirst\nsecond\n}\n}\n"
+    second = instance(name="second", vrid=52, vips=(f"{OTHER}/24",))
+    lab.start("d1", OURS, group + instance(name="first") + second)
+    lab.until(lambda: lab.holders(VIP) == lab.holders(OTHER) == ["d1"], what="d1 has both addresses")
+    lab.until_started("d1")
+    (tmp_path / "number").write_text("1\n")
+    tracker = f"track_file broken {{\nfile {tmp_path / 'number'}\nweight 0\n}}\n"
+    write(lab, tracker, group, instance(name="first", more="track_file {\nbroken\n}"), second)
+    for arguments in (["--plan"], []):
+        output = reload(lab, *arguments)
+        assert "it is MASTER now, and goes to FAULT (tracked file: broken is 1)" in output
+        assert "second: not edited\n      it is MASTER now, and goes to FAULT (sync group: first)" in output
+        assert "changed meanwhile" not in output
+    assert [lab.daemons["d1"].instance(name)["state"] for name in ("first", "second")] == ["FAULT", "FAULT"]
 
 
 def test_plan_reload_previous_and_refusal(lab: Lab) -> None:

@@ -5,12 +5,14 @@ Arguments: ``plan`` only compares; ``previous`` returns to the configuration bef
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.configuration import lasting_problems
+from pyvrrp.daemon.reload.dry_run import forecast
+from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError, done_line
 from pyvrrp.observe.reload_changes import compare
@@ -18,7 +20,6 @@ from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
-    from pyvrrp.model.config import Config
 
 _MANY_CHANGES: Final = 1000
 
@@ -38,14 +39,20 @@ async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
         applied, problems, after = result.applied, result.problems, running.config
     report = partial(ReloadReport, file=running.file, applied=applied, problems=problems, messages=messages)
     with suppress(MemoryError):  # the operator must still be able to go back to a smaller configuration
-        return _with_changes(report, before, after)
+        changes, kept = compare(before, after)
+        if applied is None and any(change.what != "virtual_server" and not change.within for change in changes):
+            try:
+                report = partial(report, forecasts=await forecast(running.workers, before, after))
+            except (OSError, KernelError) as error:
+                warning = f"the states after the reload cannot be predicted: {reason_of(error)}"
+                report = partial(report, messages=(*messages, warning))
+        return _encode(report(changes=changes, kept=kept))
     return to_json(report(changes=() if before == after else (UNLISTED,)))
 
 
-def _with_changes(report: Callable[..., ReloadReport], before: Config, after: Config) -> JSON:
+def _encode(report: ReloadReport) -> JSON:
     """MemoryError if the answer with all changes does not fit into the memory."""
-    changes, kept = compare(before, after)
-    answer = to_json(report(changes=changes, kept=kept))
-    if len(changes) > _MANY_CHANGES:
+    answer = to_json(report)
+    if len(report.changes) > _MANY_CHANGES:
         done_line(answer)  # fail here, not when the control socket encodes the answer
     return answer

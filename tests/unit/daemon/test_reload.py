@@ -156,3 +156,23 @@ def test_another_cloud() -> None:
         "  vrrp_instance VI_1: changed: cloud none -> aws",
         "  vrrp_instance VI_1: changed: cloud aws -> hetzner /token",
     ]
+
+
+def test_instances_that_exchange_their_names_do_not_restart() -> None:
+    new = OLD.replace("VI_1", "X").replace("VI_3", "VI_1").replace("X {", "VI_3 {")
+    assert list(_lines(compare(loaded(OLD).config, loaded(new).config)[0])) == [
+        "  vrrp_instance VI_1: changed: name VI_1 -> VI_3",
+        "  vrrp_instance VI_3: changed: name VI_3 -> VI_1",
+    ]
+
+
+def test_another_name_of_the_device_is_no_other_name_of_the_instance() -> None:
+    old, new = (loaded(OLD.replace("priority 150", f"use_vmac {name}")).config for name in ("one", "two"))
+    change = compare(old, new)[0][0]
+    assert next(_lines([change])) == "  vrrp_instance VI_1: changed and started again: use_vmac one -> two"
+    assert change.new_name == "VI_1"
+
+
+def test_an_edited_check_is_neither_removed_nor_added() -> None:
+    changes, _ = compare(loaded(OLD).config, loaded(OLD.replace("connect_timeout 3", "connect_timeout 5", 1)).config)
+    assert list(_lines(changes))[2:] == ["      TCP_CHECK 10.0.0.1:80: changed: connect_timeout 3 -> 5"]
