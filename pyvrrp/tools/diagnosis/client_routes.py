@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from itertools import chain
 from shlex import quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.addresses import VirtualAddress
-from pyvrrp.net import Address, Network
+from pyvrrp.net import Address, Interface, Network
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import MAIN_TABLE, Route
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
@@ -26,21 +26,15 @@ def neighbor_routes(case: Case) -> Iterator[ConfigProblem]:
     """Clients in the network of a VIP, if another route or a rule takes precedence, such as that of a VPN."""
     host, virtual = case.host, case.config.vips
     own, subnets, seen = host.own_addresses, case.subnets, set()
+    with_neighbors = {name: _with_neighbors(device.addresses) for name, device in host.devices.items()}
     for instance in case.instances:
         parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
         for vip in (vip for vip in instance.addresses if not vip.address.is_link_local):
             device = host.devices.get(parents.get(vip.dev, vip.dev))
             if device is None or not (device.carrier and device.is_asked) or device.master:  # a VRF has its own table
                 continue
-            held = chain(device.addresses, [vip.interface] if vip.address in own else [])
-            near = next(
-                (
-                    interface
-                    for interface in held
-                    if vip.address in interface.network and interface.network.num_addresses > 2
-                ),
-                None,
-            )
+            held = chain(with_neighbors[device.name], _with_neighbors([vip.interface] if vip.address in own else []))
+            near = next((interface for interface in held if vip.address in interface.network), None)
             if near is None or (device.name, near.network) in seen:
                 continue
             seen.add((device.name, near.network))
@@ -59,6 +53,11 @@ def neighbor_routes(case: Case) -> Iterator[ConfigProblem]:
             if wrong:
                 is_sure = 2 * len(wrong) >= len(clients) and not may_change
                 yield _diverted(near.network, device.name, *next(iter(wrong.items())), is_sure=is_sure)
+
+
+def _with_neighbors(addresses: Iterable[Interface]) -> list[Interface]:
+    """Returns the addresses whose network has room for clients."""
+    return [address for address in addresses if address.network.num_addresses > 2]
 
 
 def _samples(network: Network) -> list[Address]:

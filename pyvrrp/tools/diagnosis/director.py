@@ -45,6 +45,9 @@ def interfaces(case: Case) -> Iterator[ConfigProblem]:
 
 def missing_interfaces(case: Case) -> Iterator[ConfigProblem]:
     """Each missing interface once, with a command that replaces it if only one other interface can be meant."""
+    missing = {problem.device: problem for problem in reversed(case.loaded.problems) if problem.device}
+    if not missing:
+        return
     host, named = case.host, {use.name for use in case.loaded.interfaces}
     near = {name for instance in case.instances for name in _near(instance, host)}
     # In another network, this machine would become master beside the current one.
@@ -56,7 +59,7 @@ def missing_interfaces(case: Case) -> Iterator[ConfigProblem]:
         and device.name not in named
         and (device.name in near or not case.instances)
     ]
-    for problem in {problem.device: problem for problem in reversed(case.loaded.problems) if problem.device}.values():
+    for problem in missing.values():
         use = next(use for use in case.loaded.interfaces if use.name == problem.device)
         if len(free) == 1:
             problem = replace(problem, command=machine.rename(use, free[0]), suggestion=None)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cache
 from shlex import quote
 from typing import Final
 
@@ -56,13 +57,18 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
         return
     virtual = [vip.interface for instance in case.instances for vip in instance.addresses]
     unreadable: set[str] = set()
-    for opening in openings(case.config):
+
+    @cache
+    def neighbors(device: str, family: str) -> tuple[Network, ...]:
+        return _networks((*host.devices[device].addresses, *virtual), family) if device in host.devices else ()
+
+    # All instances on an interface need the same packets.
+    different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in openings(case.config)}
+    for opening in different.values():
         packet = of_directors = opening.packet
-        if opening.neighbors_on in host.devices:
-            near = _networks((*host.devices[opening.neighbors_on].addresses, *virtual), str(packet["family"]))
-            if near:
-                packet = {"saddr": near, **packet}
-                of_directors = {"saddr" if opening.direction == "input" else "daddr": near, **opening.packet}
+        if near := neighbors(opening.neighbors_on, str(packet["family"])):
+            packet = {"saddr": near, **packet}
+            of_directors = {"saddr" if opening.direction == "input" else "daddr": near, **opening.packet}
         severity, chains = Severity.WARNING, list(host.firewall.dropping(opening.direction, packet))
         if not chains and opening.direction == "input":
             chains = list(host.firewall.dropping(opening.direction, packet, everybody=True))

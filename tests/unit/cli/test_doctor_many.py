@@ -8,8 +8,11 @@ from ipaddress import ip_address, ip_interface
 import pytest
 
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.client_routes import neighbor_routes
+from pyvrrp.tools.diagnosis.director import missing_interfaces
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.openings import firewall as firewall_of_vrrp
 from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import ETH0, HOST, allowing, web
@@ -48,6 +51,21 @@ def test_time_grows_with_the_vips_and_with_the_ports(rules: tuple[str, ...]) -> 
             yield name, lambda case=case: examined(case)
 
     assert_linear(life, few=30)
+
+
+def test_time_grows_with_the_instances() -> None:
+    examinations = (firewall_of_vrrp, missing_interfaces, neighbor_routes, local_services, stopped_services)
+
+    def life(count: int) -> Life:
+        vips = addresses(count)
+        host = director(vips, ["0.0.0.0:80"], allowing("-p tcp"), is_master=True).host
+        blocks = (web(vip, TRACKS).replace("web", f"web{number}") for number, vip in enumerate(vips))
+        case = case_of(TRACKER + "".join(block.replace("id 60", f"id {n + 1}") for n, block in enumerate(blocks)), host)
+        assert len(case.instances) == count
+        for examine in examinations:
+            yield examine.__name__, lambda examine=examine: list(examine(case))
+
+    assert_linear(life, few=25)
 
 
 def test_vips_that_the_firewall_treats_alike_are_tested_once(monkeypatch: pytest.MonkeyPatch) -> None:
