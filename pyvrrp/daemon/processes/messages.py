@@ -19,7 +19,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import HistogramSnapshot, Note
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.compact_pickle import compact_pickle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json, to_json
 
@@ -239,6 +238,8 @@ class Report:
 
 
 def order_frame(order: Order) -> bytes:
+    from pyvrrp.daemon.processes.compact_pickle import compact_pickle  # it loads LVS, which a VRRP worker does not need
+
     return compact_pickle(order)
 
 

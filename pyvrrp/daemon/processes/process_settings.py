@@ -7,7 +7,7 @@ import resource
 import stat
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from typing import Any, Final, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import Log
@@ -19,8 +19,10 @@ from pyvrrp.kernel.process_settings import ProcessSettings, apply, raise_priorit
 from pyvrrp.kernel.rights import forbid_core_files, forbid_new_privileges, keep_capabilities
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.config import Config, GlobalDefs
-from pyvrrp.model.globals import Buffers, Scheduling
 from pyvrrp.units import SECOND, Micros
+
+if TYPE_CHECKING:
+    from pyvrrp.model.globals import Buffers
 
 # ---- Which privileges each process keeps. docs/security.md has the table for users.
 #
@@ -147,13 +149,15 @@ def apply_settings(
 
 def handle_lateness(by: Micros, definitions: GlobalDefs, log: Callable[[Level, str], None]) -> None:
     """Log that a timer was handled late, and raise the priority of this process if the configuration allows it."""
-    scheduling = definitions.scheduling or Scheduling()
-    if by < scheduling.min_auto_priority_delay:
+    scheduling = definitions.scheduling
+    if by < (SECOND if scheduling is None else scheduling.min_auto_priority_delay):
         return
     log(
         Level.WARNING,
         f"A thread timer expired {by / SECOND:.6f} seconds ago: this process was stopped, or the machine is overloaded",
     )
+    if scheduling is None:
+        return
     try:
         priority = raise_priority(scheduling.max_auto_priority)
     except KernelError as error:
