@@ -5,22 +5,19 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 from shlex import quote
-from typing import Final
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
-from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import OVERVIEW, RefusedError, SilentError, run_command
-from pyvrrp.observe.failover_report import COMMAND, MAX_TIMEOUT, Ending, PortRow, Report, parse_named
+from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.control import OVERVIEW, RefusedError, SilentError
+from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
+from pyvrrp.tools.failover_client import end_test, run_test
 from pyvrrp.units import Micros, seconds
-
-_SILENCE_SECONDS: Final = 60.0
-"""How long a busy daemon may be silent during a test. The end of the command would interrupt the test."""
 
 
 def _status(socket: str | None, netns: str | None) -> Status:
@@ -89,53 +86,56 @@ def try_failover(
     *,
     ports: Sequence[str] = (),
     timeout: Micros | None = None,
+    check: str | None = None,
+    force: bool = False,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
-    """``pyvrrp failover --test``. Returns the exit status. UsageError."""
+    """``pyvrrp failover --test``. Returns the exit status. Raises UsageError."""
     if name == "":
         return WRONG_COMMAND_LINE  # `main` prints the cause
-    options = _test_options(ports, timeout)
+    if timeout is not None and timeout > MAX_TIMEOUT:
+        raise UsageError(f"--timeout can be {seconds(MAX_TIMEOUT):g}s at most")
+    if check is not None and not check.strip():
+        raise UsageError("--check needs a command")
+    named = _named_ports(ports)
     daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
     if status.daemon.version.startswith(("0.1.", "0.2.")):
         text = f"the running daemon is pyvrrpd {status.daemon.version}, which cannot test a failover"
         return print_error(text, REFUSED, "Replace it by the installed version, without a failover: pyvrrp restart")
     name = _only_name(status) if name is None else name
+    if not force:
+        check_successor(status, name)
     if sys.stdout.isatty() and any(
         name == (instance.sync_group or instance.name) for instance in status.instances if instance.state == "MASTER"
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:
-        result = run_command(daemon.path, COMMAND, {"name": name, **options}, _SILENCE_SECONDS)
+        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check)
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
-        if (result := run_command(daemon.path, COMMAND, {"end": True}, _SILENCE_SECONDS)) is not None:
-            print_report(from_json(Report, result, lenient=True), name)
+        if (last := end_test(daemon.path)) is not None:
+            print_report(last, name)
         raise
     except SilentError as error:
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
-    report = from_json(Report, result, lenient=True)
     print_report(report, name)
     return 0 if report.ending is Ending.PASSED else REFUSED
 
 
-def _test_options(ports: Sequence[str], timeout: Micros | None) -> dict[str, JSON]:
-    options: dict[str, JSON] = {}
-    if timeout is not None:
-        if timeout > MAX_TIMEOUT:
-            raise UsageError(f"--timeout can be {seconds(MAX_TIMEOUT):g}s at most")
-        options["timeout"] = timeout
-    if named := [word.strip() for text in ports for word in text.split(",")]:
-        words = [] if named == ["none"] else list(dict.fromkeys(named))
-        options["ports"] = [*words]
-        try:
-            for word in words:
-                parse_named(word)
-        except ValueError as error:
-            raise UsageError(f"--port: {error}") from error
-    return options
+def _named_ports(ports: Sequence[str]) -> list[str] | None:
+    """Read the values of --port. Returns None without the option. Raises UsageError."""
+    words = [word.strip() for text in ports for word in text.split(",")]
+    if words == ["none"]:
+        return []
+    try:
+        for word in words:
+            parse_named(word)
+    except ValueError as error:
+        raise UsageError(f"--port: {error}") from error
+    return list(dict.fromkeys(words)) or None
 
 
 @prints_errors

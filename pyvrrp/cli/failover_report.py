@@ -9,7 +9,7 @@ from shlex import quote
 
 from pyvrrp.cli.output import say
 from pyvrrp.cli.show import print_lines
-from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows, row_lines
+from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict, describe_rows, row_lines
 from pyvrrp.sentences import listing
 from pyvrrp.units import seconds
 
@@ -31,14 +31,18 @@ def print_answers(rows: Sequence[PortRow], master: object) -> None:
         say(f"This director gets no answer from {describe_rows(failed)}.")
         say(f"To find the cause, run pyvrrp doctor on {master}.")
     else:
-        say("The ports were asked from this director.")
+        say("This director connected to the ports, and sent no request of a client.")
 
 
 def print_report(report: Report, name: str) -> None:
     if report.rows and report.ending is not Ending.INTERRUPTED:
         _print_table(report.rows, with_before=True)
         if report.sources:
-            say(f"This director asked from {listing(report.sources)}.")
+            say(f"This director connected from {listing(report.sources)}.")
+    for run in report.checks:
+        say(f"Check {run.stage}: failed ({run.failure})" if run.failure else f"Check {run.stage}: succeeded")
+        for line in run.output:
+            say(f"    {line.expandtabs()}")
     if report.gap is not None:
         say(f"Nobody had the addresses for {seconds(report.gap):.2f} s, until {report.master} was master.")
     if report.is_back:
@@ -49,36 +53,39 @@ def print_report(report: Report, name: str) -> None:
             say(text)
 
 
-def _good_ports(rows: Sequence[PortRow]) -> list[str]:
-    """The ports that have answered, as --port takes them."""
-    is_single = len({row.address for row in rows}) == 1
-    return [
-        ("" if is_single else f"[{row.address}]:" if ":" in row.address else f"{row.address}:")
-        + row.port.removesuffix("/tcp")
-        for row in rows
-        if row.port and row.verdict is Verdict.GOOD
-    ]
+def _port_options(rows: Sequence[PortRow]) -> str:
+    """Write the ports that have answered as options of the command."""
+    has_one_vip = len({row.address for row in rows}) == 1
+    words = []
+    for row in rows:
+        if row.port and row.verdict is Verdict.GOOD:
+            address = f"[{row.address}]" if row.is_ipv6 else row.address
+            port = row.port.removesuffix("/tcp")
+            words.append(port if has_one_vip else f"{address}:{port}")
+    return " ".join(f"--port {quote(word)}" for word in words or ["none"])
 
 
 def _advice(report: Report, name: str) -> Iterator[str]:
     failed = [row for row in report.rows if row.verdict.is_failure]
+    has_failed_there = any(run.failure for run in report.checks if run.stage is Stage.OTHER)
     command = f"pyvrrp failover {quote(name)} --test"
-    options = "".join(f" --port {quote(port)}" for port in _good_ports(report.rows) or ["none"])
-    if failed:
+    if failed or has_failed_there:
         yield f"To find the cause, run pyvrrp doctor on {report.master}. If a service starts slowly, add --timeout."
     elif report.ending is Ending.FAILED and report.master is None:
         yield "Check that the other director runs, and look at pyvrrp show or the log there."
     if hidden := [row for row in failed if row.verdict is Verdict.HIDDEN]:
         yield f"A firewall may open {describe_rows(hidden)} only to some clients, and keep this director out."
     if failed and report.is_guessed:
-        yield "No service is tracked or bound to a VIP, so the ports of all programs were asked."
-    if failed and (report.is_guessed or hidden):
-        yield (
-            f"If so, name the other ports with --port: {command}{options}"
-            if hidden
-            else (f"If clients do not use these ports, name the others with --port: {command}{options}")
-        )
+        yield "No service is tracked or bound to a VIP, so the ports of all programs were tested."
+    if hidden:
+        yield f"If so, name the other ports with --port: {command} {_port_options(report.rows)}"
+    elif failed and report.is_guessed:
+        yield f"If clients do not use these ports, name the others with --port: {command} {_port_options(report.rows)}"
+    elif report.checks:
+        return
     elif report.ending is Ending.INCONCLUSIVE and report.rows:
-        yield f"Test them from a client, after pyvrrp failover. To test only the handover: {command} --port none"
+        yield f"To send a request of your own, add --check COMMAND. To test only the handover: {command} --port none"
+    elif report.only_connected:
+        yield "The test only connected, so it does not see an error page. To send a request, add --check COMMAND."
     elif report.ending is Ending.PASSED and not any(row.port for row in report.rows):
-        yield "To test a service too, name its port with --port."
+        yield "To test a service too, add --check COMMAND, or name its port with --port."

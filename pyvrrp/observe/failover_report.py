@@ -12,10 +12,12 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
 from pyvrrp.sentences import listing
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.units import SECOND, Micros, seconds
 
 COMMAND: Final = "failover-test"
 """Its name on the control socket."""
+CHECK_COMMAND: Final = "failover-check"
+"""With this command, the caller of a test learns when to run its check, and reports the result."""
 DEFAULT_TIMEOUT: Final[Micros] = 10 * SECOND
 MAX_TIMEOUT: Final[Micros] = 600 * SECOND
 Named: TypeAlias = tuple[Address | None, Port]
@@ -24,8 +26,13 @@ _MAX_ROWS: Final = 40
 _MAX_LISTED: Final = 6
 
 
+def check_limit(timeout: Micros | None) -> float:
+    """Return the time limit for one run of the check, in seconds."""
+    return seconds(DEFAULT_TIMEOUT if timeout is None else max(timeout, SECOND))
+
+
 def parse_named(text: str) -> Named:
-    """Read ``443``, ``53/udp``, ``192.0.2.10:443`` or ``[2001:db8::10]:53/udp``. ValueError."""
+    """Read ``443``, ``53/udp``, ``192.0.2.10:443`` or ``[2001:db8::10]:53/udp``. Raises ValueError."""
     if ":" not in text:
         return None, Port.parse(text)
     host, _, port = text.rpartition(":")
@@ -36,14 +43,15 @@ class Verdict(StrEnum):
     """What the answer of one port means. The worst comes first."""
 
     DEAD = "dead"
+    """A failure: the port does not answer, or not as on this director."""
     HIDDEN = "hidden"
-    """It is dead, unless a firewall keeps only this director out."""
+    """A failure too, but a firewall may keep only this director out."""
     IGNORED = "ignored"
-    """It did not answer in the same way before the handover."""
+    """Not tested: the port does not answer, but nothing shows that it served clients before the handover."""
     UNKNOWN = "unknown"
-    """It cannot be asked."""
+    """Not tested: this director cannot connect to the port."""
     OPEN = "open"
-    """A UDP port that cannot be asked, and has not refused a datagram."""
+    """Not tested: a UDP port with an unknown protocol, which has not refused an empty datagram."""
     GOOD = "good"
 
     @property
@@ -65,22 +73,56 @@ class Ending(StrEnum):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class PortRow:
+    """The result of one port."""
+
     address: str
+    """The VIP."""
     port: str
     """``80/tcp``; empty for the address itself (ARP or neighbor discovery)."""
     before: str
+    """What this director answered before the handover, such as ``answers`` or ``refused``."""
     after: str
+    """What the new master answered."""
     verdict: Verdict
+    """What that means."""
     note: str = ""
+    """Why the port has this verdict."""
+
+    @property
+    def is_ipv6(self) -> bool:
+        return ":" in self.address
 
     @property
     def label(self) -> str:
-        return self.port or ("ND" if ":" in self.address else "ARP")
+        return self.port or ("ND" if self.is_ipv6 else "ARP")
+
+
+class Stage(StrEnum):
+    """When the operator's check runs."""
+
+    BEFORE = "before the handover"
+    OTHER = "on the other director"
+    BACK = "after the way back"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class CheckRun:
+    """One run of the operator's check."""
+
+    stage: Stage
+    """When it ran."""
+    failure: str
+    """Such as ``exit status 22``; empty if the command succeeded."""
+    output: tuple[str, ...] = ()
+    """The last lines that it printed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Report:
+    """The result of a failover test."""
+
     ending: Ending
+    """Whether it passed."""
     reason: str
     """Why it ended like this, as the end of a sentence."""
     master: str | None = None
@@ -88,12 +130,17 @@ class Report:
     gap: Micros | None = None
     """From the moment when this director gave up the addresses to the first advertisement of the other one."""
     sources: tuple[str, ...] = ()
-    """The addresses of this machine from which the ports were asked."""
+    """The addresses of this machine from which the ports were tested."""
     rows: tuple[PortRow, ...] = ()
+    """The result of each VIP and each port on the new master."""
     is_guessed: bool = False
-    """No port is known to belong to a VIP, so those of all programs were asked."""
+    """No port is known to belong to a VIP, so those of all programs were tested."""
     is_back: bool = False
     """Whether this director is master again."""
+    only_connected: bool = False
+    """The test passed without a check: TCP ports accepted connections, but got no request."""
+    checks: tuple[CheckRun, ...] = ()
+    """The last run of the check in each stage. The caller adds them."""
 
 
 def describe_rows(rows: Iterable[PortRow]) -> str:
@@ -112,6 +159,12 @@ def describe_rows(rows: Iterable[PortRow]) -> str:
     return listing(names)
 
 
+def _style(verdict: Verdict) -> Style:
+    if verdict.is_failure:
+        return Style.BAD
+    return Style.GOOD if verdict is Verdict.GOOD else Style.WARN
+
+
 def row_lines(rows: Sequence[PortRow], width: int | None, *, with_before: bool) -> list[Line]:
     """The table. Of many rows it has the worst ones."""
     order = list(Verdict)
@@ -119,8 +172,9 @@ def row_lines(rows: Sequence[PortRow], width: int | None, *, with_before: bool) 
     headers = ("address", "port", "before", "after") if with_before else ("address", "port", "now")
     shown = []
     for row in (rows[number] for number in sorted(worst)):
-        style = Style.BAD if row.verdict.is_failure else Style.GOOD if row.verdict is Verdict.GOOD else Style.WARN
-        cells = [Piece(row.address), Piece(row.label), *[Piece(row.before)] * with_before, Piece(row.after, style)]
+        cells = [Piece(row.address), Piece(row.label), Piece(row.before), Piece(row.after, _style(row.verdict))]
+        if not with_before:
+            del cells[2]
         shown.append(Row(cells, [words(row.note)] if row.note else []))
     # Some words of the cells have a space, so the columns need a wider gap.
     sizes = [max(len(header), *(len(row.cells[i].text) for row in shown)) for i, header in enumerate(headers)]

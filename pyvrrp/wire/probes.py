@@ -89,10 +89,11 @@ def who_has(mac: bytes, source: Address | None, target: Address) -> bytes:
     return _frame(path, neighbors.IPPROTO_ICMPV6, message, 2, neighbors.HOP_LIMIT)
 
 
-def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int) -> bytes:
+def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int, acknowledged: int = 0) -> bytes:
     options = _MSS_OPTION if flags & SYN else b""
     length = (_TCP.size + len(options)) << 2
-    return _frame(path, TCP, _TCP.pack(source_port, port, sequence, 0, length, flags, 64240, 0, 0) + options, 16)
+    header = _TCP.pack(source_port, port, sequence, acknowledged, length, flags, 64240, 0, 0)
+    return _frame(path, TCP, header + options, 16)
 
 
 def udp_frame(path: Path, source_port: int, port: int, payload: bytes) -> bytes:

@@ -11,6 +11,7 @@ import pytest
 from pyvrrp.cli.failover import try_failover
 from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, virtual
 from tests.topology.lab import CALM, instance
+from tests.topology.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 30
@@ -35,8 +36,10 @@ def start(bed: TrafficBed, servers: str, *more_vips: str) -> None:
     bed.until(lambda: bed.daemons["d2"].instance("VI_1")["state"] == "BACKUP", what="d2 can take over")
 
 
-def run(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> tuple[int, str]:
-    status = try_failover(timeout=0, socket=f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock")
+def run(
+    bed: TrafficBed, capsys: pytest.CaptureFixture[str], check: str | None = None, timeout: int | None = 0
+) -> tuple[int, str]:
+    status = try_failover(check=check, timeout=timeout, socket=f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock")
     return status, "".join(capsys.readouterr())
 
 
@@ -48,6 +51,14 @@ def test_direct_routing(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> 
     status, output = run(bed, capsys)
     assert (status, f"answered on {VIP} 80/tcp and {VIP6} 80/tcp." in output) == (0, True), output
     assert "forwarded to this machine" in output
+    states = {line.split()[2] for line in bed.directors["d2"].run("ipvsadm", "-Lnc").splitlines() if VIP in line}
+    assert states <= {"CLOSE"}, "a half-open connection would count for 60 s"
+
+    # The IPVS table of d1 takes the request of a check there.
+    check = f"bash -c ': < /dev/tcp/{VIP}/{PORT}' & sleep 1; kill $! 2> /dev/null; true"
+    with inside(bed.directors["d1"].namespace):
+        status, output = run(bed, capsys, check=check, timeout=None)
+    assert (status, "the IPVS table of this machine has taken a connection" in output) == (1, True), output
 
     bed.reload(instance(priority=100, interval=CALM, vips=(f"{VIP}/32",)), "d2")
     status, output = run(bed, capsys)

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import contextlib
+import select
 import socket
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from ipaddress import ip_interface
+from ipaddress import ip_address, ip_interface
 
 import pytest
 
 from pyvrrp.checkers.ask import vips
 from pyvrrp.checkers.ask.answers import Port, Reaction, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.local import LocalRequests
 from tests.topology.lab import VIP, Lab
 from tests.topology.listeners import Listeners
 from tests.topology.net import inside
@@ -120,6 +122,35 @@ def test_reactions(lab: Lab, listeners: Listeners) -> None:
         Reaction.CLOSES,
         Reaction.NONE,
     ]
+
+
+@pytest.mark.parametrize("name", ["d1", "d2"], ids=["backup", "master"])
+def test_the_program_sees_no_connection(lab: Lab, listeners: Listeners, name: str) -> None:
+    """MariaDB blocks a host that often connects without logging in. After a stall, the kernel completes a handshake."""
+    give(lab, f"{VIP}/24")
+    (listener,) = listeners.tcp(lab.hosts["d2"], 3306)
+    for _ in range(10):
+        assert results(ask(lab, f"{VIP}/24", Port(3306), name=name)) == ["answers"]
+    accepted = 0
+    while select.select([listener], [], [], 0)[0]:
+        listener.accept()[0].close()
+        accepted += 1
+    assert accepted < 10
+
+
+@FAMILIES
+def test_requests_that_stay_on_this_machine(lab: Lab, listeners: Listeners, vip: str) -> None:
+    def send(address: str) -> None:
+        with socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_DGRAM) as client:
+            client.sendto(b"", (address, 9))
+
+    address, vips = give(lab, vip), [ip_address(VIP_6), ip_address("2001:db8:9::1"), ip_address(VIP)]
+    with inside(lab.hosts["d1"].namespace), contextlib.closing(LocalRequests(vips, is_balanced=True)) as requests:
+        for other in (address, "127.0.0.1", "::1"):
+            send(other)
+        assert requests.describe() == ""
+        give(lab, address, "d1", "lo")
+        lab.until(lambda: send(address) or requests.describe(), what="the request is seen")
 
 
 def test_vmac_devices(lab: Lab, listeners: Listeners) -> None:

@@ -22,6 +22,7 @@ from tests.releases import unpack
 from tests.topology.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, crash, pyvrrp
 from tests.topology.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 from tests.topology.listeners import Listeners
+from tests.topology.net import inside
 
 pytestmark = pytest.mark.root
 
@@ -39,10 +40,15 @@ def run(lab: Lab, capsys: pytest.CaptureFixture[str]) -> Run:
     """Runs the test on d1, or another command. Returns the exit status and all output."""
 
     def run(
-        *ports: str, command: Callable[..., int] = try_failover, on: str = "d1", timeout: float = 1
+        *ports: str,
+        command: Callable[..., int] = try_failover,
+        on: str = "d1",
+        timeout: float | None = 1,
+        **options: Any,
     ) -> tuple[int, str]:
         capsys.readouterr()
-        options: dict[str, Any] = {"ports": ports, "timeout": int(timeout * SECOND)} if command is try_failover else {}
+        if command is try_failover:
+            options |= {"ports": ports, "timeout": None if timeout is None else int(timeout * SECOND)}
         status = command(None, socket=socket_of(lab, on), **options)
         return status, "".join(capsys.readouterr())
 
@@ -109,7 +115,8 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
         f"{VIP}|80/tcp|answers|answers",
         f"{VIP}|123/udp|cannot be asked|cannot be asked",
     ]
-    assert (status, output.splitlines()[-1]) == (
+    assert output.splitlines()[-1].startswith("The test only connected")
+    assert (status, output.splitlines()[-2]) == (
         0,
         f"The test passed: 192.0.2.2 took over, and answered on {VIP} 53/udp and 80/tcp; 1 more port was not tested.",
     )
@@ -211,7 +218,7 @@ def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     start(lab, calm(150, vips=vips), calm(100, vips=vips))
     listeners.tcp(lab.hosts["d1"], 22)
     status, output = run(timeout=0)
-    assert (status, output.splitlines()[-2]) == (0, "The test passed: 192.0.2.2 took over; no port was asked.")
+    assert (status, output.splitlines()[-2]) == (0, "The test passed: 192.0.2.2 took over; no port was tested.")
     listeners.tcp(lab.hosts["d1"], 80)
     status, output = run(timeout=0)
     assert (status, rows(output)[1]) == (1, f"{VIP}|80/tcp|answers|refused")
@@ -258,6 +265,58 @@ def test_name_server_that_refuses_clients(lab: Lab, run: Run, listeners: Listene
     assert (status, "the name server answers with REFUSED" in output) == (1, True)
 
 
+def test_a_dead_port_ends_the_test_early_if_nothing_starts_it(lab: Lab, run: Run, listeners: Listeners) -> None:
+    listeners.tcp(lab.hosts["d1"], 80, address=VIP)
+    start(lab, calm(150), calm(100))
+    status, output = run(timeout=None)
+    assert (status, f"does not serve {VIP} 80/tcp" in output) == (1, True)
+    adverts = lab.adverts("d2")
+    assert adverts[-1].at - adverts[0].at < 8.5, "the default timeout is 10 s"
+
+
+def test_check(lab: Lab, run: Run, listeners: Listeners) -> None:
+    """The check runs in the namespace of d1, as that of an operator there does."""
+    d1, d2 = lab.hosts.values()
+    listeners.tcp(d1, 80)
+    start(lab, calm(150), calm(100))
+
+    def run_check(command: str) -> tuple[int, str]:
+        with inside(d1.namespace):
+            return run("none", check=f"echo the output; {command}", timeout=None)
+
+    status, output = run_check("exit 3")
+    assert (status, "the check fails already (exit status 3), so nothing was handed over" in output) == (1, True)
+    assert not lab.adverts("d2")
+
+    status, output = run_check(f"ip -o address | grep -q {VIP} || exit 22")
+    assert (status, "Check on the other director: failed (exit status 22)\n    the output\n" in output) == (1, True)
+    assert "Check after the way back: succeeded" in output
+
+    connect = f"bash -c ': connect < /dev/tcp/{VIP}/80'"
+    listeners.tcp(d2, 80)
+    status, output = run_check(connect)
+    assert (status, output.splitlines()[-1]) == (0, "The test passed: 192.0.2.2 took over, and the check succeeded.")
+
+    # This machine answers itself.
+    d1.set_sysctls("net.ipv4.conf.all.arp_ignore=1")
+    d1.run_ip(f"address add {VIP}/32 dev lo")
+    status, output = run_check(connect)
+    assert (status, "inconclusive: 192.0.2.2 took over, but the check does not count" in output) == (1, True)
+
+
+def test_a_router_with_a_closed_outside_passes(lab: Lab, run: Run, listeners: Listeners) -> None:
+    outer = "198.51.100.10"
+    lab.net.add_bridge("br1")
+    for number, (name, host) in enumerate(lab.hosts.items(), 1):
+        lab.net.plug(host, "eth1", "br1")
+        host.run_ip("link set eth1 up", f"address add 198.51.100.{number}/24 dev eth1")
+        block(lab, name, "iif eth1 drop")
+        listeners.tcp(host, 80)
+    start(lab, *(calm(priority, vips=(f"{VIP}/24", f"{outer}/24 dev eth1")) for priority in (150, 100)))
+    status, output = run(timeout=0)
+    assert (status, rows(output)[3]) == (0, f"{outer}|80/tcp|answers|no answer"), output
+
+
 def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners: Listeners) -> None:
     for name, host in lab.hosts.items():
         block(lab, name, "iif eth0 tcp dport { 8404, 9000 } drop")
@@ -276,9 +335,14 @@ def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners
 
     listeners.tcp(lab.hosts["d1"], 9000, address=VIP)
     until_connected(lab)
+    lab.until(lambda: read_status(socket_of(lab)).other_failures, what="d1 knows that the port is closed on d2")
+    takeovers = lab.daemons["d2"].log().count("Entering MASTER STATE")
     status, output = run()
+    assert (status, "stays master here" in output, "add --force" in output) == (1, True, True)
+    assert lab.daemons["d2"].log().count("Entering MASTER STATE") == takeovers
+    status, output = run(force=True)
     assert (status, f"does not serve {VIP} 9000/tcp." in output) == (1, True)
-    assert "the other director has asked itself: nothing listens there" in output
+    assert "the other director has tested it locally: nothing listens there" in output
 
 
 def test_the_other_director_runs_the_last_release(
@@ -313,6 +377,45 @@ def running_test(lab: Lab) -> Iterator[subprocess.Popen[str]]:
             yield process
         finally:
             process.kill()
+
+
+def test_a_director_whose_tracker_has_begun_to_fail_leaves_the_address(lab: Lab) -> None:
+    file = lab.directory / "health"
+    file.write_text("0")
+    track = f"vrrp_track_file health {{\n file {file}\n}}\n"
+    start(lab, track + calm(150, "track_file {\n health weight -60\n}"), calm(100))
+    with running_test(lab) as process:
+        file.write_text("1")
+        lab.until(lambda: read_status(socket_of(lab)).instances[0].failed_trackers, what="the tracker fails")
+        lab.until(
+            lambda: lab.daemons["d1"].instance("VI_1")["master_address"] == "192.0.2.2", lasting=1, what="follows"
+        )
+        process.send_signal(signal.SIGINT)
+        assert "track_file health is 1 here, so the addresses stay on 192.0.2.2" in process.communicate()[0]
+    lab.until_master("d2")
+    assert 255 not in {advert.priority for advert in lab.adverts("d1")}
+    file.write_text("0")
+    until_unchanged(lab, 150)
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["Ctrl-C", "killed"])
+def test_the_address_comes_back_if_the_caller_ends_during_its_check(lab: Lab, number: int) -> None:
+    start(lab, calm(150), calm(100))
+    first, pid = lab.directory / "first", lab.directory / "pid"
+    check = f"mkdir {first} || {{ echo $$ > {pid}; exec sleep 300; }}"
+    command = [BIN / "pyvrrp", "failover", "--test", "--check", check, "--timeout", "5m", "--socket", socket_of(lab)]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
+        try:
+            lab.until(lambda: pid.exists() and pid.read_text(), what="the check runs while d2 is master")
+            process.send_signal(number)
+            until_unchanged(lab, 150)
+            process.wait(60)
+        finally:
+            process.kill()
+    if number == signal.SIGINT:
+        assert not Path("/proc", pid.read_text().strip()).exists()
+    else:
+        os.kill(int(pid.read_text()), signal.SIGKILL)
 
 
 def test_the_address_comes_back_whatever_happens(lab: Lab, run: Run) -> None:

@@ -3,5 +3,8 @@
 `vips.ask` does it, and `answers` has its arguments and results. It uses the sockets of health checks (`sockets`). Root
 first asks a neighbor with frames (`direct`), so that the routes, caches and IPVS table of this machine do not matter.
 
-Ask only for a command, never periodically: some servers block a host that often connects without logging in.
+The program on the server sees a TCP connection only with `thorough`. Never use that periodically: MariaDB
+and MySQL block a host that often connects without logging in.
+
+`local` notices requests of other programs that do not leave this machine.
 """

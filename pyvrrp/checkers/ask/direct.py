@@ -12,6 +12,7 @@ import os
 import socket
 from collections.abc import Callable
 from contextlib import suppress
+from functools import partial
 from typing import Final
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
@@ -145,8 +146,11 @@ class Direct:
                 break
         return list(found)
 
-    async def ask_port(self, device: str, path: Path, port: Port, seconds: float) -> PortAnswer:
-        """Each attempt has another source port, so that a virtual server can choose another real server."""
+    async def ask_port(self, device: str, path: Path, port: Port, seconds: float, *, is_balanced: bool) -> PortAnswer:
+        """Each attempt has another source port, so that a virtual server can choose another real server.
+
+        `is_balanced`: the port may be a virtual server.
+        """
         probe = _Probe(path, port)
         payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
         used = [next(self._ports) for _ in payloads]
@@ -162,7 +166,8 @@ class Direct:
         finally:
             for ours in used:
                 if self._listeners.pop(ours, None) is not None and port.protocol == "tcp":
-                    self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence + 1, RST))
+                    for frame in probe.last_frames(ours, is_balanced=is_balanced):
+                        self._send(device, frame)
         return probe.answer
 
 
@@ -172,11 +177,26 @@ class _Probe:
     def __init__(self, path: Path, port: Port) -> None:
         self._path, self._port = path, port
         self.sequence = _random(3)
+        self._acknowledgments: dict[int, int] = {}
+        """The number that acknowledges the SYN of the server, by our port."""
         self.datagrams = Datagrams(port, path.target)
         self.done = asyncio.Event()
         self.answer = self.datagrams.silence if port.protocol == "udp" else PortAnswer(port, Result.SILENT)
 
+    def last_frames(self, ours: int, *, is_balanced: bool) -> list[bytes]:
+        """Return the frames that end a TCP attempt. The program on the server never sees a connection.
+
+        IPVS ignores a reset in a half-open connection, and would count that for 60 s. So an ACK completes it for IPVS,
+        after the first reset has ended it for the server. Two resets follow, because an open one would count longer.
+        """
+        frame = partial(probes.tcp_frame, self._path, ours, self._port.number, self.sequence + 1)
+        if not is_balanced:
+            return [frame(RST)]
+        return [frame(RST), frame(ACK, self._acknowledgments.get(ours, 0)), frame(RST), frame(RST)]
+
     def received(self, seen: Segment | Unreachable) -> None:
+        if isinstance(seen, Segment) and seen.flags & SYN and seen.flags & ACK:
+            self._acknowledgments[seen.target_port] = (seen.sequence + 1) & 0xFFFFFFFF
         if not self.done.is_set() and (answer := self._judge(seen)) is not None:
             self.answer = answer
             self.done.set()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import socket
+import struct
 from collections.abc import Iterator
 from ipaddress import ip_address
 from typing import Final
@@ -24,12 +25,15 @@ _WATCH_SECONDS: Final = 0.3
 
 
 async def ask_port(port: Port, options: ConnectOptions, *, watch: bool) -> PortAnswer:
-    """`watch`: the reaction to a TCP connection."""
+    """Test one port. With `watch`, complete a TCP connection and watch how the program reacts."""
     try:
         if port.protocol == "udp":
             return await _ask_udp(port, options)
+        if not watch:
+            await _connect_halfway(options)
+            return PortAnswer(port, Result.ANSWERED)
         with await connect(options) as connected:  # as TCP_CHECK
-            reaction = await _watch(connected, seconds(options.connect_timeout)) if watch else None
+            reaction = await _watch(connected, seconds(options.connect_timeout))
     except CannotCheck as error:
         return PortAnswer(port, Result.NOT_ASKED, str(error))
     except CheckFailed as error:
@@ -38,6 +42,21 @@ async def ask_port(port: Port, options: ConnectOptions, *, watch: bool) -> PortA
             return PortAnswer(port, Result.REFUSED)
         return PortAnswer(port, Result.SILENT, str(error) if number else "")
     return PortAnswer(port, Result.ANSWERED, reaction=reaction)
+
+
+async def _connect_halfway(options: ConnectOptions) -> None:
+    """Answer the SYN of the server with a reset, so that its program sees no connection. Raises as `connect`.
+
+    Without TCP_QUICKACK, the kernel delays the last packet of the handshake.
+    """
+    with open_socket(options, socket.SOCK_STREAM) as opened:
+        try:
+            opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            opened.limit(seconds(options.connect_timeout))
+            await opened.reach(target_address(options))
+        except OSError as error:
+            raise connection_error(error, options) from error
 
 
 async def _watch(connected: Socket, limit: float) -> Reaction:

@@ -6,6 +6,7 @@ import asyncio
 from collections.abc import Collection, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
+from functools import partial
 from ipaddress import ip_interface
 from itertools import islice
 from typing import Final
@@ -177,15 +178,21 @@ class _Asker:
         return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
 
     async def _combine(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
-        """Frames go where those of a new client go, so their result counts. A socket completes the connection, and
-        follows routes."""
+        """Frames go where those of a new client go, so their result counts. A socket follows routes, and shows how
+        the program reacts to a connection."""
         seen = None
         if self._direct is not None and paths:
-            asked = (self._direct.ask_port(way.device, path, port, self._timeout) for path in paths)
+            is_balanced = port.is_virtual_server or way.has_ipvs
+            probe = partial(
+                self._direct.ask_port, way.device, port=port, seconds=self._timeout, is_balanced=is_balanced
+            )
             # A client can get any of the MAC addresses.
-            seen = max(await asyncio.gather(*asked), key=lambda attempt: _BEST_FIRST.index(attempt.result))
-            is_answered, is_neighbor = seen.result is Result.ANSWERED, way.has_arp and way.source_device == way.device
-            if port.protocol == "udp" if is_answered else is_neighbor:
+            seen = max(await asyncio.gather(*map(probe, paths)), key=lambda attempt: _BEST_FIRST.index(attempt.result))
+            if seen.result is Result.ANSWERED:
+                needs_socket = self._thorough and port.protocol == "tcp"
+            else:  # a route may lead to a VIP that is no neighbor
+                needs_socket = not way.has_arp or way.source_device != way.device
+            if not needs_socket:
                 return seen
         obstacle = way.obstacle
         if way.has_ipvs and (paths or port.is_virtual_server):  # with a firewall mark, any port can be a virtual server

@@ -13,7 +13,8 @@ from pyvrrp.observe.control import BadRequestError
 ARGUMENTS: Final[Mapping[str, Mapping[str, type]]] = {
     "drain": {"server": str, "from": str, "director": bool},
     "failover": {"name": str, "force": bool},
-    "failover-test": {"name": str, "ports": list, "timeout": int, "end": bool},
+    "failover-check": {"token": str, "failure": str},
+    "failover-test": {"name": str, "ports": list, "timeout": int, "check": str, "end": bool},
     "reload": {"plan": bool, "previous": bool},
     "restart": {"plan": bool},
     "resume": {"name": str},
@@ -24,7 +25,7 @@ ARGUMENTS: Final[Mapping[str, Mapping[str, type]]] = {
 _TYPE_NAMES: Final = {bool: "true or false", int: "an integer", str: "a string", list: "a list of strings"}
 _EXCLUSIVE: Final = ("director", "end")
 """If one of these is true, the command takes no other argument."""
-_REQUIRED: Final = ("name", "server", "action")
+_REQUIRED: Final = ("name", "server", "action", "token")
 """Each command that has one of these needs it."""
 _REQUIRED_BY_ACTION: Final = {"add": ("virtual_server", "weight"), "remove": (), "weight": ("weight",)}
 """What the command `server` needs in addition."""

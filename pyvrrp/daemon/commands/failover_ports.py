@@ -1,6 +1,6 @@
-"""Asks the ports of instances before and after a handover, and decides what the answers mean.
+"""Tests the ports of instances before and after a handover, and decides what the answers mean.
 
-Child processes find the ports and ask them, so that the supervisor reads no disk and no packet.
+Child processes find the ports and connect to them, so that the supervisor reads no disk and no packet.
 """
 
 from __future__ import annotations
@@ -9,10 +9,12 @@ from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
+from ipaddress import ip_address
 from typing import Final, TypeAlias
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
+from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
 from pyvrrp.model.config import Config
@@ -20,7 +22,8 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
 from pyvrrp.observe.failover_report import Named, PortRow, Verdict
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.observe.master_actions import master_actions
+from pyvrrp.observe.script_texts import Read, read_script
 from pyvrrp.observe.vips import VipMaker
 from pyvrrp.wire.dns import RCODES
 
@@ -38,22 +41,28 @@ class Observed:
     """All answers of one port."""
 
     is_named: bool = False
-    """By --port. It must answer, whatever the backup has seen."""
+    """--port names the port. It must answer, whatever the backup has seen."""
     is_pinned: bool = False
-    """--port has named its VIP too."""
+    """--port names the port together with this VIP."""
     may_be_client: bool = False
-    """A UDP port that its program may have opened for its own requests."""
+    """It is a UDP port that its program may have opened for its own requests."""
+    is_on_all_addresses: bool = False
+    """Its program listens on all addresses of this machine, so only the firewall says where it serves clients."""
     before: PortAnswer | None = None
-    """This director asked itself."""
-    to_backup: PortAnswer | None = None
-    """The backup asked this director, before the handover."""
+    """What this director answered to itself, through lo. That does not show that clients reach the port."""
+    from_backup: PortAnswer | None = None
+    """What this director answered to a connected backup, before the handover."""
     after: PortAnswer | None = None
-    """This director asked the new master."""
-    to_itself: PortAnswer | None = None
-    """The new master asked itself."""
+    """What the new master answered to this director."""
+    on_new_master: PortAnswer | None = None
+    """What the new master answered to itself."""
 
-    def judge(self, *, answers_elsewhere: bool) -> tuple[Verdict, str]:
-        """The verdict and a note. `answers_elsewhere`: before the handover, the port answered on another VIP."""
+    def judge(self, *, answers_elsewhere: bool = False, answers_on_other_device: bool = False) -> tuple[Verdict, str]:
+        """Return the verdict and a note.
+
+        `answers_elsewhere`: before the handover, the port answered on another VIP.
+        `answers_on_other_device`: the new master answers on this port in another network.
+        """
         after = self.after
         assert after is not None
         if after.result is Result.ANSWERED:
@@ -69,22 +78,25 @@ class Observed:
             if self.may_be_client:
                 return Verdict.IGNORED, "does not count: its program may use it only for its own requests"
             if self.is_filtered and self._is_closed_there:
-                return Verdict.DEAD, "the other director has asked itself: nothing listens there"
+                return Verdict.DEAD, "the other director has tested it locally: nothing listens there"
             if self.is_filtered:
                 return Verdict.IGNORED, "does not count: the backup got no answer from this director either"
-        reached = self.to_backup is not None and self.to_backup.result is Result.ANSWERED
-        return Verdict.HIDDEN if after.result is Result.SILENT and not reached else Verdict.DEAD, note
+        if self.from_backup is not None and self.from_backup.result is Result.ANSWERED:
+            return Verdict.DEAD, note
+        if self.is_on_all_addresses and answers_on_other_device and after.result is not Result.OTHER_ADDRESS:
+            return Verdict.IGNORED, "does not count: it answers on another interface, and a firewall may close this one"
+        return Verdict.HIDDEN if after.result is Result.SILENT else Verdict.DEAD, note
 
     def _judge_answer(self, after: PortAnswer) -> tuple[Verdict, str]:
         """An answer does not show that the service works. What the backup got before is the best comparison."""
-        seen = self.to_backup if self.to_backup is not None and self.to_backup.reaction else self.before
+        is_from_backup = self.from_backup is not None and self.from_backup.reaction is not None
+        seen = self.from_backup if is_from_backup else self.before
         if seen is not None and seen.reaction is Reaction.NORMAL and after.reaction not in (None, Reaction.NORMAL):
-            may_be_rule = after.reaction is Reaction.CLOSES and seen is self.before  # of the program, for this address
-            return (
-                Verdict.HIDDEN if may_be_rule else Verdict.DEAD,
-                f"the program {after.reaction}, unlike that of this director",
-            )
-        codes = (answer.rcode for answer in (self.to_backup, self.before) if answer is not None)
+            # The program may have a rule that keeps only this director's address out.
+            may_be_rule = after.reaction is Reaction.CLOSES and not is_from_backup
+            note = f"the program {after.reaction}, unlike that of this director"
+            return Verdict.HIDDEN if may_be_rule else Verdict.DEAD, note
+        codes = (answer.rcode for answer in (self.from_backup, self.before) if answer is not None)
         before = next((code for code in codes if code is not None), None)
         if before in _DNS_WORKS and after.rcode is not None and after.rcode not in _DNS_WORKS:
             name = RCODES[after.rcode] if after.rcode < len(RCODES) else f"error {after.rcode}"
@@ -94,7 +106,7 @@ class Observed:
     @property
     def is_filtered(self) -> bool:
         """Whether the firewall of each director seems to keep the other one out."""
-        before, seen, after = self.before, self.to_backup, self.after
+        before, seen, after = self.before, self.from_backup, self.after
         if before is None or seen is None or after is None:
             return False
         port = after.port
@@ -106,15 +118,44 @@ class Observed:
 
     @property
     def _is_closed_there(self) -> bool:
-        itself, before = self.to_itself, self.before
+        itself, before = self.on_new_master, self.before
         return bool(itself and before and itself.result is Result.REFUSED and before.result is not Result.REFUSED)
 
 
 @dataclass(frozen=True, slots=True)
 class _Found:
     vips: list[Vip]
-    clients: set[Place]
+    clients: Collection[Place] = ()
+    """See `Observed.may_be_client`."""
+    on_all_addresses: Collection[Place] = ()
     is_guessed: bool = False
+    may_start_late: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class _PortResult:
+    """A `PortAnswer` as the child process sends it."""
+
+    result: Result
+    detail: str
+    sender: str | None
+    rcode: int | None
+    reaction: Reaction | None
+
+
+@dataclass(frozen=True, slots=True)
+class _VipResult:
+    """A `VipAnswer` as the child process sends it."""
+
+    source: str | None
+    device: str
+    macs: tuple[str, ...] | None
+    ports: tuple[_PortResult, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class _Results:
+    vips: tuple[_VipResult, ...]
 
 
 class Survey:
@@ -123,11 +164,13 @@ class Survey:
     def __init__(self, config: Config, instances: Sequence[VrrpInstance], found: _Found, *, is_test: bool) -> None:
         self.vips = found.vips
         self.is_guessed = found.is_guessed
+        self.may_start_late = found.may_start_late
+        """Whether a takeover starts something that the service may need: a script, a unit, or a call of a cloud."""
         self.has_marks = _has_marks(config)
+        places = ((vip.address.ip, port) for vip in found.vips for port in vip.ports)
         self.observed: dict[Place, Observed] = {
-            (vip.address.ip, port): Observed(may_be_client=(vip.address.ip, port) in found.clients)
-            for vip in found.vips
-            for port in vip.ports
+            place: Observed(may_be_client=place in found.clients, is_on_all_addresses=place in found.on_all_addresses)
+            for place in places
         }
         self._virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
         self._in_cloud = {vip.address for instance in instances if instance.cloud for vip in instance.addresses}
@@ -139,7 +182,7 @@ class Survey:
     async def find(
         cls, config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, is_test: bool
     ) -> Survey:
-        """`named`: these ports instead of those that this machine serves. OSError."""
+        """Find the ports that this machine serves, or use those that are `named`. Raises OSError, KernelError."""
         found = await in_child(partial(_find, config, instances, named, guess=is_test), 30 if is_test else 2)
         survey = cls(config, instances, found, is_test=is_test)
         for place, observed in survey.observed.items():
@@ -158,14 +201,14 @@ class Survey:
         return await ask_in_child(vips, self._virtual, thorough=self._is_test)
 
     async def ask_before(self) -> None:
-        """OSError, KernelError."""
+        """Test the ports of this director. Raises OSError."""
         for place, answer in by_place(await self._ask(self.only(self.observed, is_here=True))).items():
             self.observed[place].before = answer
             if self.is_guessed and answer.result is not Result.ANSWERED:
                 del self.observed[place]
 
     async def ask_after(self, *, only_failed: bool = False) -> None:
-        """Ask the new master. OSError, KernelError."""
+        """Test the ports of the new master. Raises OSError."""
         verdicts = self.verdicts() if only_failed else {}
         places = {place for place in self.observed if not only_failed or verdicts[place][0].is_failure}
         vips = {vip.address.ip: vip for vip in self.only(places, is_here=False)}
@@ -178,7 +221,7 @@ class Survey:
             self.observed[place].after = answer
 
     async def ask_again(self, places: Collection[Place]) -> list[Place]:
-        """Those of the ports that this director does not answer as master. OSError, KernelError."""
+        """Return those of the ports on which this director does not answer as master. Raises OSError."""
         answers = by_place(await self._ask(self.only(places, is_here=True)))
         return [place for place, answer in answers.items() if answer.result is not Result.ANSWERED]
 
@@ -197,13 +240,20 @@ class Survey:
 
     def verdicts(self) -> dict[Place, tuple[Verdict, str]]:
         served = {port for _, port in self.served} | {port for _, port in self.observed if port.is_virtual_server}
+        devices: dict[Port, set[str]] = {}
+        for (address, port), observation in self.observed.items():
+            if observation.after is not None and observation.after.result is Result.ANSWERED:
+                devices.setdefault(port, set()).add(self._addresses[address].device)
         return {
-            place: observation.judge(answers_elsewhere=place[1] in served)
-            for place, observation in self.observed.items()
+            (address, port): observation.judge(
+                answers_elsewhere=port in served,
+                answers_on_other_device=port in devices and self._addresses[address].device not in devices[port],
+            )
+            for (address, port), observation in self.observed.items()
         }
 
     def rows(self) -> tuple[PortRow, ...]:
-        """Empty until the new master was asked."""
+        """Return the table. It is empty until the new master was tested."""
         if not self._addresses:
             return ()
         verdicts, rows = self.verdicts(), []
@@ -212,7 +262,7 @@ class Survey:
             for place in ((vip.address.ip, port) for port in vip.ports):
                 if (observation := self.observed.get(place)) is not None and observation.after is not None:
                     is_unknown = observation.before is None or observation.before.result is Result.NOT_ASKED
-                    before = (observation.to_backup if is_unknown else None) or observation.before
+                    before = (observation.from_backup if is_unknown else None) or observation.before
                     verdict, note = verdicts[place]
                     is_wrong = verdict.is_failure and observation.after.result is Result.ANSWERED
                     rows.append(
@@ -246,12 +296,47 @@ class Survey:
 
 
 async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> list[VipAnswer]:
-    """OSError, KernelError."""
-    return await in_child(partial(ask, vips, virtual=virtual, thorough=thorough), _ASK_TIMEOUT_SECONDS) if vips else []
+    """Run `ask` in a child process that has few privileges. Raises OSError."""
+    if not vips:
+        return []
+    probe = partial(_probe, vips, virtual, thorough=thorough)
+    results = await in_unprivileged_child(probe, _Results, _ASK_TIMEOUT_SECONDS)
+    try:
+        return [_read_result(vip, result) for vip, result in zip(vips, results.vips, strict=True)]
+    except ValueError as error:
+        raise OSError("the child process ended without a valid answer") from error
+
+
+def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> _Results:
+    drop_privileges("CAP_NET_RAW")
+    results = []
+    for answer in ask(vips, virtual=virtual, thorough=thorough):
+        replies = tuple(
+            _PortResult(reply.result, reply.detail, _to_text(reply.sender), reply.rcode, reply.reaction)
+            for reply in answer.ports
+        )
+        results.append(_VipResult(_to_text(answer.source), answer.device, answer.macs, replies))
+    return _Results(tuple(results))
+
+
+def _read_result(vip: Vip, result: _VipResult) -> VipAnswer:
+    replies = tuple(
+        PortAnswer(port, reply.result, reply.detail, _to_address(reply.sender), reply.rcode, reply.reaction)
+        for port, reply in zip(vip.ports, result.ports, strict=True)
+    )
+    return VipAnswer(vip=vip, source=_to_address(result.source), device=result.device, macs=result.macs, ports=replies)
+
+
+def _to_text(address: Address | None) -> str | None:
+    return None if address is None else str(address)
+
+
+def _to_address(text: str | None) -> Address | None:
+    return None if text is None else ip_address(text)
 
 
 def spread(places: Iterable[Place]) -> list[tuple[Address, int, str]]:
-    """For `VipMaker.vips`."""
+    """Convert places to what `VipMaker.vips` takes."""
     return [(address, port.number, port.protocol) for address, port in places]
 
 
@@ -265,20 +350,35 @@ def _has_marks(config: Config) -> bool:
 
 
 def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, guess: bool) -> _Found:
+    read = cache(read_script)
+    found = _find_ports(config, instances, named, read, guess=guess)
+    actions = master_actions(config, read)
+    may_start_late = any(actions[instance.name].may_start or _has_provider(instance) for instance in instances)
+    return replace(found, may_start_late=may_start_late)
+
+
+def _has_provider(instance: VrrpInstance) -> bool:
+    """Whether a cloud or a DHCP server must give an address to the new master."""
+    return bool(instance.cloud or (instance.options and instance.options.dhcp_address))
+
+
+def _find_ports(
+    config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, read: Read, *, guess: bool
+) -> _Found:
     maker = VipMaker(config)
     if named is not None:
         vips = []
         for instance in instances:
             places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
             vips += maker.vips(instance, spread(places), is_here=True)
-        return _Found(vips, set())
+        return _Found(vips)
     listeners = list(read_listeners(read_programs()))
-    known = ports.find_ports(config, listeners, cache(read_script))
+    known = ports.find_ports(config, listeners, read, ports.read_own_addresses())
     found = [port for instance in instances for port in known[instance.name]]
     if found or not guess or _has_marks(config):
         vips = [vip for instance in instances for vip in maker.found(instance, known[instance.name], is_here=True)]
-        return _Found(vips, _client_ports(found))
-    # Otherwise the test of a pair that does not track its service would ask nothing, and pass.
+        return _Found(vips, _client_ports(found), _on_all_addresses(found, listeners))
+    # Otherwise the test of a pair that does not track its service would test nothing, and pass.
     services = [listener for listener in ports.services(listeners) if _may_be_service(listener)]
     vips = []
     for instance in instances:
@@ -290,12 +390,24 @@ def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Nam
             if listener.accepts(address)
         )
         vips += maker.vips(instance, wanted, is_here=True)
-    return _Found(vips, set(), is_guessed=True)
+    guessed = {(vip.address.ip, port) for vip in vips for port in vip.ports}
+    return _Found(vips, on_all_addresses=guessed, is_guessed=True)
+
+
+def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]) -> set[Place]:
+    """Find the ports on a wildcard address, and those that a program such as named binds on loopback too."""
+    local = {(one.port, one.protocol, ports.program_of(one)) for one in listeners if one.address.is_loopback}
+    return {
+        (port.address, Port(port.number, port.protocol))
+        for port in found
+        if port.origin is ports.Origin.TRACKED
+        or (port.listener and (port.number, port.protocol, port.program) in local)
+    }
 
 
 def _may_be_service(listener: Listener) -> bool:
-    is_askable = listener.protocol == "tcp" or Port(listener.port, listener.protocol).is_dns
-    return is_askable and listener.port != _SSH and ports.program_of(listener) != "sshd"
+    can_be_tested = listener.protocol == "tcp" or Port(listener.port, listener.protocol).is_dns
+    return can_be_tested and listener.port != _SSH and ports.program_of(listener) != "sshd"
 
 
 def _client_ports(found: Sequence[ports.Port]) -> set[Place]:

@@ -1,25 +1,29 @@
-"""`pyvrrp failover --test`: hands over, asks the ports of the new master, and takes the addresses back.
+"""`pyvrrp failover --test`: hands over, tests the new master, and takes the addresses back if this director is healthy.
 
-The whole test is a task of the supervisor, and the client only waits for the report. So the addresses come back
-whatever happens to the client. The test changes the running configuration in memory, and saves nothing.
+The whole test is a task of the supervisor. The client only waits for the report, and runs the operator's check
+(`failover_checks`). So the test ends properly whatever happens to the client. It changes the running configuration in
+memory, and saves nothing.
 """
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from dataclasses import replace
 from shlex import quote
 from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.checkers.ask.answers import Result
+from pyvrrp.checkers.ask.local import LocalRequests
 from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
 from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.commands.failover_checks import CallerSilentError, Check
 from pyvrrp.daemon.commands.failover_ports import Survey
+from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.model.config import Config
@@ -31,12 +35,12 @@ from pyvrrp.observe.failover_report import (
     MAX_TIMEOUT,
     Ending,
     Named,
-    PortRow,
     Report,
-    Verdict,
-    describe_rows,
+    Stage,
+    check_limit,
     parse_named,
 )
+from pyvrrp.observe.ports import virtual_server_ports
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
@@ -48,14 +52,16 @@ if TYPE_CHECKING:
 
 _STAY_SECONDS: Final = 3.0
 """The ports must still answer this long after the takeover: a notify script may stop a service, or a check may fail."""
+_SHORT_WAIT_SECONDS: Final = 2.0
+"""Without --timeout, the test waits this long for a service that nothing is going to start. Clients wait too."""
 _RETRY_SECONDS: Final = 0.5
 _POLL_SECONDS: Final = 0.05
 _PEER_SECONDS: Final = 3.0
 """How long a connected director may take to accept a question. An older release never does."""
 _RECONNECT_SECONDS: Final = 8.0
-"""The same after the handover, when the directors connect again."""
+"""How long it may take after the handover, when the directors connect again."""
 _RETURN_SECONDS: Final = 30.0
-"""How long this director tries to take the addresses back. It cannot while it has a fault."""
+"""How long this director tries to take the addresses back."""
 _MAX_SETTLE_SECONDS: Final = 30.0
 
 
@@ -73,7 +79,7 @@ class Daemon(Protocol):
 
 
 async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
-    """The `Report`. With the argument ``end``, the running test is interrupted; None if there is none."""
+    """Return the `Report`. The argument ``end`` interrupts the running test, and returns None if there is none."""
     running = daemon.running
     if arguments.get("end") is True:
         return None if running.test is None else to_json(await running.test.end("the command was interrupted"))
@@ -87,7 +93,8 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     vips = {None, *(vip.address for instance in instances for vip in instance.addresses)}
     if (foreign := next((address for address, _ in named or () if address not in vips), None)) is not None:
         raise BadRequestError(f"--port: {foreign} is not a virtual address of {name}")
-    test = running.test = FailoverTest(daemon, name, instances, named, seconds(timeout))
+    check = Check(str(arguments["check"]), check_limit(timeout)) if "check" in arguments else None
+    test = running.test = FailoverTest(daemon, name, instances, named=named, timeout=timeout, check=check)
     try:
         return to_json(await asyncio.shield(test.task))
     except asyncio.CancelledError:
@@ -95,9 +102,19 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         raise
 
 
-def _read_options(arguments: Mapping[str, JSON]) -> tuple[list[Named] | None, Micros]:
-    named, timeout = arguments.get("ports"), arguments.get("timeout", DEFAULT_TIMEOUT)
-    if not isinstance(timeout, int) or not 0 <= timeout <= MAX_TIMEOUT:
+async def next_check(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
+    """Accept the result of the caller's check. Return the `Stage` of its next run, or None if none is due."""
+    check = running.test.check if isinstance(running.test, FailoverTest) else None
+    if check is None or check.token != arguments.get("token"):
+        return None
+    if "failure" in arguments:
+        check.report(str(arguments["failure"]))
+    return await check.next_stage()
+
+
+def _read_options(arguments: Mapping[str, JSON]) -> tuple[list[Named] | None, Micros | None]:
+    named, timeout = arguments.get("ports"), arguments.get("timeout")
+    if timeout is not None and not (isinstance(timeout, int) and 0 <= timeout <= MAX_TIMEOUT):
         raise BadRequestError(f"the timeout can be {seconds(MAX_TIMEOUT):g} s at most")
     try:
         return [parse_named(str(port)) for port in named] if isinstance(named, list) else None, timeout
@@ -106,7 +123,7 @@ def _read_options(arguments: Mapping[str, JSON]) -> tuple[list[Named] | None, Mi
 
 
 def _refuse(running: RunningConfig, name: str, states: Sequence[InstanceSnapshot]) -> None:
-    """BadRequestError if a test could not end as it began."""
+    """Raise BadRequestError if a test could not end as it began."""
     if not states:
         raise BadRequestError("the VRRP worker does not answer; nothing was changed")
     if running.test is not None:
@@ -128,18 +145,30 @@ def _refuse(running: RunningConfig, name: str, states: Sequence[InstanceSnapshot
 
 class FailoverTest:
     def __init__(
-        self, daemon: Daemon, name: str, instances: list[VrrpInstance], named: list[Named] | None, timeout: float
+        self,
+        daemon: Daemon,
+        name: str,
+        instances: list[VrrpInstance],
+        *,
+        named: list[Named] | None,
+        timeout: Micros | None,
+        check: Check | None,
     ) -> None:
-        self.name = name
+        self.name, self.check = name, check
         self._daemon, self._running = daemon, daemon.running
-        self._instances, self._named, self._timeout = instances, named, timeout
+        self._instances, self._named = instances, named
+        self._timeout = seconds(DEFAULT_TIMEOUT if timeout is None else timeout)
+        self._has_own_timeout = timeout is not None
+        self._before: list[InstanceSnapshot] = []
+        """The states before the handover."""
         self._is_handed_over = False
         self._takes_back = 0
-        """`VrrpInstance.takes_back`."""
+        """The value for `VrrpInstance.takes_back`."""
         self._survey: Survey | None = None
         self._report = Report(ending=Ending.INTERRUPTED, reason="")
         self._loop = asyncio.get_running_loop()
         self._examination = self._loop.create_task(self._examine())
+        """The part of the test that `interrupt` cancels. The way back is never cancelled."""
         self._is_interrupted = False
         self.task = self._loop.create_task(self._run())
 
@@ -162,7 +191,7 @@ class FailoverTest:
     def interrupt(self, reason: str) -> None:
         """Take the addresses back now."""
         self._is_interrupted = True
-        if self._examination.cancel():
+        if self._examination.cancel() and self._report.ending is not Ending.FAILED:
             self._end_with(Ending.INTERRUPTED, reason)
 
     async def end(self, reason: str) -> Report:
@@ -170,13 +199,18 @@ class FailoverTest:
         return await asyncio.shield(self.task)
 
     def _end_with(self, ending: Ending, reason: str) -> None:
-        self._report = replace(self._report, ending=ending, reason=reason)
+        self._report = replace(self._report, ending=ending, reason=reason, only_connected=False)
 
     async def _states(self) -> list[InstanceSnapshot]:
         return await failover.read_states(self._running, failover.present_names(self._running, self._instances))
 
     async def _reconfigure(self) -> None:
+        """Let `RunningConfig` call `apply` again, and wait until the worker uses the result."""
         await self._running.change(lambda config: config)
+
+    async def _run_check(self, stage: Stage) -> str:
+        """Return why the operator's check fails; empty if it succeeds, or if there is none."""
+        return "" if self.check is None else await self.check.run(stage)
 
     async def _run(self) -> Report:
         try:
@@ -193,13 +227,13 @@ class FailoverTest:
                 await self._reconfigure()
         report = self._report
         text = f"failover test {report.ending.verb}"
-        self._running.log(
-            Level.INFO if report.ending is Ending.PASSED else Level.WARNING, f"({self.name}) {text}: {report.reason}"
-        )
-        self._daemon.history.note(Kind.TEST, self.name, text, report.reason, state=report.ending.value)
+        reason = f"{report.reason}; the test only connected" if report.only_connected else report.reason
+        level = Level.INFO if report.ending is Ending.PASSED else Level.WARNING
+        self._running.log(level, f"({self.name}) {text}: {reason}")
+        self._daemon.history.note(Kind.TEST, self.name, text, reason, state=report.ending.value)
         return report
 
-    # From the first question to the verdict.
+    # From the first probe to the verdict.
 
     async def _examine(self) -> None:
         try:
@@ -208,12 +242,18 @@ class FailoverTest:
                 self._end_with(Ending.INCONCLUSIVE, f"there are more than {MAX_PORTS} ports: name some with --port")
                 return
             self._survey = survey
+            if failure := await self._run_check(Stage.BEFORE):
+                self._end_with(Ending.INCONCLUSIVE, f"the check fails already ({failure}), so nothing was handed over")
+                return
             await survey.ask_before()
             await self._ask_backups(survey)
-            if (count := await self._hand_over()) is not None:
-                await self._ask_master(survey, count)
+            if await self._hand_over():
+                await self._test_master(survey)
         except (OSError, KernelError) as error:
-            self._end_with(Ending.INCONCLUSIVE, f"the ports cannot be asked: {reason_of(error)}")
+            self._end_with(Ending.INCONCLUSIVE, f"the ports cannot be tested: {reason_of(error)}")
+        except CallerSilentError as error:
+            self._is_interrupted = True
+            self._end_with(Ending.INTERRUPTED, str(error))
 
     async def _ask_backups(self, survey: Survey) -> None:
         """A port that no backup reaches on this director is probably closed for this director on the backups too."""
@@ -221,16 +261,17 @@ class FailoverTest:
         if questions is not None and survey.observed:
             for answers in (await questions.ask(survey.observed, _PEER_SECONDS)).values():
                 for place, answer in answers.items():
-                    known = survey.observed[place].to_backup
+                    known = survey.observed[place].from_backup
                     if known is None or known.result is not Result.ANSWERED:
-                        survey.observed[place].to_backup = answer
+                        survey.observed[place].from_backup = answer
 
-    async def _hand_over(self) -> int | None:
-        """Returns how often the instances have been master; None if no other director is master now."""
-        before = {state.name: state for state in await self._states()}
+    async def _hand_over(self) -> bool:
+        """Return whether another director is master now."""
+        self._before = await self._states()
+        before = {state.name: state for state in self._before}
         if not before or any(state.state != "MASTER" for state in before.values()):
             self._end_with(Ending.INCONCLUSIVE, "this director was no longer master, so nothing was handed over")
-            return None
+            return False
         self._running.log(Level.INFO, f"({self.name}) failover test: giving up mastership for some seconds")
         self._is_handed_over = True
         await self._reconfigure()
@@ -239,41 +280,71 @@ class FailoverTest:
         if outcome is failover.Outcome.TAKEN_OVER:
             gaps = (_gap(before[state.name], state) for state in states if state.name in before)
             self._report = replace(self._report, master=master, gap=max(gaps, default=None))
-            return sum(state.stats.become_master for state in before.values())
+            return True
         if outcome is failover.Outcome.INACTIVE:
             self._end_with(Ending.INCONCLUSIVE, "this director left the state BACKUP during the handover")
-            return None
+            return False
         alone = [state.name for state in states if not failover.follows_master(state)]
         reason = "no other director took over" + (f" {', '.join(alone)}" if 0 < len(alone) < len(states) else "")
         for state in states:
             if state.name in before and state.last_reject_at != before[state.name].last_reject_at:
                 reason = f"no other director took over, or its advertisements are refused: {state.last_reject}"
         self._end_with(Ending.FAILED, reason)
-        return None
+        return False
 
-    async def _ask_master(self, survey: Survey, master_count: int) -> None:
-        """Ask until all ports answer together, or the time is over. A port that has answered is asked once more."""
-        began, only_failed = self._loop.time(), False
-        stay = min(_STAY_SECONDS, self._timeout)
+    async def _test_master(self, survey: Survey) -> None:
+        is_patient = self._has_own_timeout or survey.may_start_late
+        deadline = self._loop.time() + (self._timeout if is_patient else _SHORT_WAIT_SECONDS)
+        await self._test_ports(survey, deadline)
+        outcome = None
+        if self.check is not None and not any(row.verdict.is_failure for row in self._report.rows):
+            outcome = await self._check_master(survey, deadline)
+        if await self._was_master_again():
+            reason = f"{self._report.master} took over, but did not stay master: see pyvrrp show or the log there"
+            self._report = replace(self._report, ending=Ending.FAILED, reason=reason, rows=())
+            return
+        has_unknown_ports = survey.has_marks and self._named is None
+        self._report = conclude(self._report, outcome, has_unknown_ports=has_unknown_ports)
+
+    async def _was_master_again(self) -> bool:
+        before = sum(state.stats.become_master for state in self._before)
+        return sum(state.stats.become_master for state in await self._states()) > before
+
+    async def _test_ports(self, survey: Survey, deadline: float) -> None:
+        """Test until all ports answer in the same round, some seconds after the takeover, or until the deadline."""
+        settled_at, only_failed = self._loop.time() + min(_STAY_SECONDS, self._timeout), False
         while True:
-            asked_at = self._loop.time() - began
+            began = self._loop.time()
             await survey.ask_after(only_failed=only_failed)
-            if asked_at >= stay:
+            if began >= settled_at:
                 await self._let_master_ask(survey)
-            self._report = replace(
-                self._report, rows=survey.rows(), sources=survey.sources, is_guessed=survey.is_guessed
-            )
-            if sum(state.stats.become_master for state in await self._states()) > master_count:
-                reason = f"{self._report.master} took over, but did not stay master: see pyvrrp show or the log there"
-                self._report = replace(self._report, ending=Ending.FAILED, reason=reason, rows=())
+            rows = survey.rows()
+            self._report = replace(self._report, rows=rows, sources=survey.sources, is_guessed=survey.is_guessed)
+            if await self._was_master_again():
                 return
-            has_failed = any(row.verdict.is_failure for row in self._report.rows)
-            if asked_at >= self._timeout if has_failed else asked_at >= stay and not only_failed:
-                self._end_with(*self._conclusion(survey))
-                return
-            only_failed = has_failed
-            passed = self._loop.time() - began
-            await asyncio.sleep(min(_RETRY_SECONDS, self._timeout - passed) if has_failed else stay - passed)
+            if any(row.verdict.is_failure for row in rows):
+                if began >= deadline:
+                    return
+                only_failed = True
+                await asyncio.sleep(min(_RETRY_SECONDS, deadline - self._loop.time()))
+            else:
+                if began >= settled_at and not only_failed:
+                    return
+                only_failed = False
+                await asyncio.sleep(settled_at - self._loop.time())
+
+    async def _check_master(self, survey: Survey, deadline: float) -> CheckOutcome:
+        """Run the check until it succeeds, or until the deadline."""
+        vips = {vip.address.ip for vip in survey.vips}
+        is_balanced = survey.has_marks or any(
+            port.address in vips for port in virtual_server_ports(self._running.config)
+        )
+        while True:
+            with closing(LocalRequests(vips, is_balanced=is_balanced)) as requests:
+                outcome = CheckOutcome(await self._run_check(Stage.OTHER), requests.describe())
+            if not outcome.failure or self._loop.time() >= deadline or await self._was_master_again():
+                return outcome
+            await asyncio.sleep(_RETRY_SECONDS)
 
     async def _let_master_ask(self, survey: Survey) -> None:
         """Only the new master itself can see whether something listens behind its firewall."""
@@ -282,53 +353,56 @@ class FailoverTest:
             place
             for place, observation in survey.observed.items()
             if observation.is_filtered
-            and (observation.to_itself is None or observation.to_itself.result is Result.REFUSED)
+            and (observation.on_new_master is None or observation.on_new_master.result is Result.REFUSED)
         ]
         if questions is not None and hidden:
             for answers in (await questions.ask(hidden, _RECONNECT_SECONDS)).values():
                 for place, answer in answers.items():
-                    survey.observed[place].to_itself = answer
-
-    def _conclusion(self, survey: Survey) -> tuple[Ending, str]:
-        master, rows = self._report.master, self._report.rows
-        ports = [row for row in rows if row.port]
-
-        def having(verdict: Verdict) -> list[PortRow]:
-            return [row for row in ports if row.verdict is verdict]
-
-        if failed := [row for row in rows if row.verdict.is_failure]:
-            return Ending.FAILED, f"{master} took over, but does not serve {describe_rows(failed)}"
-        if good := having(Verdict.GOOD):
-            others = len(ports) - len(good)
-            rest = f"; {others} more {'port was' if others == 1 else 'ports were'} not tested" if others else ""
-            return Ending.PASSED, f"{master} took over, and answered on {describe_rows(good)}{rest}"
-        if len(ports) > len(having(Verdict.OPEN)):
-            return Ending.INCONCLUSIVE, f"{master} took over, but none of the ports can be tested from this director"
-        if survey.has_marks and self._named is None:
-            reason = "the ports of virtual servers with a firewall mark are not known: name them with --port"
-            return Ending.INCONCLUSIVE, f"{master} took over, but {reason}"
-        if ports:
-            return Ending.PASSED, f"{master} took over, and did not refuse {describe_rows(ports)}; no port can be asked"
-        return Ending.PASSED, f"{master} took over; no port was asked"
+                    survey.observed[place].on_new_master = answer
 
     # The way back.
 
     async def _take_back(self) -> None:
-        """Preempt the other director. If its priority is not lower, advertise 255 until it has yielded.
+        """Take the addresses back, unless this director is less healthy than before."""
+        problem = await self._wait_for_recovery() or await self._preempt()
+        self._is_handed_over = False
+        await self._reconfigure()
+        if self._report.is_back:
+            await self._examine_again()
+        elif not problem:
+            self._fail_also("this director could not take the addresses back")
+        elif self._report.master is not None and all(map(_stays_backup, await self._states())):
+            self._fail_also(f"{problem}, so the addresses stay on {self._report.master}")
+        else:
+            self._fail_also(f"{problem}, so the usual election decides which director is master")
 
-        The same if none was heard: one may have taken over whose advertisements do not arrive here.
+    async def _wait_for_recovery(self) -> str:
+        """Return the problem that remains. A notify script may have restarted a tracked service."""
+        end = self._loop.time() + self._timeout
+        while problem := new_problem(self._before, await self._states()):
+            if self._is_interrupted or self._loop.time() >= end:
+                break
+            await asyncio.sleep(_RETRY_SECONDS)
+        return problem
+
+    async def _preempt(self) -> str:
+        """Preempt the other director. Returns a problem of this director as soon as there is one.
+
+        It advertises 255 until the other one has yielded, if that one's priority is not lower. It also does so if none
+        was heard: one may have taken over whose advertisements do not arrive here.
         """
         self._takes_back = OWNER_PRIORITY if self._report.master is None else LOWEST_PRIORITY
         await self._reconfigure()
         end, since = self._loop.time() + _RETURN_SECONDS, None
         while (now := self._loop.time()) < end or since is not None:
             states = await self._states()
+            if problem := new_problem(self._before, states):
+                return problem
             if states and all(state.state == "MASTER" for state in states):
                 since = since or now
                 if now - since >= self._settle_seconds():
                     self._report = replace(self._report, is_back=True)
-                    await self._ask_again()
-                    return
+                    break
             else:
                 since = None
                 if not any(instance.takes_back for instance in self._running.config.vrrp_instances):
@@ -337,8 +411,7 @@ class FailoverTest:
                 self._takes_back = OWNER_PRIORITY
                 await self._reconfigure()
             await asyncio.sleep(_POLL_SECONDS)
-        why = next((f": {state.reason}" for state in await self._states() if state.state == "FAULT"), "")
-        self._fail_also(f"this director could not take the addresses back{why}")
+        return ""
 
     def _settle_seconds(self) -> float:
         """How long the instances must be master before they get their usual priority again."""
@@ -352,19 +425,35 @@ class FailoverTest:
         change = max((script.interval * (max(script.rise, script.fall) + 1) for script in scripts), default=0)
         return min(seconds(settle + change), _MAX_SETTLE_SECONDS)
 
-    async def _ask_again(self) -> None:
+    async def _examine_again(self) -> None:
         """Notify scripts may have stopped the services of this director, and must start them again."""
-        survey, end = self._survey, self._loop.time() + self._timeout
-        if survey is None:
+        if self._survey is None or self._examination.cancelled():
             return
-        with suppress(OSError, KernelError):
-            missing = survey.served
-            while (missing := await survey.ask_again(missing)) and not self._is_interrupted:
+        if self._is_interrupted:
+            if self._report.ending is Ending.PASSED:
+                self._end_with(Ending.INTERRUPTED, "the way back was not tested")
+            return
+        self._examination.result()
+        self._examination = self._loop.create_task(self._test_this_director(self._survey))
+        await asyncio.wait([self._examination])
+
+    async def _test_this_director(self, survey: Survey) -> None:
+        end, missing = self._loop.time() + self._timeout, survey.served
+        with suppress(OSError):
+            while missing := await survey.ask_again(missing):
                 if self._loop.time() >= end:
                     names = ", ".join(f"{address} {port}" for address, port in missing[:3])
                     self._fail_also(f"this director is master again, but no longer serves {names}")
                     return
                 await asyncio.sleep(_RETRY_SECONDS)
+        try:
+            while failure := await self._run_check(Stage.BACK):
+                if self._loop.time() >= end:
+                    self._fail_also(f"this director is master again, but the check fails ({failure})")
+                    return
+                await asyncio.sleep(_RETRY_SECONDS)
+        except CallerSilentError as error:
+            self._end_with(Ending.INTERRUPTED, str(error))
 
     def _fail_also(self, reason: str) -> None:
         self._end_with(Ending.FAILED, "; ".join(filter(None, (self._report.reason, reason))))
@@ -372,6 +461,10 @@ class FailoverTest:
 
 def _cannot_preempt(state: InstanceSnapshot) -> bool:
     return state.state == "BACKUP" and (state.master_priority or 0) >= state.effective_priority
+
+
+def _stays_backup(state: InstanceSnapshot) -> bool:
+    return state.state == "FAULT" or _cannot_preempt(state) or (state.state == "BACKUP" and not state.preempt)
 
 
 def _gap(before: InstanceSnapshot, after: InstanceSnapshot) -> Micros:

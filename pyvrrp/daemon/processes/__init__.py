@@ -21,7 +21,7 @@ machines. All live by one rule:
 | whether a silent VRRP worker causes a split brain | `stall` |
 | how to start one, and from which files | `spawn`, `own_program` |
 | the messages between them | `messages`, `channel` |
-| which privileges each has | `process_settings` |
+| which privileges each has | `process_settings`; a short-lived child: `unprivileged` |
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
 | who renews announced addresses until the checkers worker is ready | `announced_addresses` |

@@ -14,7 +14,8 @@ from pyvrrp.cli.main import main
     [
         ("--port 80", "--port needs --test"),
         ("--timeout 5", "--timeout needs --test"),
-        ("--test --force", "cannot be used with --force"),
+        ("--check true", "--check needs --test"),
+        ("--test --check=", "--check needs a command"),
         ("--test --timeout 11m", "--timeout can be 600s at most"),
         ("--test --port http", "'http' is not a port"),
         ("--test --port 0", "'0' is not a port"),

@@ -1,0 +1,206 @@
+"""The verdicts of `pyvrrp failover --test`: of a packet, of a port, of the whole test, and about the way back."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import ip_address
+from typing import Any
+
+import pytest
+
+from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
+from pyvrrp.checkers.ask.direct import _Probe
+from pyvrrp.checkers.ask.sockets import Datagrams
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
+from pyvrrp.daemon.commands.failover_ports import Observed
+from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
+from pyvrrp.wire import probes
+from pyvrrp.wire.probes import ACK, RST, SYN, Segment, Unreachable
+
+HERE, OTHER, VIP = (ip_address(f"192.0.2.{number}") for number in (1, 2, 100))
+WEB, DNS, NTP = Port(80), Port(53, "udp"), Port(123, "udp")
+BALANCED = Port(80, is_virtual_server=True)
+PATH = probes.Path(b"\2" * 6, b"\4" * 6, HERE, VIP)
+OURS = 61000
+
+
+def make_probe(port: Port = WEB) -> _Probe:
+    probe = _Probe(PATH, port)
+    probe.sequence = 7
+    return probe
+
+
+def segment(flags: int, **changes: Any) -> Segment:
+    reply = Segment(protocol=probes.TCP, source=VIP, target=HERE, source_port=80, target_port=OURS, acknowledged=8)
+    return replace(reply, flags=flags, **changes)
+
+
+OUR_SYN = segment(SYN, source=HERE, target=VIP, sequence=7)
+
+
+@pytest.mark.parametrize(
+    ("port", "packet", "text"),
+    [
+        (WEB, segment(SYN | ACK), "answers"),
+        (WEB, segment(RST | ACK), "refused"),
+        (WEB, segment(SYN | ACK, source=OTHER), "answers from 192.0.2.2"),
+        (WEB, segment(SYN | ACK, acknowledged=9), "no answer"),
+        (WEB, segment(SYN | ACK, target=OTHER), "no answer"),
+        (WEB, segment(SYN | ACK, protocol=probes.UDP), "no answer"),
+        (WEB, segment(RST), "no answer"),
+        (WEB, Unreachable(VIP, is_port=True, original=OUR_SYN), "refused"),
+        (WEB, Unreachable(OTHER, is_port=False, original=OUR_SYN), "no answer: rejected by 192.0.2.2"),
+        (WEB, Unreachable(VIP, is_port=True, original=replace(OUR_SYN, target=OTHER)), "no answer"),
+        (WEB, OUR_SYN, "no answer"),
+        (BALANCED, OUR_SYN, "answers: forwarded to this machine"),
+    ],
+)
+def test_a_packet(port: Port, packet: Segment | Unreachable, text: str) -> None:
+    probe = make_probe(port)
+    probe.received(packet)
+    assert probe.answer.text == text
+
+
+@pytest.mark.parametrize(("is_balanced", "flags"), [(False, [RST]), (True, [RST, ACK, RST, RST])])
+def test_the_end_of_a_probe(is_balanced: bool, flags: list[int]) -> None:
+    probe = make_probe()
+    probe.received(segment(SYN | ACK, sequence=0xFFFFFFFE))
+    sent: list[Any] = [probes.decode(frame) for frame in probe.last_frames(OURS, is_balanced=is_balanced)]
+    assert [(one.flags, one.sequence) for one in sent] == [(one, 8) for one in flags]
+    assert {one.acknowledged for one in sent if one.flags == ACK} <= {0xFFFFFFFF}
+
+
+def test_datagrams() -> None:
+    datagrams = Datagrams(DNS, VIP)
+    first, second = (query[:2] + b"\x81\x85" + query[4:] for query in datagrams)
+    assert datagrams.judge(first, VIP) == PortAnswer(DNS, Result.ANSWERED, rcode=5)
+    assert datagrams.judge(second, VIP) == PortAnswer(DNS, Result.ANSWERED)
+    assert datagrams.judge(first, OTHER) == PortAnswer(DNS, Result.OTHER_ADDRESS, sender=OTHER)
+    assert datagrams.judge(b"noise", VIP) is None
+    assert Datagrams(NTP, VIP).judge(b"", VIP) == PortAnswer(NTP, Result.ANSWERED)
+    assert Datagrams(NTP, VIP).judge(b"", OTHER) is None
+
+
+YES, REFUSED, SILENT = (PortAnswer(WEB, result) for result in (Result.ANSWERED, Result.REFUSED, Result.SILENT))
+NORMAL, CLOSES, HANGS = (replace(YES, reaction=one) for one in (Reaction.NORMAL, Reaction.CLOSES, Reaction.NONE))
+NO_SERVER = replace(REFUSED, port=BALANCED)
+RESOLVES, DENIES = (PortAnswer(DNS, Result.ANSWERED, rcode=code) for code in (0, 5))
+WRONG_SOURCE = PortAnswer(DNS, Result.OTHER_ADDRESS, sender=OTHER)
+
+
+@pytest.mark.parametrize(
+    ("observed", "verdict"),
+    [
+        (Observed(before=YES, after=YES), Verdict.GOOD),
+        (Observed(before=YES, after=REFUSED), Verdict.DEAD),
+        (Observed(before=YES, after=SILENT), Verdict.HIDDEN),
+        (Observed(before=RESOLVES, after=WRONG_SOURCE), Verdict.DEAD),
+        (Observed(after=PortAnswer(NTP, Result.NOT_ASKED)), Verdict.OPEN),
+        (Observed(after=PortAnswer(WEB, Result.NOT_ASKED)), Verdict.UNKNOWN),
+        (Observed(after=PortAnswer(NTP, Result.REFUSED), may_be_client=True), Verdict.IGNORED),
+        # A connected backup has tested the port before the handover.
+        (Observed(before=YES, from_backup=YES, after=SILENT), Verdict.DEAD),
+        (Observed(before=YES, from_backup=YES, after=REFUSED), Verdict.DEAD),
+        (Observed(before=YES, from_backup=SILENT, after=SILENT), Verdict.IGNORED),
+        (Observed(before=YES, from_backup=REFUSED, after=REFUSED), Verdict.IGNORED),
+        (Observed(before=YES, from_backup=SILENT, after=REFUSED), Verdict.DEAD),
+        (Observed(before=YES, from_backup=SILENT, after=SILENT, is_named=True), Verdict.HIDDEN),
+        (Observed(before=YES, from_backup=SILENT, after=SILENT, on_new_master=REFUSED), Verdict.DEAD),
+        (Observed(before=YES, from_backup=SILENT, after=SILENT, on_new_master=YES), Verdict.IGNORED),
+        (Observed(before=YES, from_backup=NO_SERVER, after=NO_SERVER), Verdict.DEAD),
+        # The port answers, but the program behaves differently.
+        (Observed(before=NORMAL, after=NORMAL), Verdict.GOOD),
+        (Observed(before=NORMAL, after=HANGS), Verdict.DEAD),
+        (Observed(before=NORMAL, after=CLOSES), Verdict.HIDDEN),
+        (Observed(before=NORMAL, from_backup=NORMAL, after=CLOSES), Verdict.DEAD),
+        (Observed(before=NORMAL, from_backup=CLOSES, after=CLOSES), Verdict.GOOD),
+        (Observed(before=HANGS, after=HANGS), Verdict.GOOD),
+        (Observed(before=RESOLVES, after=DENIES), Verdict.DEAD),
+        (Observed(before=RESOLVES, from_backup=DENIES, after=DENIES), Verdict.GOOD),
+    ],
+)
+def test_a_port(observed: Observed, verdict: Verdict) -> None:
+    assert observed.judge()[0] is verdict
+
+
+@pytest.mark.parametrize(
+    ("observed", "verdict"),
+    [
+        (Observed(before=REFUSED, after=REFUSED, is_named=True), Verdict.IGNORED),
+        (Observed(before=REFUSED, after=REFUSED, is_named=True, is_pinned=True), Verdict.DEAD),
+        (Observed(before=YES, after=SILENT, is_on_all_addresses=True), Verdict.IGNORED),
+        (Observed(before=YES, after=REFUSED, is_on_all_addresses=True), Verdict.IGNORED),
+        (Observed(before=YES, from_backup=YES, after=SILENT, is_on_all_addresses=True), Verdict.DEAD),
+        (Observed(before=RESOLVES, after=WRONG_SOURCE, is_on_all_addresses=True), Verdict.DEAD),
+        (Observed(before=YES, after=SILENT), Verdict.HIDDEN),
+    ],
+)
+def test_a_port_that_answers_in_another_network(observed: Observed, verdict: Verdict) -> None:
+    assert observed.judge(answers_elsewhere=True, answers_on_other_device=True)[0] is verdict
+
+
+def row(port: str, verdict: Verdict) -> PortRow:
+    return PortRow(address=str(VIP), port=port, before="", after="", verdict=verdict)
+
+
+ARP, GOOD, UNTESTED = row("", Verdict.GOOD), row("80/tcp", Verdict.GOOD), row("123/udp", Verdict.OPEN)
+SUCCEEDS = CheckOutcome("")
+
+
+@pytest.mark.parametrize(
+    ("rows", "check", "ending", "words"),
+    [
+        ([ARP], None, Ending.PASSED, "no port was tested"),
+        ([ARP, GOOD], None, Ending.PASSED, "answered on 192.0.2.100 80/tcp"),
+        ([ARP, GOOD, UNTESTED], None, Ending.PASSED, "1 more port was not tested"),
+        ([row("", Verdict.DEAD)], None, Ending.FAILED, "does not serve 192.0.2.100"),
+        ([ARP, GOOD, row("443/tcp", Verdict.DEAD)], None, Ending.FAILED, "443/tcp"),
+        ([ARP, GOOD, row("443/tcp", Verdict.HIDDEN)], None, Ending.FAILED, "443/tcp"),
+        ([ARP, UNTESTED], None, Ending.INCONCLUSIVE, "none of the ports"),
+        ([ARP, row("80/tcp", Verdict.UNKNOWN)], None, Ending.INCONCLUSIVE, "none of the ports"),
+        ([ARP, row("80/tcp", Verdict.IGNORED)], None, Ending.INCONCLUSIVE, "none of the ports"),
+        ([ARP, GOOD], SUCCEEDS, Ending.PASSED, "the check succeeded"),
+        ([ARP, UNTESTED], SUCCEEDS, Ending.PASSED, "the check succeeded"),
+        ([ARP, row("443/tcp", Verdict.DEAD)], SUCCEEDS, Ending.FAILED, "443/tcp"),
+        ([ARP, GOOD], CheckOutcome("exit status 22"), Ending.FAILED, "the check failed (exit status 22)"),
+        ([ARP, GOOD], CheckOutcome("", "it stayed here"), Ending.INCONCLUSIVE, "does not count: it stayed here"),
+    ],
+)
+def test_the_whole_test(rows: list[PortRow], check: CheckOutcome | None, ending: Ending, words: str) -> None:
+    report = conclude(Report(ending=Ending.INTERRUPTED, reason="", master=str(OTHER), rows=tuple(rows)), check)
+    assert (report.ending, words in report.reason) == (ending, True), report.reason
+    assert report.only_connected == (ending is Ending.PASSED and check is None and GOOD in rows)
+
+
+def test_a_firewall_mark_needs_a_port_or_a_check() -> None:
+    report = Report(ending=Ending.INTERRUPTED, reason="", rows=(ARP,))
+    assert conclude(report, None, has_unknown_ports=True).ending is Ending.INCONCLUSIVE
+    assert conclude(report, SUCCEEDS, has_unknown_ports=True).ending is Ending.PASSED
+
+
+def state(*failures: str, weight: int = 0, **changes: Any) -> InstanceSnapshot:
+    (empty,) = from_json(tuple[InstanceSnapshot, ...], [{"name": "web", "state": "BACKUP"}], lenient=True)
+    trackers = tuple(InstanceTracker(kind="track_file", name="health", failure=failure) for failure in failures)
+    return replace(empty, trackers=trackers, priority_sum=(("priority", 150), ("track_file", weight)), **changes)
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "problem"),
+    [
+        (state(), state(), ""),
+        (state(), state(name="renamed"), ""),
+        (state(), state("is 1"), "track_file health is 1 here"),
+        (state("is 1"), state("is 1"), ""),
+        (state("is 1"), state("is 2"), "track_file health is 2 here"),
+        (state("is 1", weight=-60), state(), ""),
+        (state(), state(state="FAULT", faults=("interface down: eth0",)), "this director has a fault (eth0 is down)"),
+        (state(), state(gives_way="the DHCP client failed"), "the DHCP client failed here"),
+        (state(weight=50), state(weight=20), "a tracker has lowered the priority of this director"),
+        (state(weight=50), state(gives_way="pyvrrp failover"), ""),
+        (state(weight=50), state(effective_priority=255), ""),
+    ],
+)
+def test_the_way_back(before: InstanceSnapshot, now: InstanceSnapshot, problem: str) -> None:
+    assert new_problem([before], [now]) == problem
