@@ -13,7 +13,6 @@ from pyvrrp.kernel.netlink import (
     NLM_F_EXCL,
     Message,
     attribute,
-    attributes,
 )
 from pyvrrp.model.routing import Encap, EncapType, Metrics, Nexthop, Route, RouteType, Rule
 from pyvrrp.net import AF_INET, AF_INET6, Address, Interface, family
@@ -282,36 +281,3 @@ def encode_add_rule(rule: Rule) -> Message:
 
 def encode_remove_rule(rule: Rule) -> Message:
     return RTM_DELRULE, 0, _rule(rule)
-
-
-_DISTINCTIVE: Final = (RTA_DST, RTA_SRC, RTA_OIF, RTA_GATEWAY, RTA_PRIORITY, RTA_PREFSRC)
-"""Attributes that distinguish routes, if both routes have them."""
-
-
-def is_route(wanted: bytes, present: bytes) -> bool:
-    """Whether a dumped route is the one of an encoded message. The kernel adds missing fields."""
-    ours, theirs = RTMSG.unpack_from(wanted), RTMSG.unpack_from(present)
-    if ours[:4] != theirs[:4] or ours[7] != theirs[7]:
-        return False
-    found, there = attributes(wanted, RTMSG.size), attributes(present, RTMSG.size)
-    if _table(ours[4], found) != _table(theirs[4], there):
-        return False
-    if RTA_DST not in found and RTA_DST in there:
-        return False
-    return all(there.get(kind) == found[kind] for kind in _DISTINCTIVE if kind in found)
-
-
-def is_rule(wanted: bytes, present: bytes) -> bool:
-    """Whether a rule of the kernel is the one of an encoded message."""
-    ours, theirs = RTMSG.unpack_from(wanted), RTMSG.unpack_from(present)
-    if ours[:4] != theirs[:4] or ours[7] != theirs[7] or (ours[8] ^ theirs[8]) & _RULE_INVERT:
-        return False
-    found, there = attributes(wanted, RTMSG.size), attributes(present, RTMSG.size)
-    if _table(ours[4], found) != _table(theirs[4], there):
-        return False
-    return all(there.get(kind) == value for kind, value in found.items() if kind != _FRA_TABLE)
-
-
-def _table(header: int, found: dict[int, bytes]) -> int:
-    """The number of the table. RTA_TABLE and FRA_TABLE have the same number."""
-    return int(_U32.unpack(found[RTA_TABLE])[0]) if RTA_TABLE in found else header

@@ -5,8 +5,9 @@ All numbers are those of the kernel (rtnetlink, fib_rules). Names of tables, sco
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, fields
 from enum import IntEnum
+from operator import attrgetter
 from typing import Final
 
 from pyvrrp.net import Address, Interface
@@ -15,6 +16,8 @@ MAIN: Final = 254
 """Number of the main routing table (RT_TABLE_MAIN)."""
 KEEPALIVED: Final = 18
 """Number of the protocol that marks routes and rules of the daemon (RTPROT_KEEPALIVED)."""
+IPV6_METRIC: Final = 1024
+"""The metric that the kernel gives an IPv6 route without one."""
 
 
 class RouteType(IntEnum):
@@ -161,8 +164,21 @@ class Route:
         return self.destination.version
 
     @property
+    def lookup_key(self) -> object:
+        """Equal for routes that a request to remove one of them may match: options that it lacks match any value."""
+        return self.destination.network, self.table, self.vrf
+
+    @property
+    def identity(self) -> tuple[object, ...]:
+        """What the kernel distinguishes routes by: all options for IPv4, but only the next hops for IPv6."""
+        if self.version == 4:
+            return *_IPV4_ROUTE_FIELDS(self), self.metric or 0
+        hops = tuple((hop.via, hop.dev, hop.encap) for hop in self.nexthops) or ((self.via, self.dev, self.encap),)
+        return self.destination.network, self.source, self.table, self.vrf, self.metric or IPV6_METRIC, hops
+
+    @property
     def text(self) -> str:
-        """A unique description in the syntax of ``ip route``."""
+        """The main options in the syntax of ``ip route``."""
         type_ = RouteType(self.type).name.lower() if self.type in RouteType._value2member_map_ else str(self.type)
         words = ["route", *([type_] if self.type != RouteType.UNICAST else [])]
         words.append(str(self.destination) if self.destination.network.prefixlen else "default")
@@ -223,8 +239,18 @@ class Rule:
         return tuple(dict.fromkeys(dev for dev in (self.iif, self.oif) if dev is not None))
 
     @property
+    def lookup_key(self) -> object:
+        """Equal for rules that a request to remove one of them may match: options that it lacks match any value."""
+        return self.priority
+
+    @property
+    def identity(self) -> tuple[object, ...]:
+        """What the kernel distinguishes rules by."""
+        return tuple(_RULE_FIELDS(self))
+
+    @property
     def text(self) -> str:
-        """A unique description in the syntax of ``ip rule``."""
+        """The main options in the syntax of ``ip rule``."""
         source = self.source if self.source is not None and self.source.network.prefixlen else "all"
         mask = "" if self.fwmask is None else f"/{self.fwmask}"
         mark = None if self.fwmark is None else f"{self.fwmark}{mask}"
@@ -236,6 +262,12 @@ class Rule:
         elif self.table is None and self.goto is None:
             words.append(self.action.name.lower())
         return " ".join((*words, f"preference {self.priority}"))
+
+
+_NOT_STORED: Final = frozenset({"add", "append", "track", "track_group"})
+"""Fields that the kernel does not store."""
+_IPV4_ROUTE_FIELDS: Final = attrgetter(*(f.name for f in fields(Route) if f.name not in {*_NOT_STORED, "metric"}))
+_RULE_FIELDS: Final = attrgetter(*(f.name for f in fields(Rule) if f.name not in _NOT_STORED))
 
 
 def _hop(hop: Nexthop) -> list[str]:

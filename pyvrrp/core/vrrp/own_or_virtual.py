@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.core.vrrp.messages import Action, AddressesListed
 from pyvrrp.core.vrrp.own_addresses import DeviceAddress, addition, as_virtual, marked_as_own, with_own_addresses
-from pyvrrp.core.vrrp.resources import actions_to_add, actions_to_remove, addresses_of, routing_of
+from pyvrrp.core.vrrp.resources import Static, actions_to_add, actions_to_remove, addresses_of, routing_of
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -157,11 +157,19 @@ def present_addresses(machines: Iterable[Machine]) -> Collection[DeviceAddress]:
     return {(vip.dev, vip.address) for machine in machines for vip in addresses_of(machine.present_resources)}
 
 
+def static_addresses(static: Static, config: Config) -> Collection[DeviceAddress]:
+    """The static addresses that this worker has added. Those that count as the machine's own were there before."""
+    added = {(address.dev, address.address) for address in addresses_of(static.present)}
+    if not added:
+        return added
+    return added - {(vip.dev, vip.address) for instance in config.vrrp_instances for vip in marked_as_own(instance)}
+
+
 def restore_primaries(machines: Iterable[Machine], displacing: Collection[VirtualAddress]) -> list[Action]:
     """Remove these VIPs and add them again, so that the machine's own address is the primary one of their subnet."""
     actions: list[Action] = []
     for machine in machines:
-        present = [resource for resource in machine.instance.resources.wanted if resource in machine.present_resources]
+        present = machine.instance.resources.present_in_order
         name, moved = machine.config.name, [resource for resource in present if resource in displacing]
         if moved:  # the kernel drops the routes that have them as source
             actions += actions_to_remove(name, moved) + actions_to_add(name, (*moved, *routing_of(present)))

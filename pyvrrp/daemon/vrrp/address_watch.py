@@ -11,13 +11,14 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.messages import AddressAdded, AddressesListed, Event, InterfaceFacts, PrimaryDisplaced
 from pyvrrp.core.vrrp.own_addresses import DeviceAddress
-from pyvrrp.core.vrrp.own_or_virtual import present_addresses
+from pyvrrp.core.vrrp.own_or_virtual import present_addresses, static_addresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.daemon.stray_addresses import CHECK_AFTER_SECONDS, describe_removal, misplaced_addresses
 from pyvrrp.daemon.vrrp.link_reader import RETRY_SECONDS, LinkReader
-from pyvrrp.daemon.vrrp.primary_addresses import PrimaryAddresses, promoting
+from pyvrrp.daemon.vrrp.primary_addresses import PrimaryAddresses
 from pyvrrp.daemon.vrrp.reports import WriteLog
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.addresses import promoting
 from pyvrrp.kernel.api import Addresses
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -59,7 +60,7 @@ class AddressWatch:
         foreign = {(dev, address) for dev in names for address in self._devices[dev].addresses}
         foreign.difference_update(present_addresses(self._router.machines))
         found = [vip for vip in vips if (vip.dev, vip.address) in foreign]
-        earlier = frozenset(added() if found else ())
+        earlier = frozenset((*added(), *self._static_addresses()) if found else ())
         found = [vip for vip in found if (vip.dev, vip.address) not in earlier]
         exact = {(vip.dev, vip.address) for vip in self._addresses.present(found)}
         devices = {vip.dev: self._devices[vip.dev].addresses for vip in found}
@@ -69,6 +70,9 @@ class AddressWatch:
             frozenset((dev, address) for dev, address in earlier if dev in devices),
             frozenset(vip for vip in found if (vip.dev, vip.address) not in exact),
         )
+
+    def _static_addresses(self) -> Collection[DeviceAddress]:
+        return static_addresses(self._router.static, self._router.config)
 
     def log_removals(self, instances: Iterable[VrrpInstance], listed: AddressesListed) -> None:
         """Log the VIPs that are removed because these instances start now."""
@@ -95,16 +99,24 @@ class AddressWatch:
         if self._links.has_more:
             self.check_later()
         elif not self.is_frozen:
-            misplaced = list(misplaced_addresses(self._router.machines, self._devices))
+            misplaced = self._misplaced()
             if any(is_there for _, _, is_there in misplaced):  # the machine may have got its own address just now
                 self._handle_event(self.list_addresses(self._router.config))
-                misplaced = list(misplaced_addresses(self._router.machines, self._devices))
+                misplaced = self._misplaced()
             for dev, address, is_there in misplaced:
                 if is_there:
                     self._handle_event(AddressAdded(monotonic(), dev, address))
                 else:
                     self._removed(dev, address)
             self.check_primaries()
+
+    def _misplaced(self) -> list[tuple[str, Address, bool]]:
+        """Like `misplaced_addresses`. A VIP that is a static address too may be there in any state."""
+        static = self._static_addresses()
+        found = misplaced_addresses(self._router.machines, self._devices)
+        return [
+            (dev, address, is_there) for dev, address, is_there in found if not (is_there and (dev, address) in static)
+        ]
 
     def check_primaries(self) -> None:
         """Report VIPs that have made the machine's own address a secondary one since the last call."""

@@ -82,6 +82,10 @@ class Lifetimes:
         groups = groupby(addresses, self._lifetime)  # in order: the first address of a subnet is the primary one
         return [refusal for lifetime, group in groups for refusal in self._addresses.add(list(group), lifetime)]
 
+    def update(self, addresses: Iterable[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
+        """Like `Addresses.update`."""
+        return self._addresses.update({address: self._lifetime(address) for address in addresses})
+
     def start(self, *, handed_over: bool = False) -> None:
         """Give existing addresses the configured lifetime, and start the renewals. Call it after each `configure`.
 

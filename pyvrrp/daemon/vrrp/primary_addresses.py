@@ -6,8 +6,7 @@ becomes secondary. Then connections come from the VIP, and its removal can remov
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias
 
 from pyvrrp.core.vrrp.messages import InterfaceFacts
@@ -44,17 +43,3 @@ class PrimaryAddresses:
         self._own -= displaced
         self._own.update(subnet for subnet, is_own in present.items() if is_own[0])
         return {vip for subnet in displaced for vip in wanted[subnet]}
-
-
-@contextmanager
-def promoting(devices: Iterable[str]) -> Iterator[None]:
-    """Let these devices keep their secondary addresses when a primary one is removed. Raises KernelError."""
-    from pyvrrp.kernel.sysctl import LinuxSysctls
-
-    sysctls, path = LinuxSysctls(), "net/ipv4/conf/{}/promote_secondaries".format
-    with ExitStack() as stack:
-        for dev in devices:
-            if sysctls.read(path("all")) == sysctls.read(path(dev)) == "0":
-                sysctls.write(path(dev), "1")
-                stack.callback(sysctls.write, path(dev), "0")
-        yield

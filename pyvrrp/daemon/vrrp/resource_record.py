@@ -6,14 +6,13 @@ does not have: after a crash, during `pyvrrp restart`, and at any later start.
 
 from __future__ import annotations
 
-import asyncio
-from collections import deque
 from collections.abc import Callable, Iterable
 from ipaddress import ip_interface
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
-from pyvrrp.core.vrrp.messages import AddAddresses, AddRouting, Change, RemoveAddresses
+from pyvrrp.core.vrrp.messages import AddAddresses, AddRouting, Change
+from pyvrrp.core.vrrp.resources import resources_of
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Message, Netlink
 from pyvrrp.kernel.saved_settings import SavedSettings
@@ -27,8 +26,6 @@ SUFFIX: Final = ".added"
 """The end of the names of these files."""
 _FROM: Final = " from "
 """Between an address and its device, in a description."""
-_AT_ONCE: Final = 16
-"""Changes that are saved before other events are handled. Each takes about 15 µs."""
 
 
 class ResourceRecord:
@@ -43,37 +40,20 @@ class ResourceRecord:
         self.excluded: set[Resource] = set()
         """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
-        self._waiting: deque[Change] = deque()
-        """Changes that are not saved yet."""
 
     def note(self, changes: Iterable[Change]) -> None:
-        """Schedule an update of the file with what was added and removed.
-
-        If a thousand instances become MASTER at the same time, the last one does not wait for this.
-        """
-        is_writing = bool(self._waiting)
-        self._waiting.extend(changes)
-        if not is_writing:
-            asyncio.get_running_loop().call_soon(self._write_some)
-
-    def _write_some(self) -> None:
-        self._write(_AT_ONCE)
-        if self._waiting:
-            asyncio.get_running_loop().call_soon(self._write_some)
-
-    def _write(self, number: int) -> None:
-        """Save the first changes."""
+        """Update the file. The caller notes additions before it performs them, and removals afterwards."""
         entries: dict[str, str | None] = {}
-        for _ in range(min(number, len(self._waiting))):
-            change = self._waiting.popleft()
-            resources = change.addresses if isinstance(change, AddAddresses | RemoveAddresses) else change.entries
-            for resource in resources:
-                if isinstance(change, AddAddresses | AddRouting):
+        for change in changes:
+            if isinstance(change, AddAddresses | AddRouting):
+                for resource in resources_of(change):
                     if resource not in self.excluded and (entry := self._encode(resource)) is not None:
                         self._entries[resource] = entry
                         entries[entry] = _describe(resource)
-                elif (former := self._entries.pop(resource, None) or self._encode(resource)) is not None:
-                    entries[former] = None
+            elif self._saved.entries or entries:
+                for resource in resources_of(change):
+                    if (former := self._entries.pop(resource, None) or self._encode(resource)) is not None:
+                        entries[former] = None
         self._update(entries)
 
     def remove_leftovers(self, wanted: Iterable[Resource], *, is_first: bool = True) -> bool:
@@ -82,7 +62,6 @@ class ResourceRecord:
         Returns whether there is a worker that still runs: this one may replace it. Then another call must follow, with
         `is_first` False: this worker has added or removed meanwhile what is wanted.
         """
-        self._write(len(self._waiting))
         try:
             found = self._saved.adopt()
         except KernelError as error:

@@ -15,8 +15,6 @@ from pyvrrp.kernel.route_messages import (
     encode_add_rule,
     encode_remove_route,
     encode_remove_rule,
-    is_route,
-    is_rule,
 )
 from pyvrrp.model.routing import Metrics, Nexthop, Route, Rule, RuleAction
 
@@ -77,11 +75,5 @@ def test_a_rule() -> None:
 
 
 def test_a_removal_has_the_same_attributes() -> None:
-    route = encode_add_route(ROUTE, lambda _: 3, 254)[2]
-    assert is_route(route, route)
-    assert not is_route(encode_add_route(ROUTE, lambda _: 4, 254)[2], route)
-    assert not is_route(encode_add_route(ROUTE, lambda _: 3, 253)[2], route)
-    rule = encode_add_rule(RULE)[2]
-    assert is_rule(rule, rule)
-    assert encode_remove_rule(RULE)[2] == rule
+    assert encode_remove_rule(RULE)[2] == encode_add_rule(RULE)[2]
     assert read(rtmsg, encode_remove_route(ROUTE, lambda _: 3, 254))["scope"] == 255

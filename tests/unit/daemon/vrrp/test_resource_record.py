@@ -12,10 +12,9 @@ from pyvrrp.daemon.vrrp import resource_record
 from pyvrrp.daemon.vrrp.resource_record import SUFFIX, ResourceRecord, read_description
 from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
 from tests.conformance.play import vip
-from tests.waiting import eventually
 
 
-async def test_an_address_that_may_be_the_machines_own_is_not_recorded(
+def test_an_address_that_may_be_the_machines_own_is_not_recorded(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(resource_record, "SavedSettings", partial(SavedSettings, str(tmp_path)))
@@ -24,7 +23,6 @@ async def test_an_address_that_may_be_the_machines_own_is_not_recorded(
     record = ResourceRecord(lambda address: (0, 0, address.address.packed), print)
     record.excluded.add(own)
     record.note([AddAddresses("V", addresses)])
-    await eventually(recorded)
     assert [read_description(text) for text in recorded().values()] == [("eth0", virtual.address)]
     record.note([RemoveAddresses("V", addresses)])
-    await eventually(lambda: not recorded())
+    assert not recorded()

@@ -1,0 +1,253 @@
+"""Gives the kernel the wanted addresses, routes and rules after a reload, and leaves everything else as it is.
+
+A reload has two steps. `Reconciler.apply` handles the edited resources at once. Then `Audit` compares all resources
+with the kernel, a few at a time, so that no advertisement waits for it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from ipaddress import IPv4Address, IPv4Interface
+from itertools import islice
+from typing import TYPE_CHECKING, Final, TypeAlias
+
+from pyvrrp.core.notes import Level
+from pyvrrp.core.vrrp.messages import AddAddresses, Change, RemoveAddresses
+from pyvrrp.core.vrrp.resources import addresses_of, identity, routing_of
+from pyvrrp.daemon.vrrp.link_reader import RETRY_SECONDS
+from pyvrrp.errors import KernelError, KernelFault
+from pyvrrp.kernel.api import Addresses
+from pyvrrp.model.addresses import VirtualAddress
+
+if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.resources import Resource
+    from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
+    from pyvrrp.kernel.routing import LinuxRouting
+    from pyvrrp.model.routing import Route, Rule
+
+    Refused: TypeAlias = list[tuple[Resource, KernelError]]
+
+_AT_ONCE: Final = 100
+"""Resources that `Audit` compares before other events are handled. Each takes up to 50 µs."""
+
+
+class Reconciler:
+    """Adds new resources before it removes old ones, because the kernel drops routes with the addresses they need."""
+
+    def __init__(
+        self,
+        addresses: Addresses,
+        lifetimes: Lifetimes,
+        routing: Callable[[], LinuxRouting],
+        record: Callable[[Iterable[Change]], None],
+    ) -> None:
+        """`record` saves what is added, in case this process is killed."""
+        self._addresses = addresses
+        self._lifetimes = lifetimes
+        self._routing = routing
+        self._record = record
+
+    def apply(self, added: Sequence[Resource], removed: Sequence[Resource], wanted: Sequence[Resource]) -> Refused:
+        """Compare these resources with the kernel, and correct it. `wanted` has all that must be there afterwards."""
+        new, old = addresses_of(added), addresses_of(removed)
+        in_the_way, waiting = self._add_addresses(new, old, wanted)
+        kept = set(map(identity, new))
+        leaving = [*(address for address in old if identity(address) not in kept), *in_the_way]
+
+        all_routing = routing_of(wanted)
+        rerouted = _rerouted(all_routing, new, old)
+        sources = {address.address for address in leaving}
+        dependent = [entry for entry in all_routing if getattr(entry, "src", None) in sources]
+        old_routing = routing_of(removed)
+        entries = _with_rivals((*routing_of(added), *old_routing, *rerouted, *dependent), all_routing)
+        counts = Counter(entry.lookup_key for entry in (*entries, *old_routing))
+        unwanted = [entry for entry in old_routing if counts[entry.lookup_key] > 1]
+        refused = self._routing().reconcile(entries, unwanted) if entries or unwanted else []
+        # Without a rival, a route can be removed without reading its table. So a handover does not wait for that.
+        single = [entry for entry in old_routing if counts[entry.lookup_key] == 1]
+        failures: Refused = [*self._routing().remove(single)] if single else []
+
+        failures += self._exchange_addresses(leaving, waiting, new)
+        if (entries or unwanted) and (leaving or unwanted or refused):  # the kernel may have dropped or refused some
+            refused = self._routing().reconcile(entries, unwanted, rerouted)
+        return [*failures, *refused]
+
+    def remove_routing(
+        self, entries: Sequence[Route | Rule], wanted: Sequence[Resource]
+    ) -> list[tuple[Route | Rule, KernelError]]:
+        """Remove routes and rules that are `ambiguous`, and keep the wanted ones that are like them."""
+        return self._routing().reconcile(_with_rivals(entries, routing_of(wanted)), entries)
+
+    def _add_addresses(
+        self, new: Sequence[VirtualAddress], old: Sequence[VirtualAddress], wanted: Sequence[Resource]
+    ) -> tuple[list[VirtualAddress], list[VirtualAddress]]:
+        """Add and update what is possible while the old addresses exist.
+
+        Returns the kernel's addresses that cannot be updated, and the new addresses that are still missing.
+        """
+        old_identities = set(map(identity, old))
+        edited = {address for address in new if identity(address) in old_identities}
+        versions = set(addresses_of(wanted)) if new else set()
+        missing, outdated, in_the_way, waiting = [], [], [], []
+        for address, found in self._addresses.compare(new, edited):
+            if found is None:
+                missing.append(address)
+            elif found != address and found in versions:
+                continue  # another instance shares it, with other options
+            elif not _can_update(found, address):
+                in_the_way.append(found)
+                waiting.append(address)
+            elif address.interface.version == 6 and (found != address or address in edited):
+                outdated.append(address)
+        refused = self._lifetimes.add(missing) if missing else []
+        refused += self._lifetimes.update(outdated) if outdated else []
+        return in_the_way, waiting + [address for address, _ in refused]
+
+    def _exchange_addresses(
+        self, leaving: Sequence[VirtualAddress], waiting: Sequence[VirtualAddress], new: Sequence[VirtualAddress]
+    ) -> Refused:
+        """Remove the old addresses, and add those that had to wait for this."""
+        if not leaving:
+            return [*self._lifetimes.add(waiting)] if waiting else []
+        devices = {address.dev for address in leaving}
+        placeholders = tuple(_placeholder(vip) for vip in waiting if vip.interface.version == 4 and vip.dev in devices)
+        if placeholders:
+            self._record([AddAddresses("", placeholders)])
+            self._addresses.add(placeholders)
+        refused: Refused = [
+            (address, error)
+            for address, error in self._addresses.remove_only(leaving)
+            if error.fault is not KernelFault.ABSENT
+        ]
+        # All are added again: if promote_secondaries cannot be set, the kernel has removed some with the old ones.
+        refused += self._lifetimes.add(new) if new else []
+        if placeholders:
+            self._addresses.remove(placeholders)
+            self._record([RemoveAddresses("", placeholders)])
+        return refused
+
+
+def _can_update(found: VirtualAddress, wanted: VirtualAddress) -> bool:
+    """Whether the kernel can change an address in place. It can only change some flags of an IPv6 address."""
+    if found is wanted:
+        return True
+    if wanted.interface.version == 4:
+        return found == wanted
+    return (found.interface, found.peer, found.autojoin) == (wanted.interface, wanted.peer, wanted.autojoin)
+
+
+def _placeholder(address: VirtualAddress) -> VirtualAddress:
+    """Keeps an IPv4 address on its device while the original is added anew, so that the kernel drops no route.
+
+    With its peer, it is different from each configured address.
+    """
+    single = IPv4Interface(int(address.interface))
+    return VirtualAddress(interface=single, dev=address.dev, peer=IPv4Address(0), noprefixroute=True)
+
+
+def ambiguous(entries: Iterable[Route | Rule]) -> frozenset[Route | Rule]:
+    """The entries that differ from another one only in options. A plain request to remove one may remove the other."""
+    similar: dict[object, list[Route | Rule]] = {}
+    for entry in entries:
+        key = entry.lookup_key, entry.source, entry.destination, getattr(entry, "via", None)
+        similar.setdefault(key, []).append(entry)
+    groups = (group for group in similar.values() if len(group) > 1 and len(set(map(identity, group))) > 1)
+    return frozenset(entry for group in groups for entry in group)
+
+
+def _with_rivals(entries: Collection[Route | Rule], among: Iterable[Route | Rule]) -> list[Route | Rule]:
+    """Those of `among` that are one of the entries, or that the kernel may confuse with one."""
+    keys = {entry.lookup_key for entry in entries}
+    return list(dict.fromkeys(entry for entry in among if entry.lookup_key in keys)) if keys else []
+
+
+def _rerouted(
+    entries: Iterable[Route | Rule], new: Iterable[VirtualAddress], old: Iterable[VirtualAddress]
+) -> set[Route | Rule]:
+    """The routes without `dev` whose gateway is in a subnet that moves to another device."""
+    former = {key: vip.dev for vip in old for key in (vip.address, vip.interface.network)}
+    moved = {
+        vip.interface.network
+        for vip in new
+        if vip.interface.network.num_addresses > 1
+        and any(former.get(key, vip.dev) != vip.dev for key in (vip.address, vip.interface.network))
+    }
+    if not moved:
+        return set()
+    from pyvrrp.model.routing import Route  # most configurations have no routes
+
+    return {
+        route
+        for route in entries
+        if isinstance(route, Route)
+        for hop in route.nexthops or (route,)
+        if hop.dev is None and hop.via is not None and any(hop.via in network for network in moved)
+    }
+
+
+class Audit:
+    """Compares all wanted resources with the kernel, between deadlines."""
+
+    def __init__(
+        self,
+        addresses: Addresses,
+        routing: Callable[[], LinuxRouting],
+        is_deadline_due: Callable[[], bool],
+        repair: Callable[[Collection[Resource]], None],
+        log: Callable[[Level, str], None],
+    ) -> None:
+        """`repair` is called with those that differ. They may not be wanted any more by then."""
+        self._addresses = addresses
+        self._routing = routing
+        self._is_deadline_due = is_deadline_due
+        self._repair = repair
+        self._log = log
+        self._timer: asyncio.TimerHandle | None = None
+
+    def start(self, wanted: Sequence[Resource]) -> None:
+        """Begin again. A small configuration is compared at once."""
+        self.stop()
+        if len(wanted) < _AT_ONCE:
+            self._compare_some(self._results(wanted), {})
+        else:
+            self._continue_later(self._results(wanted), {})
+
+    def stop(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _results(self, wanted: Sequence[Resource]) -> Iterator[tuple[Resource, bool]]:
+        """Yield each resource, and whether the kernel has it. If instances share one, any of their versions counts."""
+        yield from ((address, found == address) for address, found in self._addresses.compare(addresses_of(wanted)))
+        if entries := routing_of(wanted):
+            yield from self._routing().compare(entries)
+
+    def _continue_later(
+        self, results: Iterator[tuple[Resource, bool]], differing: dict[object, Resource | None]
+    ) -> None:
+        def step() -> None:
+            if self._is_deadline_due():
+                self._continue_later(results, differing)
+            else:
+                self._compare_some(results, differing)
+
+        self._timer = asyncio.get_running_loop().call_later(RETRY_SECONDS, step)
+
+    def _compare_some(self, results: Iterator[tuple[Resource, bool]], differing: dict[object, Resource | None]) -> None:
+        """`differing`: by identity; None if the kernel has one of the versions."""
+        try:
+            some = list(islice(results, _AT_ONCE))
+        except KernelError as error:
+            self._log(Level.WARNING, f"the addresses were not compared with the configuration: {error}")
+            return
+        for resource, is_there in some:
+            if is_there:
+                differing[identity(resource)] = None
+            else:
+                differing.setdefault(identity(resource), resource)
+        if len(some) == _AT_ONCE:
+            self._continue_later(results, differing)
+        elif found := {resource for resource in differing.values() if resource is not None}:
+            self._repair(found)

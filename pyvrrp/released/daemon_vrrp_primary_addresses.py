@@ -1,0 +1,3 @@
+from pyvrrp.kernel.addresses import promoting
+
+__all__ = ["promoting"]

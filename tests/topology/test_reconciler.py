@@ -1,0 +1,350 @@
+"""After a reload, a real kernel has what a fresh start gives it, and what was not edited was never gone.
+
+The router and the performer run in this process, in the namespace of a host.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import re
+import sys
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import partial
+from ipaddress import ip_address
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+
+from pyvrrp.config import load
+from pyvrrp.config.expand import expand
+from pyvrrp.core.notes import Log
+from pyvrrp.core.vrrp.messages import (
+    Event,
+    InterfaceChanged,
+    Reconfigured,
+    RemoveRouting,
+    Started,
+    StopRequested,
+    TimePassed,
+)
+from pyvrrp.core.vrrp.resources import STATIC
+from pyvrrp.core.vrrp.router import Router
+from pyvrrp.daemon.vrrp import resource_record
+from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
+from pyvrrp.daemon.vrrp.performer import Performer
+from pyvrrp.kernel.addresses import LinuxAddresses
+from pyvrrp.kernel.config_files import Files
+from pyvrrp.kernel.links import LinuxLinks
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, attributes
+from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE
+from pyvrrp.kernel.rtnetlink import RTM_DELADDR
+from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
+from pyvrrp.model.config import Config
+from pyvrrp.units import SECOND
+from tests.fakes.worker import FakeWorker
+from tests.topology.net import Host, Net, inside
+from tests.waiting import eventually, until
+
+pytestmark = pytest.mark.root
+
+
+def master(*vips: str, routes: tuple[str, ...] = (), rules: tuple[str, ...] = (), vrid: int = 1, more: str = "") -> str:
+    blocks = {
+        "virtual_ipaddress": [f"192.0.2.{100 + vrid}/32"],
+        "virtual_ipaddress_excluded": vips,
+        "virtual_routes": routes,
+        "virtual_rules": rules,
+    }
+    inner = "".join(block(name, *lines) for name, lines in blocks.items())
+    return f"vrrp_instance V{vrid} {{\ninterface eth0\nvirtual_router_id {vrid}\n{more}\n{inner}}}\n"
+
+
+def block(name: str, *lines: str) -> str:
+    return "\n".join((f"{name} {{", *lines, "}\n")) if lines else ""
+
+
+class Director:
+    """A vrrp worker without sockets and timers."""
+
+    def __init__(self, host: Host, folder: Path, stack: ExitStack) -> None:
+        self.host, self._folder = host, folder
+        self.logs: list[str] = []
+        self.now = 0
+        self._stack = stack
+        self.links = stack.enter_context(closing(LinuxLinks()))
+
+    def start(self, text: str) -> None:
+        self.router = Router(self._load(text))
+        addresses = self._stack.enter_context(closing(LinuxAddresses()))
+        ignore: Any = lambda *_: None  # noqa: E731
+        packets: Any = SimpleNamespace(send=ignore, announce=ignore)
+        reports: Any = SimpleNamespace(is_deadline_due=lambda: False, gave_up=ignore, put=self._log)
+        worker: Any = FakeWorker()
+        lifetimes = Lifetimes(addresses, ignore, ignore, ignore)
+        self.performer = Performer(
+            worker, addresses, lifetimes, packets, {}, reports, ignore, ignore, self.do, addresses.removal, self._wanted
+        )
+        self.performer.configure(self.router.config)
+        self._stack.callback(self.performer._get_routing().close)
+        for name, facts in self.links.dump().items():
+            self.do(InterfaceChanged(self.now, name, facts))
+        self.do(Started(self.now))
+        self.now += 10 * SECOND
+        self.do(TimePassed(self.now))
+
+    def reload(self, text: str) -> None:
+        config = self._load(text)
+        self.performer.configure(config)
+        self.do(Reconfigured(self.now, config))
+        self.performer.compare_with_kernel()
+
+    def stop(self) -> None:
+        self.do(StopRequested(self.now))
+        assert read_saved(resource_record.SUFFIX, str(self._folder)) == {}
+
+    def do(self, event: Event) -> None:
+        is_reload = isinstance(event, Reconfigured)
+        for refusal in self.performer.perform(self.router.handle(event), print, is_reload=is_reload):
+            self.do(refusal)
+
+    def _load(self, text: str) -> Config:
+        (path := self._folder / "keepalived.conf").write_text(text)
+        return load(expand(str(path), Files(), "host", {})).config
+
+    def _log(self, reports: list[object], _: object) -> None:
+        self.logs += [report.text for report in reports if isinstance(report, Log)]
+
+    def _wanted(self) -> list[Any]:
+        virtual = [(m.config.name, m.instance.resources.present_in_order) for m in self.router.machines]
+        return [(STATIC, self.router.static.present_in_order), *virtual]
+
+    def kernel(self) -> list[str]:
+        """Addresses, routes and rules, without times and without what depends on the order of addresses."""
+        queries = "ip -o addr; ip -d -o route show table all; ip -4 rule; ip -6 rule"
+        lines = self.host.run("sh", "-c", queries).splitlines()
+        lines = [re.sub(r" src \S+", "", line) if "proto kernel" in line else line for line in lines]
+        rounded = (re.sub(r"(\d+)sec", lambda found: f"{round(int(found[1]) / 1000)}ks", line) for line in lines)
+        return sorted(line.replace(" secondary", "") for line in rounded)
+
+
+@pytest.fixture
+def host() -> Iterator[Host]:
+    with closing(Net()) as net:
+        yield net.add_host("director")
+
+
+@pytest.fixture
+def director(host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Director]:
+    """eth0 has addresses of its own. eth1 and eth2 have none, and promote_secondaries is off."""
+    monkeypatch.setattr(resource_record, "SavedSettings", partial(SavedSettings, str(tmp_path)))
+    commands = ["sysctl -qw net.ipv4.conf.all.promote_secondaries=0 net.ipv4.conf.default.promote_secondaries=0"]
+    for dev in ("eth0", "eth1", "eth2"):
+        commands.append(f"ip link add {dev} type veth peer name {dev}p")
+        commands += [f"ip link set {end} addrgenmode none; ip link set {end} up" for end in (dev, f"{dev}p")]
+    commands += ["ip addr add 192.0.2.1/24 dev eth0", "ip addr add 2001:db8::1/64 dev eth0 nodad"]
+    host.run("sh", "-ec", "\n".join(commands))
+    with inside(host.namespace), ExitStack() as stack:
+        made = Director(host, tmp_path, stack)
+        until(lambda: all(facts.up for name, facts in made.links.dump().items() if "eth" in name), "links are up")
+        yield made
+
+
+@contextmanager
+def removals() -> Iterator[list[str]]:
+    """Collects the addresses, the destinations of routes and the priorities of rules that the kernel removes."""
+    found: list[str] = []
+    with closing(Monitor(NETLINK_ROUTE, 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 1 << 18)) as monitor:
+        yield found
+        for kind, body in monitor.read()[0]:
+            fields = attributes(body, 8 if kind == RTM_DELADDR else 12)
+            if kind == RTM_DELADDR:
+                found.append(f"address {ip_address(fields.get(2) or fields[1])}")
+            elif kind == RTM_DELROUTE and body[5] != 2:  # RTPROT_KERNEL
+                found.append(f"route {ip_address(fields[1]) if 1 in fields else 'default'}")
+            elif kind == RTM_DELRULE:
+                found.append(f"rule {int.from_bytes(fields[6], sys.byteorder)}")
+
+
+def try_edits(director: Director, texts: list[str], may_go: set[str]) -> None:
+    """Reload from the first text to each other one, and back. `may_go`: what the kernel may report as removed."""
+    empty, fresh = director.kernel(), {}
+    for text in texts:
+        director.start(text)
+        fresh[text] = director.kernel()
+        director.stop()
+    director.start(texts[0])
+    for text in (text for other in texts[1:] for text in (other, texts[0])):
+        with removals() as removed:
+            director.reload(text)
+        assert director.kernel() == fresh[text], text
+        assert set(removed) <= may_go, text
+        with removals() as removed:
+            director.reload(text)
+        assert removed == [], text
+    director.reload(texts[-1])
+    director.stop()
+    assert director.kernel() == empty
+    assert not [line for line in director.logs if "cannot" in line]
+
+
+OPTIONS = (
+    *("mtu 1400", "mtu lock 1300", "advmss 1200", "window 1000", "rtt 300ms", "rttvar 250ms", "ssthresh 8"),
+    *("cwnd lock 7", "reordering 3", "hoplimit 9", "initcwnd 5", "initrwnd 6", "features ecn", "rto_min 1s"),
+    *("quickack 1", "congctl reno", "fastopen_no_cookie 1", "onlink", "no_track", "add mtu 1280", "add"),
+)
+
+
+@pytest.mark.parametrize(
+    ("route", "more"),
+    [
+        ("10.9.0.0/16 via 192.0.2.9 dev eth0", ("src 192.0.2.1", "scope site", "realms 5")),
+        ("2001:db8:9::/64 via 2001:db8::9 dev eth0", ("src 2001:db8::1", "pref high", "expires 5000")),
+    ],
+)
+async def test_options_of_a_route_change_in_place(director: Director, route: str, more: tuple[str, ...]) -> None:
+    try_edits(director, [master(routes=(f"{route} {option}",)) for option in ("", *OPTIONS, *more)], set())
+
+
+@pytest.mark.parametrize(
+    ("destination", "one", "two", "three"),
+    [
+        ("10.9.0.0/16", "192.0.2.7", "192.0.2.8", "192.0.2.9"),
+        ("2001:db8:9::/64", "2001:db8::7", "2001:db8::8", "2001:db8::9"),
+    ],
+)
+async def test_next_hops_change(director: Director, destination: str, one: str, two: str, three: str) -> None:
+    def routes(*lines: str) -> str:
+        return block("static_routes", *(f"{destination} {line}" for line in lines))
+
+    both = f"nexthop via {one} dev eth0 nexthop via {two} dev eth0"
+    in_place = (both, f"{both} weight 3", f"{both} nexthop via {three} dev eth0", f"via {one}", f"mtu 1400 {both}")
+    try_edits(director, [*map(routes, in_place), block("static_routes", f"blackhole {destination}")], set())
+    others = (f"via {one}", f"via {two}", "dev eth1", f"via {one} metric 5", f"via {one} table 7")
+    others += (f"via {one} protocol 77 no_track", f"via {one} append mtu 1400")
+    several = routes(f"via {one}", f"via {one} metric 2000 mtu 1400"), routes(f"via {one} metric 2000")
+    try_edits(director, [*map(routes, others), *several], {f"route {destination.partition('/')[0]}"})
+
+
+async def test_options_of_a_rule_change(director: Director) -> None:
+    options = ("", "not", "from 10.3.0.0/16", "to 10.4.0.0/16", "tos 8", "fwmark 5", "fwmark 5/7", "iif eth0")
+    options += ("oif eth1", "suppress_prefixlength 0", "suppress_ifgroup 5", "uidrange 0-9", "ipproto tcp")
+    options += ("sport 10-19", "dport 80", "tunnel-id 7", "protocol 77 no_track", "from 2001:db8::/32", "from all")
+    rules = [(f"table 7 preference 9 {option}", "table 8 preference 10") for option in options]
+    try_edits(director, [master(rules=lines) for lines in rules], {"rule 9"})
+
+
+async def test_routes_stay_while_the_only_address_of_their_device_changes(director: Director) -> None:
+    """They belong to the instance, to another one, to static_routes, and to another program."""
+
+    def text(address: str) -> str:
+        own = master(f"{address} dev eth1", routes=("default via 203.0.113.1 dev eth1",))
+        other = master(routes=("10.8.0.0/16 via 203.0.113.1",), vrid=2, more="priority 50")
+        return own + other + block("static_routes", "10.7.0.0/16 dev eth1")
+
+    edits = (
+        "2/29",
+        "2/28",
+        "3/29",
+        "2/29 label eth1:a",
+        "2/29 brd +",
+        "2/29 scope site",
+        "3/29 scope site",
+        "2/29 home",
+    )
+    director.start(text("203.0.113.2/29"))
+    director.host.run("ip", "route", "add", "10.6.0.0/16", "via", "203.0.113.1")
+    for edit in edits:
+        director.reload(text(f"203.0.113.{edit}"))
+        assert "10.6.0.0/16" in director.host.run("ip", "route"), edit
+    director.stop()
+    texts = [text(f"203.0.113.{edit}") for edit in edits]
+    try_edits(director, texts, {"address 203.0.113.2", "address 203.0.113.3"})
+
+
+async def test_secondary_addresses_and_their_routes_stay(director: Director) -> None:
+    other = master(
+        "203.0.113.9/24 dev eth1", routes=("10.8.0.0/16 dev eth1 src 203.0.113.9",), vrid=2, more="priority 50"
+    )
+    edits = ("203.0.113.2/24", "203.0.113.2/24 label eth1:a", "203.0.113.2/25", "203.0.113.2 peer 10.1.1.1")
+    for edit in edits[1:]:
+        try_edits(director, [master(f"{vip} dev eth1") + other for vip in (edits[0], edit)], {"address 203.0.113.2"})
+    try_edits(director, [master("203.0.113.2/24 dev eth1") + other, master() + other], {"address 203.0.113.2"})
+    assert director.host.run("sysctl", "-n", "net.ipv4.conf.eth1.promote_secondaries").strip() == "0"
+
+
+async def test_options_of_an_ipv6_address_change(director: Director) -> None:
+    def text(edit: str) -> str:
+        return master(f"2001:db8:1::2{edit} dev eth1", routes=("2001:db8:9::/64 dev eth1 src 2001:db8:1::2",))
+
+    try_edits(director, list(map(text, ("/64", "/64 home", "/64 noprefixroute", "/64 preferred_lft 5000"))), set())
+    try_edits(director, list(map(text, ("/64", "/80", "", " peer 2001:db8:1::3"))), {"address 2001:db8:1::2"})
+
+
+async def test_a_route_follows_its_gateway_to_another_device(director: Director) -> None:
+    director.host.run("ip", "addr", "add", "10.1.1.1/24", "dev", "eth1")
+    texts = [master(f"203.0.113.2/24 dev {dev}", routes=("default via 203.0.113.1",)) for dev in ("eth1", "eth2")]
+    try_edits(director, texts, {"address 203.0.113.2"})
+
+
+async def test_resources_move_between_owners_without_a_gap(director: Director) -> None:
+    address, route, rule = "203.0.113.2/29 dev eth1", "default via 203.0.113.1 dev eth1", "table 7 preference 9"
+    static = block("static_ipaddress", address) + block("static_routes", route) + block("static_rules", rule)
+    first, second = (master(address, routes=(route,), rules=(rule,), vrid=vrid) for vrid in (1, 2))
+    texts = [static + master() + master(vrid=2), first + master(vrid=2), master() + second]
+    try_edits(director, texts, set())
+    try_edits(director, texts[1:], set())
+
+
+async def test_an_instance_removes_its_own_route_and_not_a_similar_one(director: Director) -> None:
+    route = "10.9.0.0/16 via 192.0.2.9 dev eth0"
+    first = master(routes=(route,), more="priority 200\ntrack_interface {\neth2\n}")
+    director.start(first + master(routes=(f"{route} mtu 1400", f"{route} metric 5"), vrid=2))
+    for _ in range(2):  # the second time, its route is missing already
+        director.performer.perform(director.router.handle(InterfaceChanged(director.now, "eth2", None)), print)
+        director.performer.perform(
+            [RemoveRouting("V1", director.router.config.vrrp_instances[0].virtual_routes)], print
+        )
+        lines = director.host.run("ip", "route", "show", "10.9.0.0/16").splitlines()
+        assert [line.split()[-2:] for line in lines] == [["mtu", "1400"], ["metric", "5"]]
+
+
+@pytest.mark.parametrize("others", [0, 150], ids=["at once", "in steps"])
+async def test_an_unchanged_reload_repairs_what_differs(director: Director, others: int) -> None:
+    routes = (
+        "10.9.0.0/16 via 192.0.2.9 mtu 1400",
+        "10.8.0.0/16 dev eth1 no_track",
+        "2001:db8:9::/64 dev eth0 mtu 1400",
+    )
+    text = master("203.0.113.2/29 dev eth1 label eth1:a", routes=routes, rules=("table 7 preference 9",))
+    text += block("static_routes", *(f"10.7.{number}.0/24 dev eth0" for number in range(others)))
+    director.start(text)
+    director.host.run("ip", "route", "append", "10.9.0.0/16", "via", "192.0.2.8")
+    before = director.kernel()
+    damage = (
+        "ip route change 10.9.0.0/16 via 192.0.2.9 mtu 1300 proto 18",
+        "ip route change 2001:db8:9::/64 dev eth0 proto 18",
+        "ip addr flush dev eth1",
+        "ip rule del preference 9",
+    )
+    director.host.run("sh", "-ec", "\n".join(damage))
+    director.reload(text)
+    await eventually(lambda: director.kernel() == before)
+
+
+@pytest.mark.parametrize(("address", "route"), [("10.1.1.1", "10.9.0.0/16"), ("2001:db8:1::1", "2001:db8:9::/64")])
+async def test_no_other_program_is_blamed_for_a_route_that_lost_its_source(
+    director: Director, address: str, route: str
+) -> None:
+    other = master(routes=(f"{route} dev eth0 src {address}",), vrid=2, more="priority 50")
+    director.start(master(address) + other)
+    director.reload(master() + other)
+    await asyncio.sleep(0)  # one round of the event loop reads the kernel's messages
+    await asyncio.sleep(0)
+    assert not any(route in line for line in director.kernel())
+    assert [line for line in director.logs if route in line and f"(V2) cannot add route {route}" not in line] == []
+    assert any(route in line for line in director.logs)
+    director.reload(master(address) + other)
+    assert any(route in line and f"src {address}" in line for line in director.kernel())
