@@ -103,7 +103,9 @@ class VrrpNotifier:
         notify = subject.notify
         script: str | None = f"notify_{state.lower()}"
         if state == "DELETED" and not (notify is not None and notify.reports_deleted):
-            # keepalived 2.2.7 reports FAULT here, but does not run notify_fault.
+            # keepalived 2.2.7 reports FAULT here, unless that was the state, and does not run notify_fault.
+            if old_state == "FAULT":
+                return
             state, script = "FAULT", None
         if state not in MAILS:
             return

@@ -99,6 +99,14 @@ async def test_notifications_about_a_removed_instance(world: World) -> None:
     assert await world.noted() == ["all INSTANCE V FAULT 100", "all INSTANCE W DELETED 100", "deleted "]
 
 
+async def test_a_removed_instance_does_not_notify_fault_again(world: World) -> None:
+    asked = Notify(reports_deleted=True)
+    world.configure(V, replace(V, name="W", notify=asked), fifos=world.fifos())
+    for name in ("V", "W"):
+        world.notifications.state_changed("INSTANCE", name, "DELETED", 100, old_state="FAULT")
+    assert world.lines() == ['INSTANCE "W" DELETED 100']
+
+
 async def test_lower_priority(world: World) -> None:
     world.configure(replace(V, notify=Notify(notify_master_rx_lower_pri=world.command("lower"))), fifos=world.fifos())
     world.notifications.lower_priority_received("V", 120)
