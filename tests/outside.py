@@ -25,6 +25,8 @@ KNOWN = {
     r"\w+ firewall: .*mld2-listener-report.*@vmac_map drop": "IPv6 group reports on a virtual MAC device",
     r"pyvrrpd firewall: .*parent_link_local": "Neighbor solicitations for the parent's link-local address (2.2.7)",
     r"pyvrrpd packet: .*(ARP who has \S+ says 0.0.0.0|Neighbor Solicitation)": _CONFLICT,
+    r"\w+ setting: ipv4/conf/vrrp.54/arp_ignore ": "ARP requests on the VMAC device of an IPv6 instance (2.2.7)",
+    r"\w+ setting: ipv6/conf/vrrp[\d.]+/(accept_ra|autoconf) ": "Router advertisements on a VMAC device",
     r"\w+ stopped, setting: ipv4/conf/eth./arp_(filter|ignore) ": _SETTINGS,
     r"keepalived (stopped, )?(address|route): .* 10\.3\.0\.1\b": _PEER,
     r"\w+ script (tracked|check)\S*: file 2 ": "A tracked script fails",

@@ -11,6 +11,8 @@ from typing import Final
 from pyvrrp.net import Interface
 
 IFNAME_MAX: Final = 15
+MIN_MTU: Final = {4: 68, 6: 1280}
+"""By IP version. With a lower MTU, the kernel discards the addresses, settings and multicast groups of a device."""
 
 
 class DeviceKind(StrEnum):

@@ -33,6 +33,7 @@ def test_an_ipvlan_advertises_from_its_own_address(lab: Lab) -> None:
     assert {f"{VIP}/24", "192.0.2.21/24"} <= set(lab.hosts["d1"].addresses(NAME))
     found = link(lab, "d1")["linkinfo"]
     assert (found["info_kind"], found["info_data"]["mode"]) == ("ipvlan", "l2")
+    assert lab.hosts["d1"].run("sysctl", "-n", f"net/ipv6/conf/{NAME}/disable_ipv6").strip() == "1"
     lab.stop("d1")
     lab.until(lambda: f"{VIP}/24" in lab.hosts["d2"].addresses(NAME), what="d2 takes over")
     assert "192.0.2.21/24" not in lab.hosts["d1"].addresses()
@@ -46,6 +47,10 @@ def test_a_vmac_belongs_to_the_vrf_of_its_parent(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150, interval=1, more="use_vmac"))
     lab.until_master("d1")
     assert link(lab, "d1")["master"] == "red"
+    for words, vrf in ((["nomaster"], None), (["master", "red"], "red")):
+        host.run("ip", "link", "set", "eth0", *words)
+        lab.until(lambda vrf=vrf: link(lab, "d1").get("master") == vrf, what="the VMAC follows")
+    lab.until(lambda: VIP in host.run("ip", "route", "show", "table", "10"), what="the VIP is in the VRF")
 
 
 def test_unicast_in_a_vrf_needs_no_interface(lab: Lab) -> None:

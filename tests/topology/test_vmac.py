@@ -3,18 +3,25 @@
 from __future__ import annotations
 
 import json
+import re
+import socket
 
 import pytest
+from scapy.layers.inet6 import ICMPv6ND_RA, ICMPv6NDOptPrefixInfo, IPv6
+from scapy.layers.l2 import Ether
 
 from tests.interop.pairs import settings
 from tests.topology.daemons import OURS, crash, pyvrrp
 from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import monitored
+from tests.topology.net import inside, monitored
 
 pytestmark = pytest.mark.root
 
 NAME = "vrrp.51"
 MAC = "00:00:5e:00:01:33"
+MAC6 = "00:00:5e:00:02:33"
+GLOBAL = "2001:db8::100"
+SIX = ("fe80::100/64", f"{GLOBAL}/64")
 SILENCE = "net.ipv4.igmp_link_local_mcast_reports"
 
 
@@ -173,6 +180,67 @@ def test_a_vmac_that_is_renamed_in_fault_gets_its_firewall_rules(lab: Lab) -> No
     lab.reload("d1", instance(priority=150, more="use_vmac other"))
     lab.until_logged("d1", "Reload complete")
     assert '"other" : "eth0"' in lab.hosts["d1"].run("nft", "list", "ruleset")
+
+
+def test_a_vmac_for_ipv6_where_new_devices_have_none(lab: Lab) -> None:
+    host = lab.hosts["d1"]
+    host.set_sysctls("net.ipv6.conf.default.disable_ipv6=1")
+    lab.start("d1", OURS, conf(f"virtual_ipaddress_excluded {{\n{GLOBAL}/64 use_vmac\n}}"))
+    expected = {f"{GLOBAL}/64", "fe80::ff:fe00:1/64"}
+    lab.until(lambda: index(lab, "vrrp6.51") and set(host.addresses("vrrp6.51")) == expected, what="IPv6 works")
+    lab.until(lambda: lab.tap.garps(GLOBAL, mac=MAC6), what="it is announced with the virtual MAC address")
+    assert setting(lab, "net/ipv4/conf/vrrp6.51/arp_ignore") == "1"
+
+
+def test_an_adopted_vmac_gets_the_settings_and_forgets_router_advertisements(lab: Lab) -> None:
+    """keepalived and earlier releases leave such a device."""
+    host = lab.hosts["d1"]
+    host.run_ip(
+        f"link add {NAME} link eth0 address {MAC6} type macvlan mode private",
+        f"link set {NAME} addrgenmode none",
+        f"link set {NAME} up",
+        f"address add 2001:db8:9::9/64 dev {NAME} nodad",
+    )
+    with inside(lab.hosts["d2"].namespace):
+        router = socket.socket(socket.AF_PACKET, socket.SOCK_RAW)
+    advertisement = Ether(src=lab.mac("d2"), dst="33:33:00:00:00:01") / IPv6(src="fe80::2", dst="ff02::1")
+    advertisement /= ICMPv6ND_RA() / ICMPv6NDOptPrefixInfo(
+        prefix="2001:db8:1::", validlifetime=900, preferredlifetime=9
+    )
+
+    def learned() -> list[str]:
+        routes = host.run("ip", "-6", "route", "show", "dev", NAME)
+        return re.findall("2001:db8:1:|default", f"{host.addresses(NAME)} {routes}")
+
+    with router:
+        router.sendto(bytes(advertisement), ("eth0", 0))
+    lab.until(lambda: len(learned()) == 3, what="an address and two routes")
+    lab.start("d1", OURS, instance(more="use_vmac", vips=SIX))
+    lab.until_master("d1", GLOBAL)
+    assert learned() == []
+    assert "2001:db8:9::9/64" in host.addresses(NAME)
+    paths = (f"net/ipv4/conf/{NAME}/arp_ignore", f"net/ipv6/conf/{NAME}/accept_ra", f"net/ipv6/conf/{NAME}/autoconf")
+    assert [setting(lab, path) for path in paths] == ["1", "0", "0"]
+
+
+@pytest.mark.parametrize("more", ["", "use_vmac"], ids=["plain", "vmac"])
+def test_a_backup_hears_the_master_again_after_the_mtu_was_too_low_for_ipv6(lab: Lab, more: str) -> None:
+    host = lab.hosts["d2"]
+    host.set_sysctls("net.ipv6.conf.default.accept_dad=0")
+    lab.start("d1", OURS, instance(priority=255, more=more, vips=SIX))
+    lab.start("d2", OURS, instance(more=more, vips=SIX))
+    lab.until_backup("d2")
+    daemon = lab.daemons["d2"]
+    host.run("ip", "link", "set", "eth0", "mtu", "1200")
+    lab.until(lambda: daemon.states() == {"VI_1": "FAULT"}, what="it cannot receive")
+    host.run("ip", "link", "set", "eth0", "mtu", "1500")
+    lab.until(lambda: daemon.states() != {"VI_1": "FAULT"}, what="IPv6 is back")
+    before = daemon.instance("VI_1")["stats"]["advert_rcvd"]
+    lab.until(lambda: daemon.instance("VI_1")["stats"]["advert_rcvd"] > before + 3, what="it receives advertisements")
+    lab.stop("d1")
+    lab.until_master("d2", GLOBAL)
+    assert not [address for address in host.addresses() if "5eff:fe00" in address], "none from the virtual MAC address"
+    assert "IPv6 needs an MTU of at least 1280" in daemon.log()
 
 
 def test_existing_devices(lab: Lab) -> None:

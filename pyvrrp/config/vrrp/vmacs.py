@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -137,71 +137,89 @@ def _mac(request: DeviceRequest, word: str, line: Line, at: int, problems: Probl
         request.mac = mac
 
 
-@dataclass(frozen=True, slots=True)
-class Devices:
-    """The VMACs or the ipvlan of an instance."""
-
-    vmac: Vmac | None
-    """The device for advertisements and for the addresses on the same interface."""
-    address_vmacs: tuple[Vmac, ...]
-    """VMACs on other interfaces, for addresses there."""
-    on: dict[str, str]
-    """For each interface, the device that has its addresses instead."""
-    chosen: bool = False
-    """On other interfaces, only addresses with the option use_vmac are moved."""
+def with_unique_name(request: DeviceRequest, names: DeviceNames, line: Line, problems: Problems) -> DeviceRequest:
+    """The request without its name, if another instance has a device with that name."""
+    if request.name not in names.given:
+        return request
+    message = f"another instance already has a device with the name {request.name}"
+    problems.error(line, message, "the default name is used")
+    return replace(request, name=None)
 
 
-def make_devices(
-    request: DeviceRequest | None,
-    interface: str,
-    virtual_router_id: int,
-    family: int,
-    others: list[str],
-    names: DeviceNames,
-    line: Line,
-    problems: Problems,
-    *,
-    chosen: bool,
-) -> Devices:
-    """Choose the devices of an instance. `others` are interfaces that need a VMAC for virtual addresses."""
+class InstanceDevices:
+    """The VMACs or the ipvlan of an instance. It puts the addresses on them by keepalived's rules."""
 
-    def make(request: DeviceRequest, parent: str, prefix: str) -> Vmac:
-        name = request.name
-        if name is not None and name in names.given:
-            message = f"another instance already has a device with the name {name}"
-            problems.error(line, message, "the default name is used")
-            name = None
-        chosen = name or names.choose(prefix, virtual_router_id, family)
-        names.given.add(chosen)
-        mac = (request.mac + bytes((virtual_router_id,)))[:6] if request.mac else virtual_mac(virtual_router_id, family)
+    def __init__(
+        self,
+        request: DeviceRequest | None,
+        interface: str,
+        virtual_router_id: int,
+        family: int,
+        names: DeviceNames,
+        *,
+        use_vmac_addr: bool,
+    ) -> None:
+        self._interface = interface
+        self._virtual_router_id = virtual_router_id
+        self._family = family
+        self._names = names
+        self._use_vmac_addr = use_vmac_addr
+        self._written_mac = b"" if request is None else request.mac
+        self._address_vmacs: dict[tuple[str, bytes], Vmac] = {}
+        """By parent and MAC address."""
+        self.vmac = None if request is None else self._make(request, interface, family, names.prefix)
+        """The device for advertisements."""
+
+    @property
+    def address_vmacs(self) -> tuple[Vmac, ...]:
+        """The other VMACs, which `place` has added."""
+        return tuple(self._address_vmacs.values())
+
+    def place(self, addresses: Iterable[VirtualAddress]) -> tuple[VirtualAddress, ...]:
+        """The addresses with the devices that get them."""
+        return tuple(
+            address if (device := self._device_of(address)) == address.dev else replace(address, dev=device)
+            for address in addresses
+        )
+
+    def _device_of(self, address: VirtualAddress) -> str:
+        parent, family = address.dev or self._interface, address.address.version
+        if self.vmac is not None and parent == self.vmac.name:
+            return parent
+        is_like_instance = (parent, family) == (self._interface, self._family)
+        if address.use_vmac or (self._use_vmac_addr and not is_like_instance):
+            return self.vmac_on(parent, family).name
+        return self.vmac.name if is_like_instance and self.vmac is not None else parent
+
+    def vmac_on(self, parent: str, family: int) -> Vmac:
+        """The VMAC for addresses of this IP version on an interface. The first call adds it.
+
+        A MAC address after use_vmac applies to all VMACs of the instance, so IPv4 and IPv6 share one then.
+        """
+        key = parent, self._mac(family)
+        if self.vmac is not None and (self.vmac.parent, self.vmac.mac) == key:
+            return self.vmac
+        if key not in self._address_vmacs:
+            self._address_vmacs[key] = self._make(DeviceRequest(), parent, family, self._names.address_prefix)
+        return self._address_vmacs[key]
+
+    def _mac(self, family: int) -> bytes:
+        if self._written_mac:
+            return (self._written_mac + bytes((self._virtual_router_id,)))[:6]
+        return virtual_mac(self._virtual_router_id, family)
+
+    def _make(self, request: DeviceRequest, parent: str, family: int, prefix: str) -> Vmac:
+        name = request.name or self._names.choose(prefix, self._virtual_router_id, family)
+        self._names.given.add(name)
+        is_ipvlan = request.kind is DeviceKind.IPVLAN
         return Vmac(
-            name=chosen,
+            name=name,
             parent=parent,
             family=family,
             kind=request.kind,
-            mode=request.mode or (IpvlanMode.BRIDGE if request.kind is DeviceKind.IPVLAN else IpvlanMode.PRIVATE),
-            mac=mac if request.kind is DeviceKind.MACVLAN else b"",
+            mode=request.mode or (IpvlanMode.BRIDGE if is_ipvlan else IpvlanMode.PRIVATE),
+            mac=b"" if is_ipvlan else self._mac(family),
             address=request.address,
             group=request.group,
-            named=name is not None,
+            named=request.name is not None,
         )
-
-    vmac = None if request is None else make(request, interface, names.prefix)
-    on = {interface: vmac.name} if vmac is not None else {}
-    extra = []
-    for parent in dict.fromkeys(others):
-        if parent not in on:
-            extra.append(make(DeviceRequest(), parent, names.address_prefix))
-            on[parent] = extra[-1].name
-    return Devices(vmac, tuple(extra), on, chosen)
-
-
-def on_devices(addresses: tuple[VirtualAddress, ...], family: int, devices: Devices) -> tuple[VirtualAddress, ...]:
-    """Move addresses of the IP version `family` from their interfaces to the VMACs there."""
-    usual = None if devices.vmac is None else devices.vmac.parent
-
-    def moves(address: VirtualAddress) -> bool:
-        wanted = address.use_vmac or not devices.chosen or address.dev == usual
-        return wanted and address.dev in devices.on and address.address.version == family
-
-    return tuple(replace(address, dev=devices.on[address.dev]) if moves(address) else address for address in addresses)

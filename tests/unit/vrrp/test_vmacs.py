@@ -13,6 +13,7 @@ from pyvrrp.core.vrrp.index import instances_by_key
 from pyvrrp.core.vrrp.vmacs import (
     FoundDevice,
     choose_names,
+    device_families,
     device_settings,
     is_usable,
     purposes,
@@ -193,7 +194,37 @@ def test_settings() -> None:
     }
     plain = Config(vrrp_instances=(replace(config().vrrp_instances[0], vmac=None),))
     assert device_settings(plain) == {"net/ipv4/conf/eth0/promote_secondaries": "1"}, "not for eth1, as in keepalived"
-    assert "net/ipv6/conf/vrrp.5/disable_ipv6" in vmac_settings(WANTED, {4})
-    assert "net/ipv6/conf/vrrp.5/disable_ipv6" not in vmac_settings(WANTED, {4, 6})
-    six = Vmac(name="vrrp.6", parent="eth0", family=6, mac=virtual_mac(6, 6))
-    assert vmac_settings(six, {6}) == {"net/ipv6/conf/vrrp.6/addr_gen_mode": "1"}
+
+
+QUIET = "addr_gen_mode=1 accept_ra=0 autoconf=0"
+IPV4 = f"arp_ignore=1 accept_local=1 rp_filter=0 promote_secondaries=1 {QUIET}"
+
+
+@pytest.mark.parametrize(
+    ("vip", "lines", "expected"),
+    [
+        ("10.0.0.1", "use_vmac", f"{IPV4} disable_ipv6=1"),
+        ("10.0.0.1", "use_vmac\nvirtual_ipaddress_excluded {\nfd00::1\n}", f"{IPV4} disable_ipv6=1"),
+        ("10.0.0.1", "use_vmac\nvirtual_ipaddress_excluded {\nfd00::1 dev vrrp.5\n}", f"{IPV4} disable_ipv6=0"),
+        ("10.0.0.1", "use_vmac\nvirtual_routes {\nfd00::/64 dev vrrp.5\n}", f"{IPV4} disable_ipv6=0"),
+        ("fe80::1", "use_vmac", f"arp_ignore=1 {QUIET} disable_ipv6=0"),
+        ("10.0.0.1", "virtual_ipaddress_excluded {\nfd00::1 use_vmac\n}", f"arp_ignore=1 {QUIET} disable_ipv6=0"),
+        ("fe80::1", "virtual_ipaddress_excluded {\n10.0.0.1 use_vmac\n}", f"{IPV4} disable_ipv6=1"),
+        ("10.0.0.1", "use_ipvlan 10.0.0.9", "disable_ipv6=1"),
+        ("fe80::1", "use_ipvlan", "disable_ipv6=0"),
+    ],
+)
+def test_the_settings_of_each_kind_of_device(vip: str, lines: str, expected: str) -> None:
+    loaded = read(block("A", "eth0", vip, lines))
+    (vmac,) = loaded.vrrp_instances[0].vmacs
+    settings = vmac_settings(vmac, device_families(loaded)[vmac.name])
+    assert " ".join(f"{path.rpartition('/conf/vrrp.5/')[2]}={value}" for path, value in settings.items()) == expected
+
+
+@pytest.mark.parametrize("keyword", ["use_vmac", "use_vmac mine"])
+def test_two_instances_share_the_device_with_a_mac_address(keyword: str) -> None:
+    four = block("A", "eth0", "10.0.0.1", "virtual_ipaddress_excluded {\nfd00::1 use_vmac\n}")
+    shared = choose_names(read(four, block("B", "eth0", "fe80::1", keyword)), {})
+    (name,) = purposes(shared)
+    assert name == ("mine" if "mine" in keyword else "vrrp.5")
+    assert [vip.dev for instance in shared.vrrp_instances for vip in instance.addresses] == ["eth0", name, name]

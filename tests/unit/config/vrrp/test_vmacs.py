@@ -6,7 +6,7 @@ import pytest
 
 from pyvrrp.config.load import load
 from pyvrrp.config.loaded import Loaded
-from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac
+from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, virtual_mac
 from pyvrrp.model.vrrp import VrrpInstance
 from tests.unit.config.files import source
 
@@ -181,3 +181,33 @@ def test_names_in_later_lines_are_not_used_for_other_devices() -> None:
     loaded = read("use_vmac", "use_vmac vrrp.5")
     names = [instance.vmac.name for instance in loaded.config.vrrp_instances if instance.vmac]
     assert names == ["vrrp1.5", "vrrp.5"]
+
+
+@pytest.mark.parametrize(("own", "other"), [(4, 6), (6, 4)])
+@pytest.mark.parametrize(
+    ("keywords", "option", "expected"),
+    [
+        ("", "", "eth0 eth0 eth1 eth1"),
+        ("", "use_vmac", "own@eth0 other@eth0 own@eth1 other@eth1"),
+        ("use_vmac_addr", "", "eth0 other@eth0 own@eth1 other@eth1"),
+        ("use_vmac", "", "own@eth0 eth0 eth1 eth1"),
+        ("use_vmac", "use_vmac", "own@eth0 other@eth0 own@eth1 other@eth1"),
+        ("use_vmac\nuse_vmac_addr", "", "own@eth0 other@eth0 own@eth1 other@eth1"),
+        ("use_vmac 02:00:00:00:09\nuse_vmac_addr", "", "written@eth0 written@eth0 written@eth1 written@eth1"),
+        ("use_ipvlan", "", "ipvlan@eth0 eth0 eth1 eth1"),
+        ("use_ipvlan", "use_vmac", "own@eth0 other@eth0 own@eth1 other@eth1"),
+        ("use_ipvlan\nuse_vmac_addr", "", "ipvlan@eth0 other@eth0 own@eth1 other@eth1"),
+    ],
+)
+def test_the_device_of_each_address(own: int, other: int, keywords: str, option: str, expected: str) -> None:
+    """`expected`: for the instance's IP version and the other one on its interface, and then on another interface."""
+    prefixes = {4: "10.0.0.", 6: "fe80::"}
+    places = [(own, "eth0"), (other, "eth0"), (own, "eth1"), (other, "eth1")]
+    lines = "\n".join(f"{prefixes[family]}{n} dev {dev} {option}" for n, (family, dev) in enumerate(places, 2))
+    instance, _ = only(
+        f"{keywords}\nvirtual_ipaddress {{\n{prefixes[own]}1\n}}\nvirtual_ipaddress_excluded {{\n{lines}\n}}"
+    )
+    macs = {virtual_mac(5, own): "own", virtual_mac(5, other): "other", b"\2\0\0\0\x09\5": "written", b"": "ipvlan"}
+    devices = {made.name: f"{macs[made.mac]}@{made.parent}" for made in instance.vmacs}
+    assert len(set(devices.values())) == len(devices)
+    assert " ".join(devices.get(vip.dev, vip.dev) for vip in instance.virtual_ipaddress_excluded) == expected
