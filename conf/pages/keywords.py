@@ -51,9 +51,10 @@ vrrp_instance WEB6 {
 
 `use_vmac` is optional, and works with IPv4 too. It puts the VIPs on a macvlan device, here `vrrp.60`, whose MAC address
 moves with them, so clients need no gratuitous ARP. Switches and hypervisors must allow that MAC address. Packets
-for the VIPs arrive on the new device, which matters for firewall rules.
+for the VIPs arrive on the new device, which matters for firewall rules. If instances have the same id, later ones get
+`vrrp6.60`, `vrrp1.60` and so on, and keep that name at a reload. `use_vmac NAME` makes it independent of their order.
 
-In a **VRF**, name a member of the VRF as `interface`; a VMAC device joins the same VRF. A unicast instance can have
+In a **VRF**, name a member of the VRF as `interface`; a VMAC device follows it. A unicast instance can have
 `vrf NAME` instead of `interface`. Routes take `vrf NAME` too.
 """
 COMPLETE = """\

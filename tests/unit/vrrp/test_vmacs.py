@@ -210,7 +210,7 @@ IPV4 = f"arp_ignore=1 accept_local=1 rp_filter=0 promote_secondaries=1 {QUIET}"
         ("fe80::1", "use_vmac", f"arp_ignore=1 {QUIET} disable_ipv6=0"),
         ("10.0.0.1", "virtual_ipaddress_excluded {\nfd00::1 use_vmac\n}", f"arp_ignore=1 {QUIET} disable_ipv6=0"),
         ("fe80::1", "virtual_ipaddress_excluded {\n10.0.0.1 use_vmac\n}", f"{IPV4} disable_ipv6=1"),
-        ("10.0.0.1", "use_ipvlan 10.0.0.9", "disable_ipv6=1"),
+        ("10.0.0.1", "use_ipvlan 10.0.0.9", "promote_secondaries=1 disable_ipv6=1"),
         ("fe80::1", "use_ipvlan", "disable_ipv6=0"),
     ],
 )
