@@ -9,15 +9,15 @@ or one of a wrong type changes nothing. If a command succeeds only in part, for 
 saved, it issues a RuntimeWarning.
 
 Read: read_config, check_config, status, events, replay.
-Change: failover, resume, drain, undrain, drain_director, undrain_director, add_server, remove_server, set_weight,
-reload, restart, command.
+Change: failover, failover_test, resume, drain, undrain, drain_director, undrain_director, add_server, remove_server,
+set_weight, reload, restart, command.
 """
 
 from __future__ import annotations
 
 import os
 import warnings
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
 from typing import Any, Final, TypeAlias, TypeVar
@@ -51,12 +51,13 @@ from pyvrrp.observe.control import (
     run_command,
 )
 from pyvrrp.observe.events import Event, find_events, read_batches
-from pyvrrp.observe.failover_report import PortRow, Verdict
+from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
+from pyvrrp.tools.failover_client import run_test
 from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
 from pyvrrp.tools.replay.replay import Decision
@@ -66,12 +67,14 @@ from pyvrrp.units import SECOND, Micros
 __all__ = [
     "AmbiguousError",
     "Change",
+    "CheckRun",
     "Config",
     "ConfigError",
     "ConfigProblem",
     "ControlError",
     "Decision",
     "DrainResult",
+    "Ending",
     "Event",
     "FailoverResult",
     "Forecast",
@@ -86,10 +89,12 @@ __all__ = [
     "RecordingError",
     "RefusedError",
     "ReloadReport",
+    "Report",
     "ServerResult",
     "Setting",
     "Severity",
     "SilentError",
+    "Stage",
     "Status",
     "Verdict",
     "VersionError",
@@ -103,6 +108,7 @@ __all__ = [
     "drain_director",
     "events",
     "failover",
+    "failover_test",
     "read_config",
     "reload",
     "remove_server",
@@ -240,6 +246,36 @@ def failover(
         refused = f"; advertisements of {result.refused} were refused" if result.refused else ""
         raise RefusedError(f"no other director took over {name}, so this one is master again{refused}")
     return result
+
+
+def failover_test(
+    name: str,
+    *,
+    ports: Sequence[str] | None = None,
+    timeout: Micros | None = None,
+    check: str | None = None,
+    force: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
+) -> Report:
+    """Hand `name` over, test the new master, and take the VIPs back, as `pyvrrp failover --test` does.
+
+    A failed test raises no error: compare the `ending` of the result with `Ending.PASSED`. The notify scripts run as in
+    a real failover, so do not test a database that they promote.
+
+    `ports`, such as ``["443", "53/udp"]``, replaces the ports that the daemon finds. The new master has the time
+    `timeout` to answer. `check` is a shell command that must succeed. This process runs it before the handover, while
+    the other director is master, and after the way back. `force` also tests a director that is known to be broken.
+    """
+    _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check})
+    _check("failover", {"name": name, "force": force})
+    if check is not None and not check.strip():
+        raise RefusedError("the check is empty. Nothing was changed")
+    daemon = _find(socket, netns, part=OVERVIEW)
+    if not force:
+        check_successor(daemon.status, name)
+    check_release(daemon, "test a failover")
+    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check)
 
 
 def resume(name: str, *, socket: StrPath | None = None, netns: str | None = None) -> bool:

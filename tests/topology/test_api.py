@@ -44,6 +44,10 @@ VIP, OLD, NEW = "192.0.2.10:80", "192.0.2.21:80", "192.0.2.22:80"
 def servers():
     return {real.address: real for real in api.status().virtual_servers[0].real_servers}
 
+report = api.failover_test("VI_1", ports=[], timeout=2_000_000, check="echo served")
+assert (report.ending, report.master, report.is_back) == (api.Ending.PASSED, "192.0.2.2", True), report
+assert [(run.stage, run.output) for run in report.checks] == [(stage, ("served",)) for stage in api.Stage], report
+
 drained = api.drain(OLD, virtual_server=VIP)
 assert (drained.server, drained.alone, drained.others, servers()[OLD].drained) == (OLD, (VIP,), True, True)
 assert [api.undrain(OLD), api.undrain(OLD), api.undrain_director(), api.resume("VI_1")] == [True, False, False, False]

@@ -59,7 +59,9 @@ def test_a_file_that_is_not_a_recording(tmp_path: Path) -> None:
         next(api.replay(tmp_path / "text"))
 
 
-@pytest.mark.parametrize("result", [api.FailoverResult, api.DrainResult, api.ServerResult, api.ReloadReport])
+@pytest.mark.parametrize(
+    "result", [api.FailoverResult, api.DrainResult, api.ServerResult, api.ReloadReport, api.Report]
+)
 def test_pydoc_describes_each_field_of_a_result(result: Any) -> None:
     text = pydoc.plain(pydoc.render_doc(result))
     assert [field.name for field in fields(result) if f"|  {field.name}: " not in text] == []
@@ -125,6 +127,9 @@ def test_the_socket_can_be_a_path_object(daemon: OldDaemon) -> None:
         lambda socket: api.reload(plan="yes", socket=socket),
         lambda socket: api.restart(plan=0, socket=socket),
         lambda socket: api.failover(GROUP, force="no", socket=socket),
+        lambda socket: api.failover_test(GROUP, ports="443", socket=socket),
+        lambda socket: api.failover_test(GROUP, force="no", socket=socket),
+        lambda socket: api.failover_test(GROUP, check=" ", socket=socket),
         lambda socket: api.drain(None, socket=socket),
         lambda socket: api.set_weight(SERVER, 1, save="no", socket=socket),
         lambda socket: run_command(str(socket), "resume", {"name": GROUP, "later": 0}),
@@ -135,6 +140,12 @@ def test_a_wrong_argument_never_runs_a_command_in_an_old_daemon(
 ) -> None:
     with pytest.raises(api.RefusedError, match="Nothing was changed"):
         call(daemon.path)
+    assert daemon.commands == []
+
+
+def test_an_old_daemon_does_not_pass_a_test_without_its_check(daemon: OldDaemon) -> None:
+    with pytest.raises(api.RefusedError, match="failover-test has no argument 'check'"):
+        api.failover_test(GROUP, check="false", socket=daemon.path)
     assert daemon.commands == []
 
 
@@ -151,6 +162,7 @@ def test_a_daemon_that_may_ignore_plan_gets_no_restart(daemon: OldDaemon) -> Non
         lambda socket: api.failover(GROUP, socket=socket),
         lambda socket: api.command("failover", name=GROUP, socket=socket),
         lambda socket: api.command("failover-test", name=GROUP, socket=socket),
+        lambda socket: api.failover_test(GROUP, socket=socket),
     ],
 )
 def test_a_broken_director_gets_the_addresses_only_by_force(
