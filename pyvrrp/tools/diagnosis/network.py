@@ -169,7 +169,8 @@ def _other_addresses(
         return
     sides = {"here": set(ours).difference(theirs), "there": set(theirs).difference(ours)}
     only = "; ".join(f"only {side} {', '.join(map(str, sorted(some)))}" for side, some in sides.items() if some)
-    yield differing_settings(f"virtual_ipaddress of {instance.name} differs from that of {source}: {only}", case.file)
+    message = f"virtual_ipaddress of {instance.name} differs from that of {source}: {only}"
+    yield differing_settings(message, case.file, has_servers=False)
 
 
 def _two_masters(
@@ -357,8 +358,8 @@ NETWORK: Final[tuple[Examination, ...]] = (other_masters, duplicate_addresses, s
 """The examinations that need `Host.heard`."""
 
 
-def differing_settings(message: str, file: str, *, has_servers: bool = False) -> ConfigProblem:
-    """Returns the finding for two directors with different configurations. `has_servers`: they balance load."""
+def differing_settings(message: str, file: str, *, has_servers: bool = True) -> ConfigProblem:
+    """Returns the finding for two directors whose configurations differ. `has_servers`: real servers may differ."""
     effect = "a takeover changes what clients get"
     hint = "make the configurations of both directors equal, then run pyvrrp reload on them"
     if has_servers:
