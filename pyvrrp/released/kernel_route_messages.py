@@ -1,9 +1,9 @@
 """`kernel.route_comparison` has replaced these functions. It also compares options."""
 
+import sys
 from typing import Final
 
 from pyvrrp.kernel.netlink import attributes
-from pyvrrp.kernel.route_comparison import table_of
 from pyvrrp.kernel.route_messages import (
     RTA_DST,
     RTA_GATEWAY,
@@ -26,7 +26,7 @@ def is_route(wanted: bytes, present: bytes) -> bool:
     if ours[:4] != theirs[:4] or ours[7] != theirs[7]:
         return False
     found, there = attributes(wanted, RTMSG.size), attributes(present, RTMSG.size)
-    if table_of(wanted, found) != table_of(present, there):
+    if _table(wanted, found) != _table(present, there):
         return False
     if RTA_DST not in found and RTA_DST in there:
         return False
@@ -39,6 +39,10 @@ def is_rule(wanted: bytes, present: bytes) -> bool:
     if ours[:4] != theirs[:4] or ours[7] != theirs[7] or (ours[8] ^ theirs[8]) & _RULE_INVERT:
         return False
     found, there = attributes(wanted, RTMSG.size), attributes(present, RTMSG.size)
-    if table_of(wanted, found) != table_of(present, there):
+    if _table(wanted, found) != _table(present, there):
         return False
     return all(there.get(kind) == value for kind, value in found.items() if kind != RTA_TABLE)
+
+
+def _table(body: bytes, found: dict[int, bytes]) -> int:
+    return int.from_bytes(found[RTA_TABLE], sys.byteorder) if RTA_TABLE in found else body[4]
