@@ -106,6 +106,7 @@ def test_kernel_settings_are_the_same_as_in_keepalived(lab: Lab, vips: tuple[str
         lab.until_started(name) if program == OURS else lab.until_backup(name)
         lab.until(lambda name=name: link(lab.hosts[name]).get("operstate") == "UP", what="the VMAC is up")  # type: ignore[misc]
     ours, theirs = settings(lab.hosts["d1"]), settings(lab.hosts["d2"])
+    theirs["net.ipv4.conf.vrrp/51.arp_ignore"] = "1"  # for IPv6, keepalived sets it since 2.3.0
     assert ours == theirs
     links = [link(lab.hosts[name]) for name in ("d1", "d2")]
     for key in ("address", "flags", "mtu", "group", "inet6_addr_gen_mode", "linkinfo", "link"):

@@ -264,6 +264,24 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     assert "Stop it and start it once" in done.stderr
 
 
+def test_an_upgrade_corrects_the_virtual_mac_devices(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """This release left ARP and router advertisements on, and gave no VMAC to addresses of the other IP version."""
+    replace_files(site, unpack("aa14db6c", tmp_path / "release"))
+    host, more = lab.hosts["d1"], "use_vmac\nvirtual_ipaddress_excluded {\n 10.1.0.1/24 use_vmac\n }"
+    lab.start("d1", OURS, instance(priority=255, interval=10, vips=("fe80::100/64",), more=more))
+    lab.until(lambda: "10.1.0.1/24" in host.addresses("eth0"), what="it is master")
+    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    replace_files(site, ROOT)
+    with monitored(host, "address") as changes:
+        restart(lab)
+        lab.until(lambda: "10.1.0.1/24" not in host.addresses("eth0"), what="the IPv4 address has left eth0")
+    assert not [line for line in changes if "Deleted" in line and "vrrp" in line]
+    assert host.addresses("vrrp1.51") == ["10.1.0.1/24"]
+    lab.until(lambda: lab.tap.garps("10.1.0.1", mac="00:00:5e:00:01:33"), what="neighbors learn its new MAC address")
+    settings = host.run("sysctl", "-n", "net/ipv4/conf/vrrp.51/arp_ignore", "net/ipv6/conf/vrrp.51/accept_ra")
+    assert settings.split() == ["1", "0"]
+
+
 def test_an_upgrade_makes_the_addresses_permanent(lab: Lab, tmp_path: Path, site: Path) -> None:
     """This release gave each virtual address a lifetime."""
     replace_files(site, unpack("3e632a49", tmp_path / "release"))
