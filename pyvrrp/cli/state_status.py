@@ -20,7 +20,10 @@ ALONE: Final = 13
 
 
 def exit_status_of(status: Status) -> int:
-    """The exit status for the worst state of all instances in `status`. SilentError if their states are unknown."""
+    """Return the exit status for the worst state of all instances in `status`.
+
+    Raises SilentError if their states are unknown.
+    """
     worst = max((STATES.get(instance.state, NOT_MASTER) for instance in status.instances), default=0)
     return worst or _no_instance(status)
 

@@ -199,7 +199,10 @@ class Client:
         return self._packet(now)
 
     def receive(self, now: float, message: bytes) -> bool:
-        """Handle a message from a server. Returns whether there is another lease, or none any more. WireError."""
+        """Handle a message from a server. Returns whether there is another lease, or none any more.
+
+        Raises WireError.
+        """
         answer = dhcp.decode(message)
         if (answer.number, answer.mac) != (self._number, self._mac) or self._state is State.BOUND:
             return False

@@ -108,7 +108,7 @@ class NftTables:
 
 
 def remove_left(suffix: str) -> None:
-    """Remove the tables of dead workers, except those that a running one has. KernelError."""
+    """Remove the tables of dead workers, except those that a running one has. Raises KernelError."""
     record = SavedSettings(suffix=suffix)
     left = record.adopt()
     record.update(dict.fromkeys(left))

@@ -49,7 +49,10 @@ def read() -> list[bytes]:
 
 
 def services() -> Services:
-    """How IPVS forwards packets to each real server, and for how long clients stay with one. KernelError."""
+    """Return how IPVS forwards packets to each real server, and for how long clients stay with one.
+
+    Raises KernelError.
+    """
     with closing(LinuxIpvs()) as ipvs:
         table = ipvs.table()
     servers = [server for _, servers in table.values() for server in servers.values()]

@@ -7,12 +7,12 @@ import os
 
 
 def memfd_create(name: str, flags: int) -> int:
-    """Create a file in memory. OSError."""
+    """Create a file in memory. Raises OSError."""
     return os.memfd_create(name, flags) if hasattr(os, "memfd_create") else _call("memfd_create", name.encode(), flags)
 
 
 def real_time_priority() -> int:
-    """The real-time priority of this thread; 0 with ordinary scheduling. OSError."""
+    """Return the real-time priority of this thread; 0 with ordinary scheduling. Raises OSError."""
     try:
         return os.sched_getparam(0).sched_priority  # noqa: TID251
     except OSError as error:
@@ -22,7 +22,7 @@ def real_time_priority() -> int:
 
 
 def set_scheduler(policy: int, priority: int) -> None:
-    """Set the scheduling policy and the real-time priority of this thread. OSError."""
+    """Set the scheduling policy and the real-time priority of this thread. Raises OSError."""
     try:
         os.sched_setscheduler(0, policy, os.sched_param(priority))  # noqa: TID251
     except OSError as error:

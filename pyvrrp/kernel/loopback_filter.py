@@ -34,7 +34,7 @@ _ACTION: Final = "protect the copies of IPVS connections from other users (kerne
 
 
 class LoopbackFilter:
-    """The filter. KernelError if the kernel does not support it."""
+    """Create the filter. Raises KernelError if the kernel does not support it."""
 
     def __init__(self, group: IPv4Address) -> None:
         self._netlink = Netlink(NETLINK_ROUTE)
@@ -67,7 +67,7 @@ class LoopbackFilter:
 
 
 def remove_left_filter() -> None:
-    """Remove the filter of a killed process, and its qdisc unless that has other filters. KernelError."""
+    """Remove the filter of a killed process, and its qdisc unless that has other filters. Raises KernelError."""
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         was_there = not netlink.transact([(_DELETE_FILTER, 0, _rule(0))], _ACTION)
         if was_there and not netlink.dump(_GET_FILTER, 0, _HEADER.pack(0, 0, _LOOPBACK, 0, _PARENT, 0), _ACTION):

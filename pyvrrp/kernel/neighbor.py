@@ -53,7 +53,7 @@ class Neighbor:
         return self._misses >= _MAX_MISSES
 
     def _state(self, index: int, address: bytes) -> int:
-        """The state of its entry in the table. KernelError or 0 if there is none."""
+        """Return the state of its entry in the table. Without an entry, it returns 0 or raises KernelError."""
         operation = f"look for {self.address}"
         try:
             found = self._netlink.get(_RTM_GETNEIGH, 0, _MESSAGE.pack(AF_INET, index, 0, 0, 0) + address, operation)

@@ -69,7 +69,10 @@ class LinuxFirewall:
             self._run(renamed)
 
     def dry_run(self, text: str) -> None:
-        """Let the library and the kernel check these commands. Nothing changes. KernelError if they refuse one."""
+        """Let the library and the kernel check these commands. Nothing changes.
+
+        Raises KernelError if they refuse one.
+        """
         self._library.nft_ctx_set_dry_run(self._context, ctypes.c_bool(True))
         try:
             self.apply(text)

@@ -50,7 +50,10 @@ def apply(wanted: ProcessSettings, before: ProcessSettings) -> list[KernelError]
 
 
 def raise_priority(highest: int) -> int | None:
-    """Raise the real-time priority by one. Returns the new one, or None if it is the highest already. KernelError."""
+    """Raise the real-time priority by one. Returns the new one, or None if it is the highest already.
+
+    Raises KernelError.
+    """
     with translated("read the real-time priority"):
         present = real_time_priority()
     if present >= highest:

@@ -35,7 +35,7 @@ _PR_SET_NO_NEW_PRIVS: Final = 38
 
 
 def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> None:
-    """Drop all capabilities of this thread and its later threads except these. KernelError.
+    """Drop all capabilities of this thread and its later threads except these. Raises KernelError.
 
     A program that this process starts as root has all capabilities again, unless `forbid_new_privileges` was called.
     for_programs: drop only the effective capabilities, so that programs get the permitted ones also in a service or
@@ -46,13 +46,14 @@ def keep_capabilities(names: Collection[str], *, for_programs: bool = False) -> 
     _call("capget", header, words)
     wanted = sum(1 << NUMBERS[name] for name in names)
     half = _WORDS // 2
-    for index in (0, half) if for_programs else range(_WORDS):
+    changed = (0, half) if for_programs else range(_WORDS)
+    for index in changed:
         words[index] &= wanted >> (32 if index >= half else 0) & 0xFFFFFFFF
     _call("capset", header, words)
 
 
 def use_permitted_capabilities() -> None:
-    """Make all permitted capabilities effective again, as execve(2) does for root. KernelError."""
+    """Make all permitted capabilities effective again, as execve(2) does for root. Raises KernelError."""
     header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
     words = (ctypes.c_uint32 * _WORDS)()
     _call("capget", header, words)
@@ -62,22 +63,25 @@ def use_permitted_capabilities() -> None:
 
 
 def forbid_new_privileges() -> None:
-    """Programs that this process starts never get more privileges than it has. KernelError."""
+    """Programs that this process starts never get more privileges than it has. Raises KernelError."""
     _call("prctl", _PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0)
 
 
 def forbid_core_files() -> None:
-    """The kernel writes no core file of this process, and only root can read its memory. KernelError."""
+    """Forbid core files of this process, and let only root read its memory. Raises KernelError."""
     _call("prctl", _PR_SET_DUMPABLE, 0, 0, 0, 0)
 
 
 def keep_for_other_user() -> None:
-    """Let this process keep its permitted capabilities when it changes from root to another user. KernelError."""
+    """Let this process keep its permitted capabilities when it changes from root to another user.
+
+    Raises KernelError.
+    """
     _call("prctl", _PR_SET_KEEPCAPS, 1, 0, 0, 0)
 
 
 def change_to_nobody() -> None:
-    """Change from root to the user nobody. OSError if the service or the container does not allow it."""
+    """Change from root to the user nobody. Raises OSError if the service or the container does not allow it."""
     if os.geteuid() == 0:
         os.setgroups([])
         os.setresgid(NOBODY, NOBODY, NOBODY)
@@ -85,7 +89,7 @@ def change_to_nobody() -> None:
 
 
 def use_only(names: Collection[str]) -> None:
-    """Use exactly these of the permitted capabilities, and drop all other privileges. KernelError."""
+    """Use exactly these of the permitted capabilities, and drop all other privileges. Raises KernelError."""
     wanted = sum(1 << NUMBERS[name] for name in names)
     lower, upper = wanted & 0xFFFFFFFF, wanted >> 32
     header, words = (ctypes.c_uint32 * 2)(_VERSION_3, 0), (ctypes.c_uint32 * _WORDS)(lower, lower, 0, upper, upper, 0)
@@ -94,7 +98,7 @@ def use_only(names: Collection[str]) -> None:
 
 
 def give_up_all() -> None:
-    """For a process that only uses the network: drop all privileges. KernelError."""
+    """For a process that only uses the network: drop all privileges. Raises KernelError."""
     keep_capabilities(())
     _seal()
 

@@ -33,7 +33,10 @@ _FIB_MATCH: Final = 0x2000
 
 
 def find_route(address: Address) -> tuple[int, Address | None]:
-    """The index of the device that leads to an address, and the gateway; None if it is on the link. KernelError."""
+    """Return the index of the device that leads to an address, and the gateway; None if it is on the link.
+
+    Raises KernelError.
+    """
     device, gateway, _ = look_up(address)
     return device, gateway
 
@@ -48,7 +51,7 @@ def look_up(address: Address, source: Address | None = None) -> tuple[int, Addre
 
 
 def precedence(address: Address, source: Address) -> tuple[int, int]:
-    """The prefix length and the metric of the route that `look_up` finds. KernelError."""
+    """Return the prefix length and the metric of the route that `look_up` finds. Raises KernelError."""
     answer = _ask(address, source, _FIB_MATCH)
     return answer[1], int.from_bytes(attributes(answer, RTMSG.size).get(RTA_PRIORITY, b""), sys.byteorder)
 
@@ -62,7 +65,7 @@ def _ask(address: Address, source: Address | None, flags: int) -> bytes:
 
 
 def destinations() -> list[tuple[Address, int]]:
-    """Address and prefix length of the destinations of all routes and rules that have one. KernelError."""
+    """Return the destinations of all routes and rules that have one, with their prefix lengths. Raises KernelError."""
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         bodies = [
             body

@@ -48,7 +48,7 @@ def confining_type(program: str) -> str | None:
 
 
 def label_as_program(program: str) -> None:
-    """Give a file with a label the type bin_t, as ``chcon -t bin_t`` does. OSError."""
+    """Give a file with a label the type bin_t, as ``chcon -t bin_t`` does. Raises OSError."""
     label = _read_label(program)
     label[_TYPE] = PROGRAM_TYPE
     os.setxattr(program, _LABEL, os.fsencode(":".join(label)) + b"\0")

@@ -25,7 +25,7 @@ _ETHERTYPES_VLAN: Final = (b"\x81\x00", b"\x88\xa8")
 
 
 def silence(device: str) -> Netlink:
-    """Drop the packets until the returned socket is closed. KernelError, for example before Linux 5.16."""
+    """Drop the packets until the returned socket is closed. Raises KernelError, for example before Linux 5.16."""
     owner = Netlink(_NETLINK_NETFILTER)
     table = f"pyvrrp-silence-{owner.port} "
     messages: list[Message] = [(_NEWTABLE, NLM_F_CREATE, _NETDEV + _encode({1: table, 2: _OWNER}))]

@@ -55,7 +55,7 @@ class ServerPattern:
     """A real server that is copied to other endpoints, with checkers that check the copy."""
 
     def __init__(self, server: RealServer) -> None:
-        """ValueError if a checker does not connect to the address of the server."""
+        """Raises ValueError if a checker does not connect to the address of the server."""
         self.server = server
         self._server = Copier(server, "endpoint", "checkers")
         self._checkers: list[tuple[Copier[Checker], Copier[ConnectOptions], Endpoint]] = []

@@ -89,7 +89,7 @@ class MailQueue:
                 self._queue.clear()
 
     async def _send_all(self, process: Program) -> None:
-        """Send the waiting mails, and those that come soon. EOFError if the process ends."""
+        """Send the waiting mails, and those that come soon. Raises EOFError if the process ends."""
         while await self._has_mail():
             mail = self._queue[0]
             try:

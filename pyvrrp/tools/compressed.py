@@ -29,7 +29,7 @@ _OTHERS: Final = {
 
 @contextmanager
 def open_input(path: str) -> Iterator[IO[bytes]]:
-    """Open a file or standard input (``-``) of a command, and decompress it if necessary. OSError."""
+    """Open a file or standard input (``-``) of a command, and decompress it if necessary. Raises OSError."""
     with open(0 if path == "-" else path, "rb", closefd=path != "-") as file:
         start = file.peek(6)
         if program := _OTHERS.get(start[:4]):
@@ -39,7 +39,7 @@ def open_input(path: str) -> Iterator[IO[bytes]]:
 
 
 def read_input(path: str, limit: int) -> bytes:
-    """The decompressed content. OSError, also if it is longer than `limit` bytes."""
+    """Return the decompressed content. Raises OSError, also if it is longer than `limit` bytes."""
     with open_input(path) as file:
         data = file.read(limit + 1)
     if len(data) > limit:

@@ -95,7 +95,7 @@ def _options(words: Sequence[str], known: dict[str, str]) -> Iterator[str]:
 
 
 def _run(running: RoutingDaemon, end: float, *arguments: str) -> str:
-    """The output of the client. NoAnswerError."""
+    """Return the output of the client. Raises NoAnswerError."""
     command = [*running.client, *arguments]
     name = command[0]
     try:

@@ -10,7 +10,7 @@ MISSING: Final = "neither OpenSSL nor Python has MD5 on this system"
 
 
 def md5(data: bytes = b"") -> hashlib._Hash:
-    """Return the MD5 hash of the data, also in FIPS mode. ValueError if the system has no MD5 at all."""
+    """Return the MD5 hash of the data, also in FIPS mode. Raises ValueError if the system has no MD5 at all."""
     return hashlib.new("md5", data, usedforsecurity=False)
 
 

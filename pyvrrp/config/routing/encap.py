@@ -17,7 +17,10 @@ OPTIONS: Final[Mapping[str, tuple[int, str, str]]] = {"ip": (4, "tos", "ttl"), "
 
 
 def read_encap(words: Words) -> Encap:
-    """Read the words after `encap`. SkipLineError if they are not valid, so that no packet is sent without a tunnel."""
+    """Read the words after `encap`.
+
+    Raises SkipLineError if they are not valid, so that no packet is sent without a tunnel.
+    """
     kind = words.word() if words.more else ""
     if kind == "mpls":
         return Encap(type=EncapType.MPLS, labels=_labels(words))

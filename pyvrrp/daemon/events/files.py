@@ -119,7 +119,7 @@ class EventFiles:
             self._file = None
 
     def _append(self, file: int) -> None:
-        """Write lines until the segment is full. OSError, for example if the disk is full."""
+        """Write lines until the segment is full. Raises OSError, for example if the disk is full."""
         start = b"\n" if self._is_torn else b""
         data = start + b"".join(islice(self._waiting, SEGMENT - self._lines))
         written = data[: os.write(file, data)]
@@ -132,7 +132,7 @@ class EventFiles:
             raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     def _open_segment(self) -> int:
-        """Open the newest segment, or create the next one if it is full or was removed. OSError."""
+        """Open the newest segment, or create the next one if it is full or was removed. Raises OSError."""
         if self._file is None and self._lines:  # this daemon has written to it before
             with suppress(OSError):
                 self._file = os.open(segment_path(self._directory, self._number), _APPEND)
@@ -157,7 +157,7 @@ class EventFiles:
             self._file = os.open(path, _APPEND)
 
     def _claim_directory(self) -> None:
-        """Write whose events are in the directory, which somebody may have removed. OSError."""
+        """Write whose events are in the directory, which somebody may have removed. Raises OSError."""
         make_directories((os.path.dirname(self._directory), self._directory))
         owner = to_json_text(self._owner).encode()
         write_file(os.path.join(self._directory, OWNER_FILE), owner, group_reads=True, sync=False)

@@ -52,7 +52,7 @@ _MAX_LINE_LENGTH: Final = 8 << 20
 @asynccontextmanager
 async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
     """Run a program for one piece of work, such as a mail, with a socket for its input and output. At the end, kill it
-    unless it has ended. OSError."""
+    unless it has ended. Raises OSError."""
     own_program.save()
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:

@@ -258,7 +258,7 @@ def report_frame(body: Body, snapshot: bytes | bytearray = b"") -> bytes:
 
 
 def read_report(frame: bytes) -> tuple[Body, bytes]:
-    """Read a report, and the snapshot that follows a SnapshotReport. ValueError if it is not a report."""
+    """Read a report, and the snapshot that follows a SnapshotReport. Raises ValueError if it is not a report."""
     head, _, snapshot = frame.partition(b"\n")
     return from_json(Report, json.loads(head)).body, snapshot
 

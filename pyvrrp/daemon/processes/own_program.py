@@ -56,9 +56,11 @@ _busy_at = 0.0
 
 
 def memory_file(name: str) -> int:
-    """Create a file in memory, also where the kernel allows none that could be executed (`vm.memfd_noexec`). OSError.
+    """Create a file in memory, also where the kernel allows none that could be executed (`vm.memfd_noexec`).
 
     Returns its descriptor.
+
+    Raises OSError.
     """
     flags = _MFD_CLOEXEC | _MFD_ALLOW_SEALING
     try:
@@ -98,7 +100,7 @@ def is_being_saved() -> bool:
 
 
 def save() -> None:
-    """Write the copy, unless that has been done. TimeoutError if the disk with the files does not answer."""
+    """Write the copy, unless that has been done. Raises TimeoutError if the disk with the files does not answer."""
     try:
         _start_writer()
         if _writer is not None:

@@ -31,7 +31,7 @@ class StartedWorker:
 
 
 def start_worker(role: str, program: Sequence[str] = WORKER) -> StartedWorker:
-    """Start a worker process. OSError if the system is out of resources."""
+    """Start a worker process. Raises OSError if the system is out of resources."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
     try:
         with theirs:

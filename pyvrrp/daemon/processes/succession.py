@@ -370,13 +370,13 @@ class Succession:
     # Requests
 
     async def request(self, order: Callable[[int], Order]) -> Any:
-        """Wait for the answer of the worker to a numbered order. EOFError if it ends first."""
+        """Wait for the answer of the worker to a numbered order. Raises EOFError if it ends first."""
         if self.worker is None or self.worker.is_former:
             raise EOFError
         return await self.worker.request(self._loop, order)
 
     async def hand_over(self) -> bytes:
-        """The final snapshot, for the next daemon. EOFError if there is none."""
+        """Return the final snapshot, for the next daemon. Raises EOFError if there is none."""
         if self.worker is None or not self.is_settled:
             raise EOFError
         self.worker.hand_over(monotonic() + _HANDOVER_TIMEOUT)

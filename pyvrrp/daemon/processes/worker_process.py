@@ -277,7 +277,7 @@ class WorkerProcess:
     # Requests
 
     async def request(self, loop: asyncio.AbstractEventLoop, order: Callable[[int], Order]) -> Any:
-        """Wait for the answer to an order. EOFError if the process ends first."""
+        """Wait for the answer to an order. Raises EOFError if the process ends first."""
         self._last_request += 1
         self.send(order(self._last_request))
         return await self.answer(loop, self._last_request)

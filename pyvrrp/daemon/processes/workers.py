@@ -133,7 +133,7 @@ class Workers:
     # Start, reload and stop
 
     def start(self, loop: asyncio.AbstractEventLoop, config: Config, kept: KeptState | None = None) -> None:
-        """Start the workers. InUseError if another process has locked the pid file of one. From now on, call
+        """Start the workers. Raises InUseError if another process has locked the pid file of one. From now on, call
         `child_changed` and then `check` at each SIGCHLD.
 
         `kept`: the state that the previous daemon has left for this one.
@@ -535,7 +535,7 @@ class Workers:
                 os.kill(worker.pid, number)
 
     async def record(self, request: RecordRequest) -> str:
-        """Start or stop a recording. BadRequestError if the worker does not run or refuses."""
+        """Start or stop a recording. Raises BadRequestError if the worker does not run or refuses."""
         worker = self._workers.get(request.role)
         if worker is None:
             raise BadRequestError(f"there is no {request.role} worker")

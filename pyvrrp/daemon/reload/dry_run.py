@@ -27,7 +27,7 @@ _TIMEOUT_SECONDS: Final = 20.0
 
 
 async def forecast(workers: Workers, running: Config, new: Config) -> tuple[Forecast, ...]:
-    """Predict the states of the instances after a reload. OSError or KernelError if that is not possible."""
+    """Predict the states of the instances after a reload. Raises OSError or KernelError if that is not possible."""
     if not new.vrrp_instances:
         return ()
     snapshot = await workers.read_snapshot("vrrp")

@@ -53,7 +53,7 @@ def reading_marker(places: Places | None, pid_file: str) -> Iterator[None]:
 
 
 def save_copies(directory: str, source: Source, status: bytes) -> None:
-    """config_save_dir: write the configuration and the status to files named after the present time. OSError."""
+    """config_save_dir: write the configuration and the status to files named after the present time. Raises OSError."""
     from pyvrrp.config.render import render  # a large module that few configurations need
 
     os.makedirs(directory, mode=0o700, exist_ok=True)

@@ -89,7 +89,7 @@ class RequestError(ValueError):
 
 
 def parse_request(head: bytes) -> Request:
-    """Read the lines before the body. RequestError."""
+    """Read the lines before the body. Raises RequestError."""
     # RFC 9112, 2.2: an empty line may come before the request.
     first, *lines = head.decode("latin-1").removeprefix("\r\n").rstrip("\r\n").split("\r\n")
     words = first.split(" ")
@@ -277,7 +277,7 @@ async def _write(writer: asyncio.StreamWriter, response: Response, *, with_body:
 
 
 def open_listener(endpoint: Endpoint) -> socket.socket:
-    """A listening socket. ``[::]`` takes IPv4 connections too. OSError."""
+    """Return a listening socket. ``[::]`` takes IPv4 connections too. Raises OSError."""
     if endpoint.address.version == 4:
         return socket.create_server((str(endpoint.address), endpoint.port), backlog=_BACKLOG)
     if not endpoint.address.is_unspecified:

@@ -51,7 +51,7 @@ class Header:
 
 
 def read_lines(file: IO[bytes]) -> Iterator[bytes]:
-    """Yield the lines of a file. RecordingError if one is longer than LONGEST."""
+    """Yield the lines of a file. Raises RecordingError if one is longer than LONGEST."""
     while line := file.readline(LONGEST + 1):
         if len(line) > LONGEST:
             raise RecordingError(f"a line is longer than {LONGEST >> 20} MiB: this is not a recording of pyvrrp")
@@ -62,7 +62,7 @@ class Recording:
     """A recording, read line by line."""
 
     def __init__(self, lines: Iterable[str | bytes]) -> None:
-        """RecordingError."""
+        """Raises RecordingError."""
         self._lines = iter(lines)
         first = _parsed(next(self._lines, ""), 1)
         if "pyvrrp_recording" not in first:
@@ -87,7 +87,7 @@ class Recording:
         incomplete."""
 
     def entries(self) -> Iterator[Entry]:
-        """Yield the events with their recorded actions. RecordingError."""
+        """Yield the events with their recorded actions. Raises RecordingError."""
         for number, line in enumerate(self._lines, 1):
             entry = _parsed(line, number + 1)
             if "end" in entry:

@@ -52,7 +52,7 @@ class Decision:
 
 
 def replay(recording: Recording) -> Iterator[Decision]:
-    """Replay all events. RecordingError if the file is damaged, or if this version cannot read its values."""
+    """Replay all events. Raises RecordingError if the file is damaged, or if this version cannot read its values."""
     machine: Any = recording.header.machine
     is_vrrp = isinstance(machine, Router)
     began = recording.header.began
