@@ -8,7 +8,7 @@ The functions that change the daemon need root. Each does what it is told, or ra
 or one of a wrong type changes nothing. If a command succeeds only in part, for example because a change cannot be
 saved, it issues a RuntimeWarning.
 
-Read: read_config, check_config, status, events, replay.
+Read: read_config, check_config, status, events, replay, wait_for_drain.
 Change: failover, failover_test, resume, drain, undrain, drain_director, undrain_director, add_server, remove_server,
 set_weight, reload, restart, command.
 """
@@ -17,6 +17,7 @@ from __future__ import annotations
 
 import os
 import warnings
+from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
@@ -54,9 +55,10 @@ from pyvrrp.observe.events import Event, find_events, read_batches
 from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
-from pyvrrp.observe.status import Status
+from pyvrrp.observe.status import DrainSnapshot, Status
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
+from pyvrrp.tools.drain_wait import follow_drain
 from pyvrrp.tools.failover_client import run_test
 from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
@@ -74,6 +76,7 @@ __all__ = [
     "ControlError",
     "Decision",
     "DrainResult",
+    "DrainSnapshot",
     "Ending",
     "Event",
     "FailoverResult",
@@ -119,6 +122,7 @@ __all__ = [
     "status",
     "undrain",
     "undrain_director",
+    "wait_for_drain",
 ]
 
 StrPath: TypeAlias = str | os.PathLike[str]
@@ -197,6 +201,8 @@ class FailoverResult:
     """The address of a director whose advertisements were refused meanwhile. It may be master."""
     answers: tuple[PortRow, ...] = ()
     """How the VIPs and their ports answer on the new master."""
+    drain: str | None = None
+    """The id of the drain in `Status.drains`; None without one."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -234,14 +240,22 @@ class ServerResult:
 
 
 def failover(
-    name: str, *, force: bool = False, socket: StrPath | None = None, netns: str | None = None
+    name: str,
+    *,
+    force: bool = False,
+    drain: Micros | None = None,
+    socket: StrPath | None = None,
+    netns: str | None = None,
 ) -> FailoverResult:
     """Hand the instance or sync group `name` over to another director, until `resume`.
 
     Raises RefusedError if the other director is known to be broken, or if none takes over: this one then stays master.
     With `force`, it gives up the VIPs in any case.
+
+    With `drain`, the open TCP connections of this director continue for this long at most. The function returns after
+    the handover: `wait_for_drain` waits for the connections.
     """
-    result = _read(FailoverResult, _run("failover", {"name": name, "force": force}, socket, netns))
+    result = _read(FailoverResult, _run("failover", _with_drain({"name": name, "force": force}, drain), socket, netns))
     if result.outcome is Outcome.RETURNED:
         refused = f"; advertisements of {result.refused} were refused" if result.refused else ""
         raise RefusedError(f"no other director took over {name}, so this one is master again{refused}")
@@ -255,6 +269,7 @@ def failover_test(
     timeout: Micros | None = None,
     check: str | None = None,
     force: bool = False,
+    drain: Micros | None = None,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> Report:
@@ -266,8 +281,9 @@ def failover_test(
     `ports`, such as ``["443", "53/udp"]``, replaces the ports that the daemon finds. The new master has the time
     `timeout` to answer. `check` is a shell command that must succeed. This process runs it before the handover, while
     the other director is master, and after the way back. `force` also tests a director that is known to be broken.
+    With `drain`, open connections survive both handovers: see `failover`.
     """
-    _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check})
+    _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check, "drain": drain})
     _check("failover", {"name": name, "force": force})
     if check is not None and not check.strip():
         raise RefusedError("the check is empty. Nothing was changed")
@@ -275,12 +291,32 @@ def failover_test(
     if not force:
         check_successor(daemon.status, name)
     check_release(daemon, "test a failover")
-    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check)
+    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check, drain=drain)
 
 
-def resume(name: str, *, socket: StrPath | None = None, netns: str | None = None) -> bool:
-    """Let the instance or sync group `name` take part in elections again. Returns False if it already did."""
-    return _read(bool, _run("resume", {"name": name}, socket, netns))
+def resume(name: str, *, drain: Micros | None = None, socket: StrPath | None = None, netns: str | None = None) -> bool:
+    """Let the instance or sync group `name` take part in elections again. Returns False if it already did.
+
+    With `drain`, it returns after this director has preempted, if it does. The open TCP connections of the other
+    director then continue for this long at most: see `wait_for_drain`.
+    """
+    result = _run("resume", _with_drain({"name": name}, drain), socket, netns)
+    return _read(bool, result.get("resumed") if isinstance(result, dict) else result)
+
+
+def wait_for_drain(name: str, *, socket: StrPath | None = None, netns: str | None = None) -> DrainSnapshot | None:
+    """Wait for the end of the last drain of the instance or sync group `name`, on either director.
+
+    Its `result` is "finished" if all connections have ended by themselves. Returns None if no drain runs, and none has
+    ended in the last minute. Raises RefusedError if the daemon stops meanwhile.
+    """
+    daemon = _find(socket, netns, part=DAEMON)
+    drains = [drain for drain in daemon.status.drains if drain.name == name and drain.began is not None]
+    return deque(follow_drain(daemon.path, drains[-1].id), maxlen=1).pop() if drains else None
+
+
+def _with_drain(arguments: dict[str, Any], drain: Micros | None) -> dict[str, Any]:
+    return arguments if drain is None else {**arguments, "drain": drain}
 
 
 def drain(

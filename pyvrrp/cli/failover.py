@@ -12,7 +12,7 @@ from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import from_json
-from pyvrrp.observe.control import OVERVIEW, RefusedError, SilentError
+from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError
 from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
@@ -47,7 +47,12 @@ def check_successor(status: Status, name: str) -> None:
 
 @prints_errors
 def failover(
-    name: str | None = None, *, force: bool = False, socket: str | None = None, netns: str | None = None
+    name: str | None = None,
+    *,
+    force: bool = False,
+    drain: Micros | None = None,
+    socket: str | None = None,
+    netns: str | None = None,
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
     if name is None or (name and not force):  # `call` refuses an empty name
@@ -55,7 +60,7 @@ def failover(
         name = _only_name(status) if name is None else name
         if not force:
             check_successor(status, name)
-    result = call("failover", {"name": name, "force": force}, socket=socket, netns=netns)
+    result = call("failover", {"name": name, "force": force, "drain": drain}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
@@ -77,7 +82,16 @@ def failover(
         case _:
             reason = f"see pyvrrp show {quote(name)}"
             say(f"{name} is not running here: {reason}. When it runs again, it stays backup {until}")
-    return 0
+    return _wait_for_drain(result.get("drain"), socket, netns)
+
+
+def _wait_for_drain(drain_id: object, socket: str | None, netns: str | None) -> int:
+    """Returns the exit status."""
+    if not isinstance(drain_id, str):
+        return 0
+    from pyvrrp.cli.failover_drain import wait_for_drain
+
+    return wait_for_drain(find_daemon(path=socket, netns=netns, part=DAEMON).path, drain_id)
 
 
 @prints_errors
@@ -88,6 +102,7 @@ def try_failover(
     timeout: Micros | None = None,
     check: str | None = None,
     force: bool = False,
+    drain: Micros | None = None,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
@@ -112,7 +127,7 @@ def try_failover(
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:
-        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check)
+        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check, drain=drain)
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:
@@ -122,7 +137,8 @@ def try_failover(
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
     print_report(report, name)
-    return 0 if report.ending is Ending.PASSED else REFUSED
+    drain_status = _wait_for_drain(report.drain, daemon.path, None)
+    return drain_status if report.ending is Ending.PASSED else REFUSED
 
 
 def _named_ports(ports: Sequence[str]) -> list[str] | None:
@@ -139,9 +155,14 @@ def _named_ports(ports: Sequence[str]) -> list[str] | None:
 
 
 @prints_errors
-def resume(name: str | None = None, *, socket: str | None = None, netns: str | None = None) -> int:
+def resume(
+    name: str | None = None, *, drain: Micros | None = None, socket: str | None = None, netns: str | None = None
+) -> int:
     """End a failover of an instance or a sync group; None: of the only one. Returns the exit status."""
     name = _only_name(_status(socket, netns)) if name is None else name
-    ended = call("resume", {"name": name}, socket=socket, netns=netns)
+    result = call("resume", {"name": name, "drain": drain}, socket=socket, netns=netns)
+    ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
-    return 0
+    if ended and drain is not None and drain_id is None:
+        say("This director does not preempt, so the VIPs do not move, and there is nothing to drain")
+    return _wait_for_drain(drain_id, socket, netns)

@@ -17,8 +17,8 @@ from pyvrrp.kernel.netlink import Netlink, attributes
 from pyvrrp.kernel.processlist import process_command, process_ids
 from pyvrrp.net import Address
 
-_NETLINK_SOCK_DIAG: Final = 4
-_SOCK_DIAG_BY_FAMILY: Final = 20
+NETLINK_SOCK_DIAG: Final = 4
+SOCK_DIAG_BY_FAMILY: Final = 20
 _KINDS: Final = (("tcp", IPPROTO_TCP, 10), ("udp", IPPROTO_UDP, 7))
 """Each protocol with the state of its listening sockets: TCP_LISTEN and TCP_CLOSE."""
 _REQUEST: Final = Struct("=BB2xI48x")
@@ -88,14 +88,14 @@ def read_sockets() -> Sockets:
     found: dict[int, Listener] = {}
     unread = []
     try:
-        netlink = Netlink(_NETLINK_SOCK_DIAG)
+        netlink = Netlink(NETLINK_SOCK_DIAG)
     except KernelError as error:
         raise OSError(error.errno, os.strerror(error.errno)) from error
     with closing(netlink):
         for name, protocol, state in _KINDS:
             for family in (AF_INET, AF_INET6):
                 try:
-                    bodies = netlink.dump(_SOCK_DIAG_BY_FAMILY, 0, _REQUEST.pack(family, protocol, 1 << state))
+                    bodies = netlink.dump(SOCK_DIAG_BY_FAMILY, 0, _REQUEST.pack(family, protocol, 1 << state))
                 except KernelError:
                     if family == AF_INET:  # a kernel may lack IPv6
                         unread.append(name)

@@ -34,6 +34,8 @@ TABLES: Final = "-tables"
 """The same for tables of nftables, after the role of the worker."""
 UPLINK: Final = ".uplink"
 """The same for the interface of `dhcp_address`."""
+DRAIN: Final = ".drain"
+"""The same for the changes of `pyvrrp failover --drain`, by supervisors."""
 _SO_NETNS_COOKIE: Final = 71
 """Socket option for the unique number of the network namespace. Since Linux 5.14; Python has no name for it."""
 

@@ -141,6 +141,8 @@ class Report:
     """The test passed without a check: TCP ports accepted connections, but got no request."""
     checks: tuple[CheckRun, ...] = ()
     """The last run of the check in each stage. The caller adds them."""
+    drain: str | None = None
+    """With --drain: the id of the drain that continues after the test (`Status.drains`)."""
 
 
 def describe_rows(rows: Iterable[PortRow]) -> str:

@@ -39,6 +39,7 @@ def run_test(
     ports: Sequence[str] | None = None,
     timeout: Micros | None = None,
     check: str | None = None,
+    drain: Micros | None = None,
 ) -> Report:
     """Run a failover test in the daemon with the control socket `path`. Raises ControlError.
 
@@ -49,6 +50,8 @@ def run_test(
         arguments["ports"] = [*ports]
     if timeout is not None:
         arguments["timeout"] = timeout
+    if drain is not None:
+        arguments["drain"] = drain
     if check is None:
         return _read_report(run_command(path, COMMAND, arguments, _SILENCE_SECONDS))
     if not check.strip():

@@ -12,12 +12,12 @@ from pyvrrp.observe.control import BadRequestError
 
 ARGUMENTS: Final[Mapping[str, Mapping[str, type]]] = {
     "drain": {"server": str, "from": str, "director": bool},
-    "failover": {"name": str, "force": bool},
+    "failover": {"name": str, "force": bool, "drain": int},
     "failover-check": {"token": str, "failure": str},
-    "failover-test": {"name": str, "ports": list, "timeout": int, "check": str, "end": bool},
+    "failover-test": {"name": str, "ports": list, "timeout": int, "check": str, "drain": int, "end": bool},
     "reload": {"plan": bool, "previous": bool},
     "restart": {"plan": bool},
-    "resume": {"name": str},
+    "resume": {"name": str, "drain": int},
     "server": {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool},
     "undrain": {"server": str, "from": str, "director": bool},
 }

@@ -20,7 +20,7 @@ from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
-from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.commands import failover, failover_drain
 from pyvrrp.daemon.commands.failover_checks import CallerSilentError, Check
 from pyvrrp.daemon.commands.failover_ports import Survey
 from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
@@ -44,9 +44,9 @@ from pyvrrp.observe.ports import virtual_server_ports
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.connections.questions import Questions
     from pyvrrp.daemon.events.history import History
     from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.daemon.services import Services
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.codec import JSON
 
@@ -65,11 +65,6 @@ _RETURN_SECONDS: Final = 30.0
 _MAX_SETTLE_SECONDS: Final = 30.0
 
 
-class Services(Protocol):
-    @property
-    def questions(self) -> Questions | None: ...
-
-
 class Daemon(Protocol):
     """What a test needs of the supervisor."""
 
@@ -86,15 +81,22 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     name = str(arguments.get("name"))
     named, timeout = _read_options(arguments)
     names = failover.members_of(running.config, name)
+    instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
+    drains = None
+    if "drain" in arguments:
+        duration = failover_drain.read_duration(arguments)
+        with failover_drain.refusing():
+            drains = failover_drain.RoundTrip(await failover_drain.connected_drains(daemon, instances), duration)
     _refuse(running, name, await failover.read_states(running, names))
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is still running")
-    instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
     vips = {None, *(vip.address for instance in instances for vip in instance.addresses)}
     if (foreign := next((address for address, _ in named or () if address not in vips), None)) is not None:
         raise BadRequestError(f"--port: {foreign} is not a virtual address of {name}")
     check = Check(str(arguments["check"]), check_limit(timeout)) if "check" in arguments else None
-    test = running.test = FailoverTest(daemon, name, instances, named=named, timeout=timeout, check=check)
+    test = running.test = FailoverTest(
+        daemon, name, instances, named=named, timeout=timeout, check=check, drains=drains
+    )
     try:
         return to_json(await asyncio.shield(test.task))
     except asyncio.CancelledError:
@@ -153,10 +155,11 @@ class FailoverTest:
         named: list[Named] | None,
         timeout: Micros | None,
         check: Check | None,
+        drains: failover_drain.RoundTrip | None,
     ) -> None:
         self.name, self.check = name, check
         self._daemon, self._running = daemon, daemon.running
-        self._instances, self._named = instances, named
+        self._instances, self._named, self._drains = instances, named, drains
         self._timeout = seconds(DEFAULT_TIMEOUT if timeout is None else timeout)
         self._has_own_timeout = timeout is not None
         self._before: list[InstanceSnapshot] = []
@@ -223,6 +226,7 @@ class FailoverTest:
                 self._examination.result()
         finally:
             self._running.test = None
+            self._finish_drains()
             if self._is_handed_over and not (asyncio.current_task() or self.task).cancelling():  # the daemon stops
                 await self._reconfigure()
         report = self._report
@@ -232,6 +236,13 @@ class FailoverTest:
         self._running.log(level, f"({self.name}) {text}: {reason}")
         self._daemon.history.note(Kind.TEST, self.name, text, reason, state=report.ending.value)
         return report
+
+    def _finish_drains(self) -> None:
+        if self._drains is not None:
+            drain_id, problem = self._drains.finish(is_back=self._report.is_back)
+            self._report = replace(self._report, drain=drain_id)
+            if problem:
+                self._fail_also(problem)
 
     # From the first probe to the verdict.
 
@@ -267,6 +278,12 @@ class FailoverTest:
 
     async def _hand_over(self) -> bool:
         """Return whether another director is master now."""
+        if self._drains is not None:
+            try:
+                await self._drains.hand_over(self._instances)
+            except BadRequestError as error:
+                self._end_with(Ending.INCONCLUSIVE, f"a drain is not possible, so nothing was handed over: {error}")
+                return False
         self._before = await self._states()
         before = {state.name: state for state in self._before}
         if not before or any(state.state != "MASTER" for state in before.values()):
@@ -391,6 +408,8 @@ class FailoverTest:
         It advertises 255 until the other one has yielded, if that one's priority is not lower. It also does so if none
         was heard: one may have taken over whose advertisements do not arrive here.
         """
+        if self._drains is not None and all(map(failover.follows_master, await self._states())):
+            await self._drains.take_back(self._instances)
         self._takes_back = OWNER_PRIORITY if self._report.master is None else LOWEST_PRIORITY
         await self._reconfigure()
         end, since = self._loop.time() + _RETURN_SECONDS, None

@@ -17,7 +17,7 @@ from pyvrrp.daemon.log import Log, log_refused, report_bug
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.orphaned_addresses import static_resources
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.saved_settings import ANNOUNCED, IPVS, TABLES, saved_files
+from pyvrrp.kernel.saved_settings import ANNOUNCED, DRAIN, IPVS, TABLES, saved_files
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -85,8 +85,11 @@ class KernelCleanup:
         self.remove_tables(role)
 
     def remove_tables(self, role: str) -> None:
-        """Remove the nftables tables of dead workers of this role, unless the running one needs them."""
+        """Remove the nftables tables of dead workers of this role, unless the running one needs them, and what the
+        drains of dead daemons have left."""
         self._try(partial(_remove_left_tables, f".{role}{TABLES}"))
+        if role == "vrrp":
+            self._try(_remove_left_drains)
 
     # Addresses, routes and rules
 
@@ -184,6 +187,13 @@ def _ipvs_namespace(config: Config) -> str | None:
 
     defined = config.global_defs.ipvs
     return namespace_path(defined.net_namespace_ipvs if defined else None)
+
+
+def _remove_left_drains() -> None:
+    if saved_files(suffix=DRAIN):
+        from pyvrrp.daemon.drain.changes import KernelChanges
+
+        KernelChanges().remove_left()
 
 
 def _remove_left_tables(suffix: str) -> None:

@@ -1,0 +1,10 @@
+"""Decides how open connections survive a planned handover (`pyvrrp failover --drain`). `daemon.drain` does it.
+
+The old master keeps the VIPs on lo, and answers its clients directly. The new master serves new connections, and
+forwards the packets of all others to the old one.
+
+- `messages`: what the two directors send each other
+- `machines`: the state machine of each director
+- `ports`: which ports are forwarded
+- `rules`: the nftables table of the new master
+"""

@@ -1,0 +1,181 @@
+"""`pyvrrp failover --drain` and `pyvrrp resume --drain`: prepare both directors, and then run the usual command.
+
+Both return when the VIPs have moved. The drain continues in `daemon.drain`, and the client follows it in the status.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING, Any, Final, Protocol
+
+from pyvrrp.core.drain.messages import MAX_DURATION, describe_count
+from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.drain.survey import check_instances
+from pyvrrp.daemon.processes.helper_process import shielded
+from pyvrrp.observe.control import BadRequestError
+from pyvrrp.units import Micros, format_age
+
+if TYPE_CHECKING:
+    from pyvrrp.core.drain.machines import NewMaster, OldMaster
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+    from pyvrrp.daemon.drain.drains import Drains
+    from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.daemon.services import Services
+    from pyvrrp.model.vrrp import VrrpInstance
+    from pyvrrp.observe.codec import JSON
+
+_POLL_SECONDS: Final = 0.1
+_CONNECT_SECONDS: Final = 4.0
+"""How long a command waits for the other director. After a handover, the directors connect again."""
+
+
+class Daemon(Protocol):
+    """What a drain needs of the supervisor."""
+
+    running: RunningConfig
+    services: Services
+
+
+def read_duration(arguments: Mapping[str, JSON]) -> Micros:
+    duration = arguments["drain"]
+    if not isinstance(duration, int) or not 0 < duration <= MAX_DURATION:
+        raise BadRequestError(f"the time of a drain must be more than 0, and {format_age(MAX_DURATION)} at most")
+    return duration
+
+
+@contextmanager
+def refusing() -> Iterator[None]:
+    """Turn the cause of a BadRequestError into the refusal of a command."""
+    try:
+        yield
+    except BadRequestError as error:
+        raise BadRequestError(f"a drain is not possible: {error}. Nothing was changed") from error
+
+
+async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance]) -> Drains:
+    """BadRequestError if the configuration does not allow a drain, or if no other director is connected."""
+    check_instances(instances)
+    link, loop = daemon.services.link, asyncio.get_running_loop()
+    if link is None or not link.is_configured:
+        raise BadRequestError("the directors must be connected: add keep_connections to the instance on both")
+    end = loop.time() + _CONNECT_SECONDS
+    while not link.directors:
+        if loop.time() >= end:
+            raise BadRequestError("no other director is connected (keep_connections): see pyvrrp show there")
+        await asyncio.sleep(_POLL_SECONDS)
+    return link.drains
+
+
+class RoundTrip:
+    """The two drains of `pyvrrp failover --test --drain`: to the other director, and back."""
+
+    def __init__(self, drains: Drains, duration: Micros) -> None:
+        self._drains, self._duration = drains, duration
+        self._there: OldMaster | None = None
+        self._back: NewMaster | None = None
+        self._problem = ""
+
+    async def hand_over(self, instances: Sequence[VrrpInstance]) -> None:
+        """Prepare the handover. BadRequestError."""
+        self._there = await self._drains.hand_over(instances, self._duration)
+        self._there.is_limited = False
+
+    async def take_back(self, instances: Sequence[VrrpInstance]) -> None:
+        """Prepare the way back. The test takes the VIPs back even if this fails."""
+        try:
+            self._back = await self._drains.take_over(instances, self._duration)
+        except BadRequestError as error:
+            self._problem = f"the connections of the other director were not drained: {error}"
+
+    def finish(self, *, is_back: bool) -> tuple[str | None, str]:
+        """Returns the id of the drain that continues, if there is one, and what clients may have noticed."""
+        there, back = self._there, self._back
+        if there is None:
+            return None, ""
+        there.is_limited = True
+        if there.must_reset and there.connections:
+            self._problem = f"this director has lost {describe_count(there.connections)}: {there.reason}"
+        for drain in (there, back):
+            if drain is not None and drain.moved_at is None:
+                self._drains.abort(drain, "the VIPs have not moved")
+        last = back if is_back else there
+        return None if last is None or last.moved_at is None else last.id, self._problem
+
+
+async def _find(running: RunningConfig, name: str) -> tuple[list[VrrpInstance], list[InstanceSnapshot]]:
+    names = failover.members_of(running.config, name)
+    instances = [instance for instance in running.config.vrrp_instances if instance.name in names]
+    states = await failover.read_states(running, names)
+    if running.test is not None:
+        raise BadRequestError(f"the failover test of {running.test.name} is running: try again when it has ended")
+    if not states:
+        raise BadRequestError("the VRRP worker does not answer; nothing was changed")
+    return instances, states
+
+
+async def _shielded(daemon: Daemon, work: Coroutine[Any, Any, JSON]) -> JSON:
+    """Run a command to its end, even if the client disconnects."""
+    task: asyncio.Task[JSON] = daemon.services.run_later(work)
+    return await shielded(task)
+
+
+async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
+    """The result of `failover`, with the id of the drain; None if there is none."""
+    return await _shielded(daemon, _hand_over(daemon, arguments))
+
+
+async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
+    name, duration = str(arguments["name"]), read_duration(arguments)
+    instances, states = await _find(daemon.running, name)
+    if all(state.state != "MASTER" for state in states):  # a second command follows the drain of the first one
+        result = await failover.run(daemon.running, arguments)
+        assert isinstance(result, dict)
+        link = daemon.services.link
+        return {**result, "drain": None if link is None else link.drains.find_own(name)}
+    with refusing():
+        drains = await connected_drains(daemon, instances)
+        drain = await drains.hand_over(instances, duration)
+    try:
+        result = await failover.run(daemon.running, arguments)
+    except BaseException:
+        drains.abort(drain, "the handover has failed")
+        raise
+    assert isinstance(result, dict)
+    if result["outcome"] == failover.Outcome.RETURNED.value:
+        drains.abort(drain, "no other director took over")
+        return {**result, "drain": None}
+    return {**result, "drain": drain.id}
+
+
+async def resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
+    """The result of `resume`, and the id of the drain; None if this director does not preempt."""
+    return await _shielded(daemon, _resume(daemon, arguments))
+
+
+async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
+    running, duration = daemon.running, read_duration(arguments)
+    instances, states = await _find(running, str(arguments["name"]))
+    if not any(state.preempt and state.gives_way and state.state != "MASTER" for state in states):
+        return {"resumed": await failover.resume(running, arguments), "drain": None}
+    with refusing():
+        drains = await connected_drains(daemon, instances)
+        drain = await drains.take_over(instances, duration)
+    try:
+        resumed = await failover.resume(running, arguments)
+    except BaseException:
+        drains.abort(drain, "the handover has failed")
+        raise
+    while drain.moved_at is None and not drain.has_ended:
+        states = await failover.read_states(running, failover.present_names(running, instances))
+        if states and not any(map(_takes_over, states)):
+            drains.abort(drain, "the backup does not preempt")
+            return {"resumed": resumed, "drain": None}
+        await asyncio.sleep(_POLL_SECONDS)
+    return {"resumed": resumed, "drain": drain.id}
+
+
+def _takes_over(state: InstanceSnapshot) -> bool:
+    preempts = state.preempt and state.effective_priority > (state.master_priority or 0)
+    return state.state == "MASTER" or (state.state == "BACKUP" and preempts)

@@ -1,0 +1,123 @@
+"""Makes and undoes the changes of drains in the kernel: VIPs on lo, ARP settings, and nftables tables.
+
+The VIPs and the forwarding expire unless they are renewed. All changes are saved before they are made, so that the next
+daemon removes the rest after a crash.
+"""
+
+from __future__ import annotations
+
+import errno
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import closing
+from functools import partial
+from ipaddress import ip_address, ip_interface
+from typing import Final
+
+from pyvrrp.core.drain.rules import ForwardingTable, removal
+from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.addresses import change_addresses, encode_add, encode_remove
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Message, Netlink
+from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.saved_settings import DRAIN, SavedSettings
+from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.model.addresses import Scope, VirtualAddress
+from pyvrrp.net import Address
+
+_LOOPBACK: Final = "lo"
+_ADDRESS, _TABLE, _SYSCTL = "address ", "table ", "net/"
+"""The prefixes of the saved entries."""
+_ARP_SETTINGS: Final = (("arp_ignore", 1, "3"), ("arp_announce", 2, "2"))
+"""The name of each setting, its lowest sufficient value, and the value that is set otherwise.
+
+The VIPs on lo have the scope host. With these values, the kernel answers no ARP request for them, and never uses them
+as the sender of a request. It still answers for all other addresses. IPv6 needs no setting.
+"""
+
+
+class KernelChanges:
+    """Methods raise KernelError."""
+
+    def __init__(self) -> None:
+        self._saved = SavedSettings(suffix=DRAIN)
+        self._sysctls = LinuxSysctls()
+        self._firewall: LinuxFirewall | None = None
+
+    def remove_left(self) -> None:
+        """Undo the changes of daemons that were killed."""
+        self._saved.adopt()
+        self.keep_addresses({}, 0)
+        self.keep_tables(())
+
+    def keep_addresses(self, devices: Mapping[Address, str], seconds: int) -> None:
+        """Have these VIPs on lo for this long, and remove the others. `devices`: where their clients are."""
+        ipv4_devices = {device for vip, device in devices.items() if vip.version == 4}
+        settings = {path for device in ipv4_devices for path in self._hide_from_arp(device)}
+        ours = {ip_address(name.removeprefix(_ADDRESS)) for name in self._entries(_ADDRESS)}
+        with closing(Netlink(NETLINK_ROUTE)) as netlink:
+            present = {entry.address for entry in rt.dump_addresses(netlink, netlink.device_index(_LOOPBACK))}
+            wanted = devices.keys() - (present - ours)  # a real server with direct routing has the VIP on lo anyway
+            self._saved.update({f"{_ADDRESS}{vip}": "" for vip in wanted})
+            refused = change_addresses(netlink, _on_loopback(wanted), partial(_encode_renewal, seconds), adding=True)
+            refused += change_addresses(netlink, _on_loopback(ours - wanted), encode_remove, adding=False)
+        for _, error in refused:
+            if error.errno != errno.EADDRNOTAVAIL:  # it has expired
+                raise error
+        self._saved.update({f"{_ADDRESS}{vip}": None for vip in ours - wanted})
+        for path in set(self._entries(_SYSCTL)) - settings:
+            if self._sysctls.read(path) is not None:  # the device may be gone
+                self._sysctls.write(path, self._saved.entries[path])
+            self._saved.forget(path)
+
+    def _hide_from_arp(self, device: str) -> list[str]:
+        """Returns the paths of the settings."""
+        paths = []
+        for name, sufficient, value in _ARP_SETTINGS:
+            path = f"net/ipv4/conf/{device}/{name}"
+            own, common = self._sysctls.read(path), self._sysctls.read(f"net/ipv4/conf/all/{name}")
+            if own is not None and max(int(own), int(common or 0)) < sufficient:
+                self._saved.save(path, own)
+                try:
+                    self._sysctls.write(path, value)
+                except BaseException:
+                    self._saved.forget(path)
+                    raise
+            paths.append(path)
+        return paths
+
+    def create_table(self, table: ForwardingTable) -> None:
+        self.run("list tables")  # without nftables, nothing must be saved
+        self._saved.save(f"{_TABLE}{table.name}", "")
+        self.run(table.creation())
+
+    def keep_tables(self, names: Collection[str]) -> None:
+        """Remove all other tables."""
+        for entry in self._entries(_TABLE):
+            if (name := entry.removeprefix(_TABLE)) not in names:
+                self._saved.forget(entry)  # first: if the kernel has refused the table, it refuses its removal too
+                self.run(removal(name))
+        if self._firewall is not None and not names:
+            self._firewall.close()
+            self._firewall = None
+
+    def run(self, commands: str) -> None:
+        """Run commands of nftables."""
+        if self._firewall is None:
+            self._firewall = LinuxFirewall()
+        if commands:
+            self._firewall.apply(commands)
+
+    def _entries(self, prefix: str) -> list[str]:
+        return [name for name in self._saved.entries if name.startswith(prefix)]
+
+
+def _on_loopback(vips: Iterable[Address]) -> list[VirtualAddress]:
+    """The kernel does not choose these addresses as the source of connections to other machines."""
+    return [
+        VirtualAddress(interface=ip_interface(vip), dev=_LOOPBACK, scope=Scope.HOST, noprefixroute=vip.version == 6)
+        for vip in vips
+    ]
+
+
+def _encode_renewal(seconds: int, address: VirtualAddress, index: int) -> Message:
+    kind, _, body = encode_add(address, index, seconds)
+    return kind, NLM_F_CREATE | NLM_F_REPLACE, body

@@ -1,0 +1,192 @@
+"""Reads what a drain must know of this machine: its devices, its ports and its connections.
+
+The supervisor calls `read_offer` and `read_flows` in a child process, because the kernel's tables can be long.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from ipaddress import ip_address, ip_interface
+from typing import TYPE_CHECKING, Final
+
+from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SENDERS, Service
+from pyvrrp.core.drain.ports import Flow, balanced_ports, local_ports
+from pyvrrp.core.drain.rules import Path
+from pyvrrp.core.vrrp.firewall import is_writable_name
+from pyvrrp.daemon.connections.director_link import PORT
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import conntrack, ipvs_connections
+from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.kernel.listeners import read_sockets
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
+from pyvrrp.kernel.route_lookups import find_route
+from pyvrrp.kernel.tcp_sockets import check_reset, read_tcp_sockets
+from pyvrrp.kernel.vmacs import LinuxVmacs
+from pyvrrp.model.vmac import DeviceKind
+from pyvrrp.net import Address
+from pyvrrp.observe.control import BadRequestError
+
+if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+    from pyvrrp.model.config import Config
+    from pyvrrp.model.vrrp import VrrpInstance
+
+_MAC_LENGTH: Final = 6
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Link:
+    """Where the frames for a VIP arrive."""
+
+    device: str
+    """For a VMAC, its parent."""
+    mac: str
+    virtual_mac: str | None
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Network:
+    links: Mapping[Address, Link]
+    """By VIP."""
+    senders: tuple[str, ...]
+    """See `Message.senders`."""
+
+
+def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
+    """The VIPs, except link-local IPv6 addresses, which cannot be kept on lo."""
+    vips = (vip.address for instance in instances for vip in instance.addresses)
+    return frozenset(str(vip) for vip in vips if vip.version == 4 or not vip.is_link_local)
+
+
+def check_instances(instances: Sequence[VrrpInstance]) -> None:
+    """BadRequestError if their configuration does not allow a drain."""
+    for instance in instances:
+        if instance.cloud is not None:
+            raise BadRequestError(f"the VIPs of {instance.name} are in a cloud, which does not deliver by MAC address")
+        if instance.is_owner:
+            raise BadRequestError(f"{instance.name} has priority 255, so its VIPs are the director's own addresses")
+        if not instance.accept:
+            raise BadRequestError(f"{instance.name} has no_accept, so no local program has connections to its VIPs")
+    if not drained_addresses(instances):
+        raise BadRequestError("there is no VIP, or only link-local ones")
+
+
+def check_neighbor(peer: str) -> None:
+    """BadRequestError if a router is between the directors. KernelError."""
+    address = ip_address(peer)
+    if not address.is_link_local and (gateway := find_route(address)[1]) is not None:
+        raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
+
+
+def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> Network:
+    """`states`: the instances with these VIPs. BadRequestError if a device does not allow a drain. KernelError."""
+    with closing(LinuxVmacs()) as vmacs, closing(Netlink(NETLINK_ROUTE)) as netlink:
+        devices, addresses = vmacs.dump(), rt.dump_addresses(netlink)
+    virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+    own = [entry for entry in addresses if entry.address not in virtual]
+    numbered = {(entry.index, entry.address.version) for entry in own}
+    vrfs = {device.index for device in devices.values() if device.kind == "vrf"}
+    parents = {_main(vmac.parent) for instance in config.vrrp_instances for vmac in instance.vmacs}
+    links = {}
+    for vip in (vip for state in states for vip in state.addresses):
+        address, name = ip_interface(vip.address).ip, _main(vip.dev)
+        if str(address) not in vips:
+            continue
+        holder = devices.get(name)
+        if holder is not None and holder.kind in list(DeviceKind) and holder.parent in parents and name not in parents:
+            name = holder.parent
+        device = devices.get(name)
+        if holder is None or device is None or not is_writable_name(name):
+            raise BadRequestError(f"the device {name} of {address} does not exist, or nftables refuses its name")
+        if len(device.mac) != _MAC_LENGTH or not any(device.mac):
+            raise BadRequestError(f"the device {name} of {address} is not an Ethernet device")
+        if device.master in vrfs:
+            raise BadRequestError(f"the device {name} of {address} is in a VRF")
+        if (device.index, address.version) not in numbered:
+            raise BadRequestError(f"{name} has no own IPv{address.version} address, so a backup cannot reach clients")
+        virtual_mac = None if holder.mac == device.mac else holder.mac.hex(":")
+        links[address] = Link(device=name, mac=device.mac.hex(":"), virtual_mac=virtual_mac)
+    linked = (i.interface for i in config.vrrp_instances if i.options and i.options.keep_connections)
+    indexes = {rt.device_index(name) for name in linked}
+    senders = [str(entry.address) for entry in own if entry.index in indexes]
+    return Network(links=links, senders=tuple(senders[:MAX_SENDERS]))
+
+
+def _main(device: str) -> str:
+    return rt.main_name(device) or device
+
+
+def read_offer(config: Config, links: Mapping[Address, Link]) -> list[Service]:
+    """The ports of local programs on each VIP. BadRequestError, KernelError, OSError."""
+    connected = _ports_by_vip((found.address, found.port) for found in read_tcp_sockets(links))
+    check_reset()
+    listeners = [listener for listener in read_sockets().by_inode.values() if listener.protocol == "tcp"]
+    translated = _ports_by_vip((flow.vip, flow.port) for flow in _translated_flows(links))
+    balanced = balanced_ports(config)
+    services = []
+    for vip, link in links.items():
+        ports = local_ports(
+            listening=(listener.port for listener in listeners if listener.accepts(vip)),
+            connected=connected.get(vip, ()),
+            translated=translated.get(vip, ()),
+            balanced=balanced.get(vip, ()),
+        )
+        services.append(Service(address=str(vip), mac=link.mac, ports=tuple(port for port in ports if port != PORT)))
+    if sum(len(service.ports) for service in services) > MAX_PORTS:
+        raise BadRequestError(f"local programs use more than {MAX_PORTS:,} ports of the VIPs")
+    return services
+
+
+def _ports_by_vip(endpoints: Iterable[tuple[Address, int]]) -> dict[Address, set[int]]:
+    found: dict[Address, set[int]] = {}
+    for address, port in endpoints:
+        found.setdefault(address, set()).add(port)
+    return found
+
+
+def find_paths(links: Mapping[Address, Link], services: Iterable[Service]) -> list[Path]:
+    """The ways to the old master. BadRequestError if both directors have the same MAC address."""
+    groups: dict[tuple[str, int, str, str], dict[Address, Sequence[int]]] = {}
+    for service in (service for service in services if service.ports):
+        vip = ip_address(service.address)
+        link = links[vip]
+        if service.mac in (link.mac, link.virtual_mac):
+            raise BadRequestError(f"both directors have the MAC address {service.mac} on {link.device}")
+        groups.setdefault((link.device, vip.version, link.mac, service.mac), {})[vip] = service.ports
+    return [
+        Path(
+            device=device,
+            version=version,
+            own_mac=own_mac,
+            virtual_macs=tuple(sorted(set(filter(None, (links[vip].virtual_mac for vip in ports))))),
+            peer_mac=peer_mac,
+            ports=ports,
+        )
+        for (device, version, own_mac, peer_mac), ports in groups.items()
+    ]
+
+
+def read_flows(vips: Collection[Address]) -> list[Flow]:
+    """The connections to these VIPs that this director serves, translates or balances. KernelError."""
+    return [*(found.flow for found in read_tcp_sockets(vips)), *_translated_flows(vips)]
+
+
+def _translated_flows(vips: Collection[Address]) -> Iterator[Flow]:
+    """The connections of NAT and IPVS, also the copies of those of the master."""
+    wanted = {vip.packed: vip for vip in vips}
+    bodies: list[bytes] = []
+    with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
+        bodies = table.read()
+    for connection in filter(None, map(conntrack.parse, bodies)):
+        if connection.protocol != conntrack.TCP:
+            continue
+        for way, other in ((connection.there, connection.back), (connection.back, connection.there)):
+            is_translated = (way.destination, way.destination_port) != (other.source, other.source_port)
+            if is_translated and way.destination in wanted:
+                yield Flow(ip_address(way.source), way.source_port, wanted[way.destination], way.destination_port)
+    for line in ipvs_connections.read():
+        protocol, client, client_port, virtual, port = line.decode().replace(":", "").split()[:5]
+        if protocol == "TCP" and (vip := wanted.get(bytes.fromhex(virtual.strip("[]")))) is not None:
+            yield Flow(ip_address(bytes.fromhex(client.strip("[]"))), int(client_port, 16), vip, int(port, 16))

@@ -1,0 +1,91 @@
+"""Lists and resets the TCP connections of local programs, as `ss` and `ss --kill` do (sock_diag(7))."""
+
+from __future__ import annotations
+
+import errno
+import socket
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import closing
+from ipaddress import ip_address
+from struct import Struct
+from typing import Final, NamedTuple
+
+from pyvrrp.core.drain.ports import Flow
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.listeners import NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY
+from pyvrrp.kernel.netlink import Netlink
+from pyvrrp.net import Address
+
+_SOCK_DESTROY: Final = 21
+_REQUEST: Final = Struct("=BB2xI48s")
+"""struct inet_diag_req_v2: family, protocol, states, and the id of a socket."""
+_ANSWER: Final = Struct("=BB2x48s16xI")
+"""struct inet_diag_msg: family, state, the id of the socket, and its inode."""
+_ID: Final = Struct("!HH16s16s12x")
+"""struct inet_diag_sockid: local and remote port, local and remote address."""
+_FIN_WAIT2, _TIME_WAIT, _CLOSE, _LISTEN = 5, 6, 7, 10
+_OPEN_STATES: Final = 0x1FFE & ~(1 << _TIME_WAIT | 1 << _CLOSE | 1 << _LISTEN)
+_IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
+_NO_COOKIE: Final = b"\xff" * 8
+
+
+class TcpSocket(NamedTuple):
+    address: Address
+    port: int
+    family: int
+    id: bytes
+    is_open: bool
+    """False if the program has closed it, and the client has received all data."""
+
+    @property
+    def flow(self) -> Flow:
+        _, client_port, _, client = _ID.unpack(self.id)
+        return Flow(ip_address(_unmapped(self.family, client)), client_port, self.address, self.port)
+
+
+def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
+    """The connections that have one of these local addresses. KernelError."""
+    wanted = {address.packed: address for address in addresses}
+    found = []
+    for body in _dump():
+        family, state, socket_id, inode = _ANSWER.unpack_from(body)
+        port, _, local, _ = _ID.unpack(socket_id)
+        if (address := wanted.get(_unmapped(family, local))) is not None:
+            found.append(TcpSocket(address, port, family, socket_id, is_open=state != _FIN_WAIT2 or inode != 0))
+    return found
+
+
+def _dump() -> Iterator[bytes]:
+    with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
+        for family in (socket.AF_INET, socket.AF_INET6):
+            request = _REQUEST.pack(family, socket.IPPROTO_TCP, _OPEN_STATES, b"")
+            try:
+                yield from netlink.dump(SOCK_DIAG_BY_FAMILY, 0, request, "list TCP sockets (kernel module tcp_diag)")
+            except KernelError:
+                if family == socket.AF_INET:  # a kernel may lack IPv6
+                    raise
+
+
+def _unmapped(family: int, address: bytes) -> bytes:
+    """An IPv6 socket also accepts IPv4 connections."""
+    return address[:4] if family == socket.AF_INET else address.removeprefix(_IPV4_MAPPED)
+
+
+def reset(sockets: Sequence[TcpSocket]) -> None:
+    """Send each client a reset, and give each program an error. KernelError."""
+    _destroy([(connection.family, connection.id) for connection in sockets])
+
+
+def check_reset() -> None:
+    """KernelError if the kernel cannot reset connections. It is tried with a socket of this process."""
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        own = _ID.pack(server.getsockname()[1], 0, socket.inet_aton("127.0.0.1"), b"")
+        _destroy([(socket.AF_INET, own.removesuffix(bytes(len(_NO_COOKIE))) + _NO_COOKIE)])
+
+
+def _destroy(ids: Sequence[tuple[int, bytes]]) -> None:
+    messages = [(_SOCK_DESTROY, 0, _REQUEST.pack(family, socket.IPPROTO_TCP, 0, own)) for family, own in ids]
+    with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
+        for _, error in netlink.transact(messages, "reset TCP connections (kernel option CONFIG_INET_DIAG_DESTROY)"):
+            if error.errno not in (errno.ENOENT, errno.ESTALE):  # it has ended meanwhile
+                raise error

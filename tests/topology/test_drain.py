@@ -1,0 +1,338 @@
+"""`pyvrrp failover --drain` and `pyvrrp resume --drain` with real directors and TCP connections. d1 is master first."""
+
+from __future__ import annotations
+
+import re
+import signal
+import socket
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from pyvrrp import api
+from pyvrrp.cli.failover import failover, resume
+from pyvrrp.observe.control import DAEMON, read_status
+from pyvrrp.observe.status import DrainSnapshot
+from pyvrrp.units import MINUTE, SECOND
+from tests.releases import unpack
+from tests.topology.commands import events, restart, until_reloaded
+from tests.topology.daemons import BIN, OURS, PROGRAMS, show
+from tests.topology.echo import Echo, works
+from tests.topology.lab import CALM, VIP, Lab, instance
+from tests.topology.net import Host
+
+pytestmark = pytest.mark.root
+
+VIP_6 = "2001:db8::100"
+FIREWALL = """table inet filter { chain input { type filter hook input priority 0; policy drop;
+ ct state invalid drop; ct state established,related accept; iif lo accept; meta l4proto { 112, icmpv6 } accept;
+ tcp flags & (syn | ack) == syn tcp dport { 80, 3780 } accept; }; }"""
+
+
+class Pair:
+    def __init__(self, lab: Lab, stack: ExitStack) -> None:
+        self.lab, self._stack = lab, stack
+
+    def start(self, more: str = "nopreempt", vip: str = VIP, *, other: str = "", program: str = OURS) -> Echo:
+        self.echo = self._stack.enter_context(closing(Echo(self.lab, vip)))
+        self._more, self._other = more, other
+        self._vips = ("fe80::100/64", f"{vip}/64") if ":" in vip else (f"{vip}/24",)
+        self.lab.start("d1", OURS, self.conf("d1"))
+        self.lab.until_master("d1", vip)
+        self.lab.start("d2", program, self.conf("d2"))
+        self.until_connected("d1", "d2")
+        return self.echo
+
+    def conf(self, name: str) -> str:
+        more = f"keep_connections\n{self._more}"
+        text = instance("web", priority=150 if name == "d1" else 100, interval=CALM, vips=self._vips, more=more)
+        return self._other + text
+
+    def socket(self, name: str) -> str:
+        return f"/run/pyvrrp/{self.lab.daemons[name].pid}.sock"
+
+    def until_connected(self, master: str, backup: str) -> None:
+        for name in (master, backup):
+            self.lab.until_started(name)
+
+        def is_connected() -> bool:
+            status = read_status(self.socket(master))
+            return [successor.address is not None for successor in status.successors.values()] == [True]
+
+        self.lab.until(is_connected, within=60, what=f"{backup} is connected to {master}")
+
+    def command(self, *words: str, on: str = "d1") -> subprocess.Popen[str]:
+        command = [BIN / "pyvrrp", *words, "--socket", self.socket(on)]
+        process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+        self._stack.enter_context(process)
+        self._stack.callback(process.kill)
+        return process
+
+    def drains(self, name: str) -> tuple[DrainSnapshot, ...]:
+        return read_status(self.socket(name), part=DAEMON).drains
+
+    def until_forwarding(self, name: str) -> None:
+        def forwards() -> bool:
+            return any(d.role == "new master" and d.began and d.result is None for d in self.drains(name))
+
+        self.lab.until(forwards, within=60, what=f"{name} forwards")
+        self.lab.until(lambda: self.echo.server() == name, what=f"new connections reach {name}")
+
+    def drain(self, duration: str = "5m") -> subprocess.Popen[str]:
+        process = self.command("failover", "web", "--drain", duration)
+        self.until_forwarding("d2")
+        return process
+
+    def until_clean(self, name: str, before: set[str]) -> None:
+        self.lab.until(lambda: traces(self.lab.hosts[name]) == before, within=40, what=f"nothing is left on {name}")
+
+
+@pytest.fixture
+def pair(lab: Lab) -> Iterator[Pair]:
+    with ExitStack() as stack:
+        yield Pair(lab, stack)
+
+
+def traces(host: Host) -> set[str]:
+    """What a drain may change: lo, nftables tables, ARP settings, and its file."""
+    text = host.run("ip", "-o", "address", "show", "dev", "lo") + host.run("nft", "list", "tables")
+    text += host.run("sysctl", "net.ipv4.conf.eth0.arp_ignore", "net.ipv4.conf.eth0.arp_announce")
+    for version in ("-4", "-6"):
+        text += host.run("ip", version, "route", "show", "table", "all", "dev", "lo")
+    return {*text.splitlines(), *(path.name for path in host.ledgers() if path.suffix == ".drain")}
+
+
+def ended(process: subprocess.Popen[str]) -> tuple[int, str]:
+    output = process.communicate(timeout=60)[0]
+    return process.returncode, output
+
+
+def is_reset(sock: socket.socket) -> bool:
+    """Whether a client that only waits gets a reset."""
+    try:
+        sock.recv(1)
+    except OSError as error:
+        return isinstance(error, ConnectionResetError)
+    return False
+
+
+@pytest.mark.parametrize(("vip", "more"), [(VIP, ""), (VIP, "use_vmac"), (VIP_6, ""), (VIP_6, "use_vmac")])
+def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, vip: str, more: str) -> None:
+    for host in lab.hosts.values():
+        host.run("nft", FIREWALL)
+        host.set_sysctls("net.ipv4.conf.all.rp_filter=1", "net.netfilter.nf_conntrack_tcp_loose=0")
+    echo = pair.start(f"preempt_delay 1\n{more}", vip)
+    before = {name: traces(host) for name, host in lab.hosts.items()}
+    first = echo.connect("d1")
+    echo.start_traffic()
+
+    there = pair.drain()
+    second = echo.connect("d2")
+    assert works(first)
+    # d1 sends ARP requests for its answers. Neither they nor its replies may draw the client back.
+    for host in (echo.client, lab.hosts["d1"]):
+        host.run_ip("neighbor flush dev eth0")
+    assert works(first)
+    assert works(second)
+    assert lab.mac("d1") not in echo.client.run("ip", "neighbor", "show", vip)
+    assert there.poll() is None
+
+    back = pair.command("resume", "--drain", "5m")
+    pair.until_forwarding("d1")
+    assert works(first)
+    assert works(second)
+    status, output = ended(there)
+    assert (status, "this director is master again, and keeps its" in output) == (1, True), output
+    assert works(second)
+    second.close()
+    status, output = ended(back)
+    assert (status, "The drain is complete" in output) == (0, True), output
+
+    echo.stop_traffic()
+    assert works(first)
+    assert (echo.failures, echo.opened > 10) == ([], True)
+    for name in lab.hosts:
+        pair.until_clean(name, before[name])
+
+
+def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tmp_path: Path) -> None:
+    health = tmp_path / "health"
+    health.write_text("0")
+    tracked = "nopreempt\ntrack_file {\n health weight 0\n}"
+    echo = pair.start(tracked, other=f"track_file health {{\n file {health}\n}}\n")
+    lab.reload("d2", pair.conf("d2").replace(str(health), f"{health}2\n init_file 0"))
+    until_reloaded(lab, "d2")
+    before = {name: traces(host) for name, host in lab.hosts.items()}
+    connection = echo.connect("d1")
+    command = pair.drain()
+    assert command.stdout is not None
+    assert any("Draining 1 open connection of this director, for up to 5m" in line for line in command.stdout)
+    command.send_signal(signal.SIGINT)
+    assert ended(command)[0] == 130
+
+    health.write_text("1")
+    lab.until_logged("d1", "Entering FAULT STATE")
+    for name in lab.hosts:
+        lab.reload(name)
+    own = echo.connect("d2")
+    lab.hosts["d2"].run("nft", "flush ruleset")
+    lab.until_logged("d2", "another program has removed the nftables table")
+    lab.until(lambda: "expires" in lab.hosts["d2"].run("nft", "list ruleset"), what="d2 forwards again")
+    lab.holds_for(lambda: works(connection, 1) and works(own, 1), seconds=11, what="longer than all lifetimes")
+
+    shown = {name: " ".join(show("--socket", pair.socket(name)).stdout.split()) for name in lab.hosts}
+    assert "A drain of web is in progress: this director still serves 1 open connection." in shown["d1"]
+    assert "in progress: forwarding the packets of 1 open connection to 192.0.2.1." in shown["d2"]
+    for name, host in lab.hosts.items():
+        findings = host.run(str(BIN / "pyvrrp"), "doctor", "--socket", pair.socket(name), check=False)
+        assert not re.search(r"split brain|another machine|\blo\b", findings + shown[name]), findings
+
+    again = pair.command("failover", "--drain", "5m")  # it follows the same drain
+    assert again.stdout is not None
+    assert any("Draining" in line for line in again.stdout)
+    connection.close()
+    assert ended(again)[0] == 0
+    for name, daemon in lab.daemons.items():
+        pair.until_clean(name, before[name])
+        lab.until(lambda d=daemon: "drain ended" in str(events(d)), what=f"the events of {name} have the end")
+        assert "drain began" in str(events(daemon))
+
+
+def test_both_ends_get_a_reset_after_the_duration(pair: Pair, lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    echo = pair.start()
+    connection = echo.connect("d1")
+    assert failover(drain=SECOND, socket=pair.socket("d1")) == 1
+    assert "the time is over: this director has reset 1 open connection" in capsys.readouterr().err
+    assert is_reset(connection)
+    lab.until(lambda: echo.aborted == ["d1"], what="the server gets an error")
+
+    assert resume(drain=MINUTE, socket=pair.socket("d1")) == 0
+    assert "does not preempt" in capsys.readouterr().out
+    assert echo.server() == "d2"
+
+    # With nopreempt, the way back begins on the other director.
+    pair.until_connected("d2", "d1")
+    connection = echo.connect("d2")
+    assert api.failover("web", drain=MINUTE, socket=pair.socket("d2")).drain is not None
+    assert works(connection)
+    connection.close()
+    last = api.wait_for_drain("web", socket=pair.socket("d2"))
+    assert (last and last.result, echo.server()) == ("finished", "d1")
+
+
+def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:
+    unchanged = traces(lab.hosts["d1"])
+    echo = pair.start()
+    first = echo.connect("d1")
+    echo.start_traffic()
+    # The check keeps the VIP on d2 until this test has opened a connection there.
+    opened = lab.directory / "opened"
+    check = f"ip netns exec {lab.hosts['d1'].namespace} ip address show eth0 | grep -q {VIP} || test -e {opened}"
+    command = pair.command("failover", "--test", "--drain", "5m", "--timeout", "2m", "--check", check)
+    pair.until_forwarding("d2")
+    second = echo.connect("d2")
+    assert works(first)
+    opened.touch()
+    pair.until_forwarding("d1")
+    lab.until_logged("d1", "failover test passed")
+    assert works(second)
+    assert command.poll() is None
+    second.close()
+    status, output = ended(command)
+    assert (status, "The drain is complete: 192.0.2.2 has no open connection left" in output) == (0, True), output
+    echo.stop_traffic()
+    assert (works(first), echo.failures) == (True, [])
+    for name in lab.hosts:
+        pair.until_clean(name, unchanged)
+
+    # While d1 keeps the VIP on lo, its own request shows nothing about d2.
+    request = f"ip netns exec {lab.hosts['d1'].namespace} bash -c 'head -c 2 </dev/tcp/{VIP}/80'"
+    pair.until_connected("d1", "d2")
+    status, output = ended(pair.command("failover", "--test", "--drain", "1s", "--check", request))
+    assert (status, "inconclusive" in output) == (1, True), output
+    assert works(first)  # the test has taken longer than the duration
+
+
+def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
+    program = lab.directory / "old-pyvrrpd"
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("949b8bc4", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
+    program.chmod(0o755)
+    monkeypatch.setitem(PROGRAMS, "0.2.0", str(program))
+    echo = pair.start(program="0.2.0")
+    status, output = ended(pair.command("failover", "--drain", "5m"))
+    assert (status, echo.server()) == (1, "d1")
+    assert "192.0.2.2 does not answer. It needs the same version of pyvrrp" in " ".join(output.split())
+    assert ended(pair.command("failover"))[0] == 0
+    assert echo.server() == "d2"
+
+
+def kill_daemon(lab: Lab, name: str) -> None:
+    lab.kill(name)
+
+
+def restart_program(lab: Lab, name: str) -> None:
+    restart(lab, name=name)
+
+
+@pytest.mark.parametrize("end", [Lab.stop, kill_daemon])
+def test_the_old_master_keeps_its_connections_if_the_new_one_ends(
+    pair: Pair, lab: Lab, end: Callable[[Lab, str], object]
+) -> None:
+    unchanged = traces(lab.hosts["d1"])
+    echo = pair.start()
+    connection = echo.connect("d1")
+    command = pair.drain()
+    end(lab, "d2")
+    assert works(connection)
+    status, output = ended(command)
+    assert (status, "this director is master again, and keeps its 1 open connection" in output) == (1, True), output
+    assert works(connection)
+    pair.until_clean("d1", unchanged)
+    if end is kill_daemon:
+        lab.start("d2", OURS, pair.conf("d2"))
+    pair.until_clean("d2", unchanged)
+
+
+@pytest.mark.parametrize("end", [Lab.stop, kill_daemon, restart_program])
+def test_nothing_is_left_if_the_old_master_ends(pair: Pair, lab: Lab, end: Callable[[Lab, str], object]) -> None:
+    unchanged = traces(lab.hosts["d1"])
+    echo = pair.start()
+    connection = echo.connect("d1")
+    command = pair.drain()
+    end(lab, "d1")
+    assert ended(command)[0] != 0
+    pair.until_clean("d2", unchanged)
+    if end is kill_daemon:
+        lab.until(lambda: not lab.hosts["d1"].holds(VIP), what="the VIP on lo expires")
+        lab.start("d1", OURS, pair.conf("d1"))
+    else:
+        assert is_reset(connection)
+    pair.until_clean("d1", unchanged)
+    assert echo.server() == "d2"
+
+
+def test_refusals_change_nothing(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    def refusal() -> str:
+        unchanged = traces(lab.hosts["d1"])
+        assert failover(drain=MINUTE, force=True, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock") == 1
+        assert (traces(lab.hosts["d1"]), "Entering BACKUP" in lab.daemons["d1"].log().partition("MASTER")[2]) == (
+            unchanged,
+            False,
+        )
+        return " ".join(capsys.readouterr().err.split())
+
+    lab.start("d1", OURS, instance(priority=150))
+    lab.until_master("d1")
+    lab.until_started("d1")
+    assert "add keep_connections to the instance on both. Nothing was changed" in refusal()
+
+    lab.reload("d1", instance(priority=150, more="keep_connections"))
+    until_reloaded(lab, "d1")
+    assert "no other director is connected" in refusal()
+
+    lab.start("d2", OURS, instance(more="keep_connections\nno_accept\ndown_timer_adverts 100"))
+    lab.until_logged("d1", "copied to 192.0.2.2")
+    assert "192.0.2.2 refuses: VI_1 has no_accept" in refusal()

@@ -1,0 +1,108 @@
+"""The forwarding of a drain in the real kernel, without daemons. d1 is the old master, d2 the new one."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from ipaddress import ip_address
+
+import pytest
+
+from pyvrrp.core.drain.rules import ForwardingTable, Path
+from pyvrrp.daemon.drain.survey import Link, read_flows, read_offer
+from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.model.config import Config
+from tests.topology.echo import PORT, Echo, works
+from tests.topology.lab import VIP, Lab
+from tests.topology.listeners import Listeners
+from tests.topology.net import inside
+
+pytestmark = pytest.mark.root
+
+
+@pytest.fixture
+def echo(lab: Lab) -> Iterator[Echo]:
+    """Both directors have the VIP. The ARP entry of the client decides."""
+    with closing(Echo(lab, VIP)) as made:
+        for host in lab.hosts.values():
+            host.add_address("lo", f"{VIP}/32")
+        send_to(lab, made, "d1")
+        yield made
+
+
+def send_to(lab: Lab, echo: Echo, name: str) -> None:
+    echo.client.run_ip(f"neighbor replace {VIP} lladdr {lab.mac(name)} dev eth0")
+
+
+def forward(lab: Lab, name: str, to: str, *, size: int = 100, seconds: int = 600) -> None:
+    path = Path(device="eth0", version=4, own_mac=lab.mac(name), virtual_macs=(), peer_mac=lab.mac(to), ports={})
+    table = ForwardingTable("0", [replace(path, ports={ip_address(VIP): [PORT]})], size)
+    with inside(lab.hosts[name].namespace), closing(LinuxFirewall()) as firewall:
+        firewall.apply(table.creation())
+        firewall.apply(table.additions(read_flows([ip_address(VIP)])) + table.renewal(seconds))
+
+
+def test_new_connections_work_if_the_set_is_full(lab: Lab, echo: Echo) -> None:
+    old = echo.connect("d1")
+    forward(lab, "d2", "d1", size=3)
+    send_to(lab, echo, "d2")
+    assert works(old)
+    assert all(works(echo.connect("d2")) for _ in range(10))
+    assert works(old)
+
+
+def test_forwarding_expires(lab: Lab, echo: Echo) -> None:
+    old = echo.connect("d1")
+    forward(lab, "d2", "d1", seconds=1)
+    send_to(lab, echo, "d2")
+    lab.until(lambda: not works(old, 1), what="d2 resets the connection")
+    assert works(echo.connect("d2"))
+
+
+def test_a_frame_is_not_forwarded_back(lab: Lab, echo: Echo) -> None:
+    """d1 does not know that the connection is its own, and neither does d2."""
+    forward(lab, "d1", "d2")
+    first = echo.connect("d1")
+    lab.hosts["d1"].run("nft", "flush set netdev pyvrrp_drain_0 new4")
+    forward(lab, "d2", "d1")
+    send_to(lab, echo, "d2")
+    assert works(first)
+
+
+def test_the_old_master_learns_the_path_mtu(lab: Lab, echo: Echo) -> None:
+    from scapy.layers.inet import ICMP, IP, TCP
+
+    old = echo.connect("d1")
+    forward(lab, "d2", "d1")
+    send_to(lab, echo, "d2")
+    inner = IP(src=VIP, dst="192.0.2.50") / TCP(sport=PORT, dport=old.getsockname()[1])
+    with inside(echo.client.namespace), socket.socket(socket.AF_INET, socket.SOCK_RAW, socket.IPPROTO_ICMP) as raw:
+        raw.sendto(bytes(ICMP(type=3, code=4, nexthopmtu=1200) / inner), (VIP, 0))
+
+    def has_received(name: str) -> bool:
+        return "IcmpInDestUnreachs 1 " in " ".join(lab.hosts[name].run("nstat", "-as").split())
+
+    lab.until(lambda: has_received("d1") and has_received("d2"), what="both directors get the ICMP error")
+
+
+def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
+    """As with Docker, a program listens on the published port, but NAT gets its connections."""
+    first, vip = lab.hosts["d1"], ip_address(VIP)
+    first.set_sysctls("net.ipv4.ip_forward=1")
+    nat = "chain first { type nat hook prerouting priority -100; tcp dport 8080 dnat to 192.0.2.2:80; };"
+    nat += "chain last { type nat hook postrouting priority 100; ct status dnat masquerade; };"
+    first.run("nft", f"table ip nat {{ {nat} }}")
+    with (
+        closing(Listeners()) as listeners,
+        inside(echo.client.namespace),
+        socket.create_connection((VIP, 8080)) as sock,
+    ):
+        listeners.tcp(first, 8080, 3780, 443)
+        listeners.tcp(first, 25, address="127.0.0.1")
+        assert sock.recv(2) == b"d2"
+        with inside(first.namespace):
+            [service] = read_offer(Config(), {vip: Link(device="eth0", mac=lab.mac("d1"), virtual_mac=None)})
+            assert [flow.port for flow in read_flows([vip])] == [8080]
+    assert service.ports == (PORT, 443)

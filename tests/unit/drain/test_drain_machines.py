@@ -1,0 +1,246 @@
+"""The two state machines of a drain, which exchange their messages once in each second of a fake clock."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, SETTLE_TIME, NewMaster, OldMaster, peer_timeout
+from pyvrrp.core.drain.messages import MAX_DURATION, Message, Phase, Result, Role, Service
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.units import MINUTE, SECOND, Micros
+
+OLD, NEW, STRANGER, VIP = "192.0.2.1", "192.0.2.2", "192.0.2.66", "192.0.2.10"
+ID = "0123456789abcdef"
+TIMEOUT = 10 * SECOND
+SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
+
+
+class Pair:
+    def __init__(self, duration: Micros = MINUTE) -> None:
+        self.now = 0
+        self.old = OldMaster(0, drain_id=ID, name="web", addresses=[VIP], timeout=TIMEOUT)
+        self.new = NewMaster(0, drain_id=ID, name="web", addresses=[VIP], timeout=TIMEOUT)
+        self.old.duration, self.old.connections = duration, 3
+        self.masters = {OLD}
+        self.is_connected = True
+
+    def offer(self, backups: tuple[str, ...] = (NEW,), successor: str | None = NEW) -> Pair:
+        self.old.offer(self.now, [SERVICE], backups, successor)
+        return self
+
+    def accept(self) -> Pair:
+        self.new.take_offer(self.now, OLD, self.old.message, [OLD])
+        self.new.rules_loaded(self.now)
+        return self.run(2 * SECOND)
+
+    def hand_over(self) -> Pair:
+        self.masters = {NEW}
+        return self.run(2 * SECOND)
+
+    def run(self, time: Micros) -> Pair:
+        for _ in range(time // SECOND):
+            self.now += SECOND
+            if self.is_connected:
+                self.old.receive(self.now, NEW, self.new.message)
+                self.new.receive(self.now, OLD, self.old.message)
+            self.old.update(self.now, is_master=OLD in self.masters)
+            self.new.update(self.now, is_master=NEW in self.masters)
+        return self
+
+
+def draining(duration: Micros = MINUTE) -> Pair:
+    return Pair(duration).offer().accept().hand_over()
+
+
+def logged(drain: OldMaster | NewMaster) -> list[str]:
+    return [line.text for line in drain.take_logs()]
+
+
+def test_it_ends_with_the_last_connection() -> None:
+    pair = draining().run(30 * SECOND)
+    assert (pair.old.phase, pair.new.phase, pair.old.keeps_addresses) == (Phase.ACTIVE, Phase.ACTIVE, True)
+    pair.old.connections = 0
+    pair.run(2 * SECOND)
+    assert (pair.old.result, pair.new.result) == (Result.FINISHED, Result.FINISHED)
+    assert not pair.old.keeps_addresses
+    assert not pair.old.must_reset
+    assert logged(pair.old) == [
+        "(web) drain began: this director serves its 3 open connections for up to 1m00s",
+        "(web) drain ended: the last connection to this director has ended",
+    ]
+    assert logged(pair.new) == [
+        f"(web) drain began: forwarding the packets of 3 open connections to {OLD}",
+        f"(web) drain ended: the last connection to {OLD} has ended",
+    ]
+
+
+def test_the_old_master_serves_until_the_clients_have_moved() -> None:
+    pair = Pair().offer().accept()
+    pair.old.connections, pair.masters = 0, set()
+    assert pair.run(4 * SECOND).old.keeps_addresses
+    assert pair.hand_over().old.keeps_addresses
+    assert pair.run(SETTLE_TIME).old.result is Result.FINISHED
+
+
+def test_the_rest_is_reset_after_the_duration() -> None:
+    pair = draining().run(MINUTE - 2 * SECOND)
+    assert not pair.old.has_ended
+    pair.run(2 * SECOND)
+    assert (pair.old.result, pair.new.result, pair.old.must_reset) == (Result.TIMEOUT, Result.TIMEOUT, True)
+    assert logged(pair.new)[-1] == f"(web) drain ended: the time is over: {OLD} has reset 3 open connections"
+
+
+def test_a_failover_test_suspends_the_duration() -> None:
+    pair = draining()
+    pair.old.is_limited = False
+    assert not pair.run(2 * MINUTE).old.has_ended
+    pair.old.is_limited = True
+    assert pair.run(SECOND).old.result is Result.TIMEOUT
+
+
+def test_nothing_changes_before_the_backup_has_accepted() -> None:
+    pair = Pair().offer().run(ANSWER_TIMEOUT - SECOND)
+    assert not pair.old.keeps_addresses
+    pair.run(SECOND)
+    assert pair.old.reason == f"{NEW} does not answer. It needs the same version of pyvrrp as this director"
+    assert not pair.old.must_reset
+    assert not logged(pair.old)
+
+
+def test_a_refusal_has_its_cause() -> None:
+    pair = Pair().offer()
+    pair.new.end(0, Result.ABORTED, "eth0 is in a VRF\n")
+    assert pair.run(SECOND).old.reason == f"{NEW} refuses: eth0 is in a VRF"
+
+
+def test_forwarding_ends_if_the_old_master_dies() -> None:
+    pair = draining()
+    pair.is_connected = False
+    assert not pair.run(TIMEOUT - SECOND).new.has_ended
+    assert pair.run(SECOND).new.reason == f"{OLD} no longer answers"
+
+
+def test_the_old_master_keeps_its_connections_if_the_new_one_dies() -> None:
+    pair = draining()
+    pair.is_connected, pair.masters = False, set()
+    pair.run(TIMEOUT - SECOND).masters = {OLD}
+    pair.run(SETTLE_TIME + SECOND)
+    assert (pair.old.result, pair.old.must_reset) == (Result.RETURNED, False)
+
+
+def test_a_stop_of_the_new_master_leaves_time_for_the_takeover() -> None:
+    pair = draining()
+    pair.new.end(pair.now, Result.ABORTED, "the daemon stops")
+    assert not pair.run(TIMEOUT - SECOND).old.has_ended
+    assert pair.run(SECOND).old.must_reset  # it has a fault, and so did not take over
+
+
+def test_a_short_split_brain_does_not_end_it() -> None:
+    pair = draining()
+    pair.masters = {OLD, NEW}
+    pair.run(SECOND).masters = {NEW}
+    assert pair.run(30 * SECOND).old.phase is Phase.ACTIVE
+
+
+def test_a_master_never_resets_its_connections() -> None:
+    pair = draining()
+    pair.masters = {OLD}
+    pair.run(SECOND).old.end(pair.now, Result.ABORTED, "the daemon restarts")
+    assert not pair.old.must_reset
+
+
+def test_the_time_limit_covers_a_slow_takeover() -> None:
+    instance = VrrpInstance(name="web", interface="eth0", virtual_router_id=1)
+    assert peer_timeout([instance]) == TIMEOUT
+    assert peer_timeout([instance, replace(instance, advert_int=10 * SECOND)]) == 36 * SECOND
+
+
+def test_a_backup_accepts_only_an_offer_of_its_master() -> None:
+    pair = Pair().offer()
+    pair.new.take_offer(0, STRANGER, pair.old.message, [OLD])
+    pair.new.rules_loaded(0)
+    assert pair.new.result is Result.ABORTED
+
+
+def test_a_stranger_neither_ends_nor_prolongs_a_drain() -> None:
+    pair = draining()
+    pair.new.receive(pair.now, STRANGER, replace(pair.old.message, phase=Phase.ENDED))
+    assert not pair.new.has_ended
+    pair.is_connected = False
+    for _ in range(TIMEOUT // SECOND):
+        pair.new.receive(pair.now, STRANGER, pair.old.message)
+        pair.old.receive(pair.now, STRANGER, pair.new.message)
+        pair.run(SECOND)
+    assert pair.new.has_ended
+    assert pair.old.has_ended
+
+
+@pytest.mark.parametrize(("successor", "phase"), [(NEW, Phase.ENDED), (STRANGER, Phase.READY), (None, Phase.READY)])
+def test_the_successor_must_accept(successor: str | None, phase: Phase) -> None:
+    pair = Pair().offer((NEW, STRANGER), successor)
+    pair.old.receive(0, STRANGER, Message(id=ID, role=Role.NEW, phase=Phase.READY))
+    assert pair.run(ANSWER_TIMEOUT).old.phase is phase
+
+
+def test_a_director_may_connect_again_from_another_of_its_addresses() -> None:
+    pair = Pair().offer()
+    pair.old.senders = (OLD, "192.0.2.11")
+    pair.accept().hand_over().new.receive(pair.now, "192.0.2.11", replace(pair.old.message, connections=7))
+    assert pair.new.connections == 7
+
+
+def test_the_way_back_waits_for_the_preemption() -> None:
+    pair = Pair()
+    pair.new.request(0, OLD, MINUTE)
+    assert pair.new.message.addresses == (VIP,)
+    assert not pair.new.claim_offer(STRANGER)
+    assert pair.new.claim_offer(OLD)
+    assert not pair.new.claim_offer(OLD)
+    pair.offer().accept().run(1000 * SECOND)
+    assert pair.new.is_peer_ready
+    assert pair.hand_over().run(MINUTE - 2 * SECOND).old.phase is Phase.ACTIVE  # the duration counts from the handover
+
+
+def test_a_backup_that_never_preempts_is_forgotten() -> None:
+    pair = Pair().offer().accept().run(21 * MINUTE)
+    assert (pair.old.reason, pair.old.must_reset) == (f"{NEW} has not taken over", False)
+
+
+def test_a_request_to_an_older_version_ends() -> None:
+    pair = Pair()
+    pair.is_connected = False
+    pair.new.request(0, OLD, MINUTE)
+    assert "same version" in pair.run(ANSWER_TIMEOUT).new.reason
+
+
+@pytest.mark.parametrize(
+    ("is_requested", "is_newer_requested", "gives_way"),
+    [(False, False, False), (False, True, False), (True, True, False), (True, False, True)],
+)
+def test_only_the_operator_replaces_a_request(is_requested: bool, is_newer_requested: bool, gives_way: bool) -> None:
+    first, newer = Pair().offer().accept().old, Pair().old
+    first.is_requested, newer.is_requested = is_requested, is_newer_requested
+    assert first.give_way(0, newer) is gives_way
+
+
+@pytest.mark.parametrize(
+    "change",
+    [
+        {"id": "x; flush ruleset"},
+        {"services": (replace(SERVICE, mac="ff:ff:ff:ff:ff:ff"),)},
+        {"services": (replace(SERVICE, mac="02:00:00:00:00:01 accept"),)},
+        {"services": (replace(SERVICE, address="fe80::1%x }"),)},
+        {"services": (replace(SERVICE, ports=(65536,)),)},
+        {"services": (replace(SERVICE, ports=(80,) * 50_001),)},
+        {"addresses": ("web",)},
+        {"duration": MAX_DURATION + 1},
+        {"connections": -1},
+        {"reason": "one\nforged log line"},
+    ],
+)
+def test_bad_messages_are_invalid(change: dict[str, object]) -> None:
+    message = Pair().offer().old.message
+    assert message.is_valid
+    assert not replace(message, **change).is_valid
