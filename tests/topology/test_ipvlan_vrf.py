@@ -7,8 +7,10 @@ from typing import Any
 
 import pytest
 
+from tests.topology.commands import restart
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
+from tests.topology.net import monitored
 
 pytestmark = [pytest.mark.root, pytest.mark.uml]
 COST = 50
@@ -37,6 +39,22 @@ def test_an_ipvlan_advertises_from_its_own_address(lab: Lab) -> None:
     lab.stop("d1")
     lab.until(lambda: f"{VIP}/24" in lab.hosts["d2"].addresses(NAME), what="d2 takes over")
     assert "192.0.2.21/24" not in lab.hosts["d1"].addresses()
+
+
+def test_ipvlans_with_one_id_keep_their_names_at_a_restart(lab: Lab) -> None:
+    """Unlike VMACs, they do not differ in their MAC addresses."""
+    host = lab.hosts["d1"]
+    host.set_sysctls("net.ipv6.conf.default.disable_ipv6=1")
+    four = instance(priority=255, interval=10, more="use_ipvlan 192.0.2.21/24")
+    six = instance("SIX", priority=255, interval=10, vips=("fe80::100/64",), more="use_ipvlan")
+    lab.start("d1", OURS, four, six)
+    lab.until(lambda: host.holds(VIP) and host.holds("fe80::100"), what="both are masters")
+    lab.until_started("d1")
+    with monitored(host, "address") as changes:
+        lab.daemons["d1"].conf.write_text(six + four)
+        restart(lab)
+    assert not [line for line in changes if "Deleted" in line]
+    assert [lab.daemons["d1"].instance(name)["vmac"] for name in ("VI_1", "SIX")] == [NAME, "vrrp6.51"]
 
 
 def test_a_vmac_belongs_to_the_vrf_of_its_parent(lab: Lab) -> None:

@@ -243,6 +243,17 @@ def test_a_backup_hears_the_master_again_after_the_mtu_was_too_low_for_ipv6(lab:
     assert "IPv6 needs an MTU of at least 1280" in daemon.log()
 
 
+def test_a_reload_undoes_the_group_and_the_source_address_of_a_vmac(lab: Lab) -> None:
+    host = lab.hosts["d1"]
+    lab.start("d1", OURS, instance(more="use_vmac group 7", vips=SIX))
+    lab.until_master("d1", GLOBAL)
+    assert "fe80::ff:fe00:1/64" in host.addresses(NAME)
+    lab.reload("d1", instance(more="use_vmac\nvmac_xmit_base", vips=SIX))
+    lab.until_logged("d1", "Reload complete")
+    lab.until(lambda: set(host.addresses(NAME)) == set(SIX), what="it has only the VIPs")
+    assert "group default" in host.run("ip", "link", "show", NAME)
+
+
 def test_existing_devices(lab: Lab) -> None:
     """A suitable device is used with its own name. A device of another type keeps its name."""
     host = lab.hosts["d1"]
