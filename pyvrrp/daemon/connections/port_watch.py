@@ -1,6 +1,7 @@
 """Watches the ports of this director while others are connected, and finds those of the others that are closed here.
 
 The supervisor only lists the sockets. If they have changed, a child process finds their programs and compares them.
+It drops its privileges before it reads the messages of the others.
 """
 
 from __future__ import annotations
@@ -10,14 +11,16 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
+from dataclasses import dataclass
 from functools import cache, partial
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
+from pyvrrp.daemon.connections.messages import PORTS
 from pyvrrp.daemon.connections.other_directors import read_served_ports
 from pyvrrp.daemon.connections.this_director import describe_ports
+from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.libc import set_scheduler
 from pyvrrp.kernel.listeners import Process, Sockets, read_programs, read_sockets, with_owners
 from pyvrrp.kernel.netns import current_id
@@ -29,6 +32,7 @@ from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
 from pyvrrp.observe.ports import read_own_addresses
 from pyvrrp.observe.program_settings import read_settings
 from pyvrrp.observe.script_texts import read_script
+from pyvrrp.units import SECOND, Micros, seconds
 
 _LIST_THROTTLE: Final = Throttle(factor=100, minimum=1.5, maximum=60.0)
 """The pause after listing the sockets. `poll` is called each second, so the shortest interval is two seconds."""
@@ -41,10 +45,12 @@ _MAX_CLOSED: Final = 2000
 """Maximum number of closed ports that are reported for each other director."""
 
 
-class _Result(NamedTuple):
-    messages: dict[str, str]
-    closed: list[ClosedPort]
-    cpu_seconds: float
+@dataclass(frozen=True, slots=True)
+class _Result:
+    messages: tuple[tuple[str, str], ...]
+    """The topics and texts that describe the ports of this director."""
+    closed: tuple[ClosedPort, ...]
+    cpu_time: Micros
 
 
 class PortWatch:
@@ -86,11 +92,13 @@ class PortWatch:
             if inputs == self._inputs and now < self._expiry:
                 self._report(self._found)
             elif now >= self._next_child:
-                result = await in_child(partial(_examine, config, sockets, theirs), _TIMEOUT_SECONDS)
+                result = await in_unprivileged_child(
+                    partial(_examine, config, sockets, theirs), _Result, _TIMEOUT_SECONDS
+                )
                 self._inputs, self._expiry = inputs, now + _MAX_AGE_SECONDS
-                self._next_child = now + _CHILD_THROTTLE.pause(result.cpu_seconds)
-                self._publish(result.messages)
-                self._report(result.closed)
+                self._next_child = now + _CHILD_THROTTLE.pause(seconds(result.cpu_time))
+                self._publish({topic: text for topic, text in result.messages if topic in PORTS})
+                self._report(list(result.closed))
         except (OSError, KernelError):  # nothing is known, so nothing is reported
             self._inputs, delay = None, _MAX_AGE_SECONDS
             self._report([])
@@ -120,12 +128,12 @@ def _examine(config: Config, sockets: Sockets, theirs: Mapping[str, tuple[str, .
         own_addresses=read_own_addresses(),
         read_settings=read_settings,
     )
+    comparison, messages = Comparison(facts), describe_ports(served_ports(facts))
+    drop_privileges()
     closed: list[ClosedPort] = []
-    if wanted := {address: ports for address, texts in theirs.items() if (ports := read_served_ports(texts))}:
-        comparison = Comparison(facts)
-        for address, ports in wanted.items():
-            closed += islice(comparison.closed_ports(address, ports), _MAX_CLOSED)
-    return _Result(describe_ports(served_ports(facts)), closed, time.process_time())
+    for address, texts in theirs.items():
+        closed += islice(comparison.closed_ports(address, read_served_ports(texts)), _MAX_CLOSED)
+    return _Result(tuple(messages.items()), tuple(closed), int(time.process_time() * SECOND))
 
 
 def _local(programs: Iterable[Process]) -> Iterator[Process]:
