@@ -1,15 +1,20 @@
-"""Turns instances and their ports (`ports`) into the VIPs that `pyvrrp.checkers.ask` asks."""
+"""Turns instances and their ports (`ports`) into the VIPs that `pyvrrp.checkers.ask` tests."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-from pyvrrp.checkers.ask.answers import Port, Vip
+from pyvrrp.checkers.ask.answers import Place, Port, Vip
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
+
+
+def place_of(port: ports.Port) -> Place:
+    """Convert a port that `ports.find_ports` has found."""
+    return port.address, Port(port.number, port.protocol)
 
 
 class VipMaker:
@@ -25,24 +30,17 @@ class VipMaker:
                 if key.endpoint is not None and key.protocol is not None and key.endpoint.address in self.virtual:
                     self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = nat
 
-    def port(self, address: Address, number: int, protocol: str) -> Port:
-        nat = self._balanced.get((address, number, protocol), self._balanced.get((address, 0, protocol)))
-        return Port(number, protocol, is_virtual_server=nat is not None, nat_servers=nat or frozenset())
+    def _with_servers(self, address: Address, port: Port) -> Port:
+        """Add to a port whether it is a virtual server."""
+        for_all_ports = self._balanced.get((address, 0, port.protocol))
+        nat = self._balanced.get((address, port.number, port.protocol), for_all_ports)
+        return Port(port.number, port.protocol, is_virtual_server=nat is not None, nat_servers=nat or frozenset())
 
-    def found(self, instance: VrrpInstance, found: Iterable[ports.Port], *, is_here: bool) -> list[Vip]:
-        """All VIPs of the instance, with the ports that `ports.find_ports` has found. `is_here`: it is MASTER."""
-        return self.vips(instance, ((port.address, port.number, port.protocol) for port in found), is_here=is_here)
-
-    def named(self, instance: VrrpInstance, named: Iterable[Port], *, is_here: bool) -> list[Vip]:
-        """All VIPs of the instance, each with these ports."""
-        wanted = ((vip.address, port.number, port.protocol) for port in named for vip in instance.addresses)
-        return self.vips(instance, wanted, is_here=is_here)
-
-    def vips(self, instance: VrrpInstance, wanted: Iterable[tuple[Address, int, str]], *, is_here: bool) -> list[Vip]:
-        """All VIPs of the instance. `wanted`: the address, the number and the protocol of each port."""
+    def vips(self, instance: VrrpInstance, wanted: Iterable[Place], *, is_here: bool) -> list[Vip]:
+        """Return all VIPs of the instance, with the ports that are `wanted` on each. `is_here`: it is MASTER."""
         by_address: dict[Address, set[Port]] = {}
-        for address, number, protocol in wanted:
-            by_address.setdefault(address, set()).add(self.port(address, number, protocol))
+        for address, port in wanted:
+            by_address.setdefault(address, set()).add(self._with_servers(address, port))
         return [
             Vip(
                 address=vip.interface,

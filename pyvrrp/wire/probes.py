@@ -1,4 +1,4 @@
-"""Frames that ask a neighbor for its MAC address or for a TCP or UDP port, and the replies to them."""
+"""Frames that test a TCP or UDP port of a neighbor; the replies to them, and to ARP and neighbor discovery."""
 
 from __future__ import annotations
 
@@ -68,27 +68,6 @@ class Unreachable:
     original: Segment
 
 
-def who_has(mac: bytes, source: Address | None, target: Address) -> bytes:
-    """An ARP request or a neighbor solicitation, as a client sends it. Without `source`, a probe."""
-    if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
-        request = neighbors.ArpFrame(
-            destination=neighbors.BROADCAST,
-            source=mac,
-            operation=neighbors.REQUEST,
-            sender_mac=mac,
-            sender=source,
-            target_mac=bytes(6),
-            target=target,
-        )
-        return neighbors.encode_arp(request)
-    if source is None:
-        return neighbors.question(mac, target)
-    group = IPv6Address(int(IPv6Address("ff02::1:ff00:0")) | int(target) & 0xFFFFFF)
-    message = bytes((neighbors.NEIGHBOR_SOLICITATION,)) + bytes(7) + target.packed + b"\1\1" + mac
-    path = Path(mac, b"\x33\x33" + group.packed[-4:], source, group)
-    return _frame(path, neighbors.IPPROTO_ICMPV6, message, 2, neighbors.HOP_LIMIT)
-
-
 def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int, acknowledged: int = 0) -> bytes:
     options = _MSS_OPTION if flags & SYN else b""
     length = (_TCP.size + len(options)) << 2
@@ -100,16 +79,16 @@ def udp_frame(path: Path, source_port: int, port: int, payload: bytes) -> bytes:
     return _frame(path, UDP, _UDP.pack(source_port, port, _UDP.size + len(payload), 0) + payload, 6)
 
 
-def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int = _TTL) -> bytes:
+def _frame(path: Path, protocol: int, message: bytes, checksum_at: int) -> bytes:
     source, target, length = path.source, path.target, len(message)
     if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
         kind, pseudo = neighbors.ETHERTYPE_IPV4, pseudo_header4(source, target, protocol, length)
-        header = encode_ipv4_header(source, target, 0, length, ttl, 0, protocol)
+        header = encode_ipv4_header(source, target, 0, length, _TTL, 0, protocol)
     else:
         assert isinstance(source, IPv6Address)
         assert isinstance(target, IPv6Address)
         kind, pseudo = neighbors.ETHERTYPE_IPV6, pseudo_header6(source, target, protocol, length)
-        header = _IPV6.pack(6 << 28, length, protocol, ttl, source.packed, target.packed)
+        header = _IPV6.pack(6 << 28, length, protocol, _TTL, source.packed, target.packed)
     total = checksum(pseudo + message) or (0xFFFF if protocol == UDP else 0)
     message = message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
     return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from enum import StrEnum
-from typing import Final
+from typing import Final, TypeAlias
 
 from pyvrrp.net import Address, Interface
 
@@ -35,6 +35,10 @@ class Port:
 
     def __str__(self) -> str:
         return f"{self.number}/{self.protocol}"
+
+
+Place: TypeAlias = tuple[Address, Port]
+"""A port of one VIP."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -17,6 +17,7 @@ from typing import Final
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
 from pyvrrp.checkers.ask.sockets import Datagrams
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.raw_sockets import mac_address
 from pyvrrp.net import Address
@@ -75,7 +76,7 @@ class Direct:
         """`sources`: the addresses from which it will ask. OSError without the capability CAP_NET_RAW."""
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
-        with suppress(OSError):  # too long for the kernel: `_read` ignores other frames too
+        with suppress(KernelError):  # too long for the kernel: `_read` ignores other frames too
             bpf.attach(self._socket, _filter(sources))
         self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
         self._owners: dict[tuple[str, Address], list[Callable[[bytes], None]]] = {}
@@ -140,7 +141,7 @@ class Direct:
 
         self._owners.setdefault((device, vip), []).append(note)
         for _ in range(_ATTEMPTS):
-            self._send(device, probes.who_has(mac, source, vip))
+            self._send(device, neighbors.question(mac, vip, source))
             if await self._wait(answered, seconds / _ATTEMPTS):
                 await asyncio.sleep(_OTHERS_SECONDS)
                 break

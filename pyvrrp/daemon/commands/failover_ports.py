@@ -10,9 +10,9 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
 from ipaddress import ip_address
-from typing import Final, TypeAlias
+from typing import Final
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.kernel.child import in_child
@@ -24,10 +24,8 @@ from pyvrrp.observe import ports
 from pyvrrp.observe.failover_report import Named, PortRow, Verdict
 from pyvrrp.observe.master_actions import master_actions
 from pyvrrp.observe.script_texts import Read, read_script
-from pyvrrp.observe.vips import VipMaker
+from pyvrrp.observe.vips import VipMaker, place_of
 from pyvrrp.wire.dns import RCODES
-
-Place: TypeAlias = tuple[Address, Port]
 
 _ASK_TIMEOUT_SECONDS: Final = 120.0
 """Thousands of silent ports take a minute."""
@@ -335,11 +333,6 @@ def _to_address(text: str | None) -> Address | None:
     return None if text is None else ip_address(text)
 
 
-def spread(places: Iterable[Place]) -> list[tuple[Address, int, str]]:
-    """Convert places to what `VipMaker.vips` takes."""
-    return [(address, port.number, port.protocol) for address, port in places]
-
-
 def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:
     return {(answer.vip.address.ip, reply.port): reply for answer in answers for reply in answer.ports}
 
@@ -366,25 +359,25 @@ def _find_ports(
     config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, read: Read, *, guess: bool
 ) -> _Found:
     maker = VipMaker(config)
+    vips: list[Vip] = []
     if named is not None:
-        vips = []
         for instance in instances:
             places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
-            vips += maker.vips(instance, spread(places), is_here=True)
+            vips += maker.vips(instance, places, is_here=True)
         return _Found(vips)
     listeners = list(read_listeners(read_programs()))
     known = ports.find_ports(config, listeners, read, ports.read_own_addresses())
     found = [port for instance in instances for port in known[instance.name]]
     if found or not guess or _has_marks(config):
-        vips = [vip for instance in instances for vip in maker.found(instance, known[instance.name], is_here=True)]
+        for instance in instances:
+            vips += maker.vips(instance, map(place_of, known[instance.name]), is_here=True)
         return _Found(vips, _client_ports(found), _on_all_addresses(found, listeners))
     # Otherwise the test of a pair that does not track its service would test nothing, and pass.
     services = [listener for listener in ports.services(listeners) if _may_be_service(listener)]
-    vips = []
     for instance in instances:
         addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
         wanted = (
-            (address, listener.port, listener.protocol)
+            (address, Port(listener.port, listener.protocol))
             for address in addresses
             for listener in services
             if listener.accepts(address)
@@ -398,7 +391,7 @@ def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]
     """Find the ports on a wildcard address, and those that a program such as named binds on loopback too."""
     local = {(one.port, one.protocol, ports.program_of(one)) for one in listeners if one.address.is_loopback}
     return {
-        (port.address, Port(port.number, port.protocol))
+        place_of(port)
         for port in found
         if port.origin is ports.Origin.TRACKED
         or (port.listener and (port.number, port.protocol, port.program) in local)
@@ -413,7 +406,7 @@ def _may_be_service(listener: Listener) -> bool:
 def _client_ports(found: Sequence[ports.Port]) -> set[Place]:
     """The unprivileged UDP ports on all addresses, of programs that have other ports too."""
     doubtful = {
-        (port.address, Port(port.number, port.protocol)): port.program
+        place_of(port): port.program
         for port in found
         if port.origin is ports.Origin.TRACKED and port.protocol == "udp" and port.number >= _FIRST_UNPRIVILEGED
     }

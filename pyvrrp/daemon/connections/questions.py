@@ -19,9 +19,9 @@ from ipaddress import ip_address
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result, Vip
+from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.commands.failover_ports import Place, ask_in_child, by_place, spread
+from pyvrrp.daemon.commands.failover_ports import ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
@@ -137,7 +137,7 @@ class Questions:
             maker, found = VipMaker(self._config()), {}
             vips = self._allowed(maker, peer, places, await self._workers.read_snapshot("vrrp"))
             if vips:
-                self._log(Level.INFO, f"pyvrrp failover --test on {peer}: asking the ports of the virtual addresses")
+                self._log(Level.INFO, f"pyvrrp failover --test on {peer}: testing the ports of the virtual addresses")
                 with suppress(OSError, KernelError):
                     found = by_place(await ask_in_child(vips, maker.virtual, thorough=True))
             answers = (
@@ -170,9 +170,9 @@ class Questions:
         vips: list[Vip] = []
         for instance, state in instances:
             if state["state"] == "MASTER":
-                vips += maker.vips(instance, spread(again), is_here=True)
+                vips += maker.vips(instance, again, is_here=True)
             elif state["state"] == "BACKUP" and (is_master or instance.name in followed):
-                vips += maker.vips(instance, spread(places), is_here=False)
+                vips += maker.vips(instance, places, is_here=False)
         if asked := {(vip.address.ip, port) for vip in vips if not vip.is_here for port in vip.ports}:
             self._granted = peer, asked, time.monotonic()
         return [vip for vip in vips if vip.ports]

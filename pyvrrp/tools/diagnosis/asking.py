@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
@@ -15,7 +15,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
 from pyvrrp.observe.ports import find_ports, program_of
-from pyvrrp.observe.vips import VipMaker
+from pyvrrp.observe.vips import VipMaker, place_of
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding
@@ -55,17 +55,18 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     config, host = case.written or case.config, case.host
     ports = {} if named else find_ports(config, host.listeners, case.programs.read, host.own_addresses)
     mastered, vips = case.mastered, list[Vip]()
-    of_master: dict[str, list[tuple[Address, int, str]]] = {}
+    of_master: dict[str, list[Place]] = {}
     closed_here = () if case.status is None else case.status.closed_ports
     for closed in closed_here:
-        of_master.setdefault(closed.instance, []).append((ip_address(closed.address), closed.port, closed.protocol))
+        place = ip_address(closed.address), Port(closed.port, closed.protocol)
+        of_master.setdefault(closed.instance, []).append(place)
     for instance in case.instances:
         is_here = instance.name in mastered
         if named:
-            found = maker.named(instance, named, is_here=is_here)
+            wanted = [(vip.address, port) for port in named for vip in instance.addresses]
         else:
-            wanted = [(port.address, port.number, port.protocol) for port in ports.get(instance.name, ())]
-            found = maker.vips(instance, (*wanted, *of_master.get(instance.name, ())), is_here=is_here)
+            wanted = [*map(place_of, ports.get(instance.name, ())), *of_master.get(instance.name, ())]
+        found = maker.vips(instance, wanted, is_here=is_here)
         taken = mastered.get(instance.name) or _addresses_of_master(case, instance)
         vips += (vip for vip in found if (vip.address.ip in taken or (named and not taken)) and _has_link(case, vip))
     if not vips:

@@ -8,7 +8,7 @@ import pytest
 from scapy.layers.inet import TCP, UDP
 from scapy.layers.l2 import Ether
 
-from pyvrrp.wire import probes
+from pyvrrp.wire import neighbors, probes
 
 PAIRS = [("192.0.2.1", "192.0.2.100"), ("2001:db8::1", "2001:db8::100")]
 
@@ -34,7 +34,7 @@ def test_checksums_and_fields(source: str, target: str) -> None:
 
 @pytest.mark.parametrize(("source", "target"), PAIRS)
 def test_damaged_frames_raise_nothing(source: str, target: str) -> None:
-    for frame in (*frames(source, target), probes.who_has(bytes(6), ip_address(source), ip_address(target))):
+    for frame in (*frames(source, target), neighbors.question(bytes(6), ip_address(target), ip_address(source))):
         assert probes.owner(frame) is None
         for place in range(len(frame)):
             for byte in (b"", b"\0", b"\1", b"\x3a", b"\x88", b"\xff"):
