@@ -49,30 +49,59 @@ class Reconciler:
         self._routing = routing
         self._record = record
 
-    def apply(self, added: Sequence[Resource], removed: Sequence[Resource], wanted: Sequence[Resource]) -> Refused:
-        """Compare these resources with the kernel, and correct it. `wanted` has all that must be there afterwards."""
+    def apply(
+        self, added: Sequence[Resource], removed: Sequence[Resource], wanted: Sequence[Resource], *, is_repair: bool
+    ) -> Refused:
+        """Add and remove these resources. `wanted` has all that must be in the kernel afterwards.
+
+        `is_repair`: the kernel may have the added ones with other options.
+        """
         new, old = addresses_of(added), addresses_of(removed)
-        in_the_way, waiting = self._add_addresses(new, old, wanted)
-        kept = set(map(identity, new))
+        old_identities = set(map(identity, old))
+        edited = {address for address in new if identity(address) in old_identities}
+        plain = [address for address in new if not is_repair and address not in edited]
+        waiting = [address for address, _ in self._lifetimes.add(plain)] if plain else []
+        in_the_way, blocked = self._correct_addresses(
+            new if is_repair else [a for a in new if a in edited], edited, wanted
+        )
+        kept = set(map(identity, edited))
         leaving = [*(address for address in old if identity(address) not in kept), *in_the_way]
 
-        all_routing = routing_of(wanted)
-        rerouted = _rerouted(all_routing, new, old)
-        sources = {address.address for address in leaving}
-        dependent = [entry for entry in all_routing if getattr(entry, "src", None) in sources]
-        old_routing = routing_of(removed)
-        entries = _with_rivals((*routing_of(added), *old_routing, *rerouted, *dependent), all_routing)
-        counts = Counter(entry.lookup_key for entry in (*entries, *old_routing))
-        unwanted = [entry for entry in old_routing if counts[entry.lookup_key] > 1]
-        refused = self._routing().reconcile(entries, unwanted) if entries or unwanted else []
-        # Without a rival, a route can be removed without reading its table. So a handover does not wait for that.
-        single = [entry for entry in old_routing if counts[entry.lookup_key] == 1]
-        failures: Refused = [*self._routing().remove(single)] if single else []
+        all_routing, old_routing = routing_of(wanted), routing_of(removed)
+        failures, doubtful = self._change_routing(routing_of(added), old_routing, all_routing)
+        failures += self._exchange_addresses(leaving, waiting + blocked, new)
 
-        failures += self._exchange_addresses(leaving, waiting, new)
-        if (entries or unwanted) and (leaving or unwanted or refused):  # the kernel may have dropped or refused some
-            refused = self._routing().reconcile(entries, unwanted, rerouted)
-        return [*failures, *refused]
+        # The kernel may have dropped routes with the addresses, or may accept some only now.
+        sources, rerouted = {address.address for address in leaving}, _rerouted(all_routing, new, old)
+        dependent = [entry for entry in all_routing if getattr(entry, "src", None) in sources] if sources else []
+        if again := [*doubtful, *dependent, *rerouted]:
+            failures += self._routing().reconcile(
+                _with_rivals(again, all_routing), _with_rivals(again, old_routing), rerouted
+            )
+        return failures
+
+    def _change_routing(
+        self, new: Sequence[Route | Rule], old: Sequence[Route | Rule], wanted: Sequence[Route | Rule]
+    ) -> tuple[Refused, list[Route | Rule]]:
+        """Returns the removals that the kernel refused, and the entries that must be compared again."""
+        entries = _with_rivals((*new, *old), wanted)
+        wanted_counts = Counter(entry.lookup_key for entry in entries)
+        old_counts = Counter(entry.lookup_key for entry in old)
+        single, rivals, doubtful = [], [], []
+        for entry in old:
+            key = entry.lookup_key
+            if wanted_counts[key] + old_counts[key] == 1:
+                single.append(entry)
+            else:
+                rivals.append(entry)
+        if entries or rivals:
+            doubtful += [entry for entry, _ in self._routing().reconcile(entries, rivals)]
+        if rivals:  # a removal can match a rival that was there before
+            fresh = set(new)
+            doubtful += [entry for entry in entries if entry not in fresh]
+            doubtful += [entry for entry in rivals if old_counts[entry.lookup_key] > 1]
+        # Without a rival, a route is removed without reading its table, so that a failover does not wait for that.
+        return [*self._routing().remove(single)] if single else [], doubtful
 
     def remove_routing(
         self, entries: Sequence[Route | Rule], wanted: Sequence[Resource]
@@ -80,18 +109,16 @@ class Reconciler:
         """Remove routes and rules that are `ambiguous`, and keep the wanted ones that are like them."""
         return self._routing().reconcile(_with_rivals(entries, routing_of(wanted)), entries)
 
-    def _add_addresses(
-        self, new: Sequence[VirtualAddress], old: Sequence[VirtualAddress], wanted: Sequence[Resource]
+    def _correct_addresses(
+        self, addresses: Sequence[VirtualAddress], edited: Collection[VirtualAddress], wanted: Sequence[Resource]
     ) -> tuple[list[VirtualAddress], list[VirtualAddress]]:
-        """Add and update what is possible while the old addresses exist.
+        """Compare these addresses with the kernel. Add and update what is possible while the old addresses exist.
 
         Returns the kernel's addresses that cannot be updated, and the new addresses that are still missing.
         """
-        old_identities = set(map(identity, old))
-        edited = {address for address in new if identity(address) in old_identities}
-        versions = set(addresses_of(wanted)) if new else set()
+        versions = set(addresses_of(wanted)) if addresses else set()
         missing, outdated, in_the_way, waiting = [], [], [], []
-        for address, found in self._addresses.compare(new, edited):
+        for address, found in self._addresses.compare(addresses, edited):
             if found is None:
                 missing.append(address)
             elif found != address and found in versions:
@@ -164,10 +191,10 @@ def _with_rivals(entries: Collection[Route | Rule], among: Iterable[Route | Rule
 
 
 def _rerouted(
-    entries: Iterable[Route | Rule], new: Iterable[VirtualAddress], old: Iterable[VirtualAddress]
+    entries: Iterable[Route | Rule], new: Sequence[VirtualAddress], old: Iterable[VirtualAddress]
 ) -> set[Route | Rule]:
     """The routes without `dev` whose gateway is in a subnet that moves to another device."""
-    former = {key: vip.dev for vip in old for key in (vip.address, vip.interface.network)}
+    former = {key: vip.dev for vip in old for key in (vip.address, vip.interface.network)} if new else {}
     moved = {
         vip.interface.network
         for vip in new

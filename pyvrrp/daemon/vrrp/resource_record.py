@@ -40,6 +40,8 @@ class ResourceRecord:
         self.excluded: set[Resource] = set()
         """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
+        self._removed: set[str] = set()
+        """The entries that this worker has removed while the one before it still ran."""
 
     def note(self, changes: Iterable[Change]) -> None:
         """Update the file. The caller notes additions before it performs them, and removals afterwards."""
@@ -50,10 +52,12 @@ class ResourceRecord:
                     if resource not in self.excluded and (entry := self._encode(resource)) is not None:
                         self._entries[resource] = entry
                         entries[entry] = _describe(resource)
-            elif self._saved.entries or entries:
+            elif self._saved.entries or self._saved.has_others or entries:
                 for resource in resources_of(change):
                     if (former := self._entries.pop(resource, None) or self._encode(resource)) is not None:
                         entries[former] = None
+        if self._saved.has_others:
+            self._removed.update(entry for entry, text in entries.items() if text is None)
         self._update(entries)
 
     def remove_leftovers(self, wanted: Iterable[Resource], *, is_first: bool = True) -> bool:
@@ -68,7 +72,10 @@ class ResourceRecord:
             self._report(error)
             return False
         needed = set(map(self._encode, wanted)) if found else set()
-        gone = [entry for entry in reversed(found) if entry not in needed]  # routes before the addresses that they need
+        own = set(self._entries.values())
+        # A reload removes the own entries in a safe order. A second request could match the edited version.
+        handled = needed | own | self._removed
+        gone = [entry for entry in reversed(found) if entry not in handled]  # routes before the addresses they need
         if gone:
             netlink = Netlink(NETLINK_ROUTE)
             missing = {
@@ -78,7 +85,8 @@ class ResourceRecord:
             for position, entry in enumerate(gone):
                 if position not in missing:
                     self._log(Level.NOTICE, f"removed {found[entry]}: the last daemon had left it there")
-        own = set(self._entries.values())
+        if not self._saved.has_others:
+            self._removed.clear()
         self._update(
             dict.fromkeys(entry for entry in found if entry not in own and (entry not in needed or not is_first))
         )
