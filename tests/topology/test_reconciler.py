@@ -348,3 +348,42 @@ async def test_no_other_program_is_blamed_for_a_route_that_lost_its_source(
     assert any(route in line for line in director.logs)
     director.reload(master(address) + other)
     assert any(route in line and f"src {address}" in line for line in director.kernel())
+
+
+async def test_the_kernel_is_named_if_it_removes_a_route_with_the_address_of_another_instance(
+    director: Director,
+) -> None:
+    first = master("10.1.1.1", more="priority 200\ntrack_interface {\neth2\n}")
+    director.start(first + master(routes=("10.9.0.0/16 dev eth0 src 10.1.1.1",), vrid=2))
+    director.do(InterfaceChanged(director.now, "eth2", None))
+    director.performer._get_routing().read()
+    assert not [line for line in director.logs if "another program" in line]
+
+
+async def test_resources_are_recorded_before_the_kernel_gets_them(
+    director: Director, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise, nothing would remove them after a kill."""
+    add, recorded = LinuxAddresses.add, []
+
+    def add_and_read(self: LinuxAddresses, addresses: Any) -> Any:
+        recorded.extend(read_saved(resource_record.SUFFIX, str(tmp_path)).values())
+        return add(self, addresses)
+
+    monkeypatch.setattr(LinuxAddresses, "add", add_and_read)
+    director.start(master(routes=("10.9.0.0/16 dev eth0",), rules=("table 7 preference 9",)))
+    assert [text.split()[0] for text in recorded] == ["192.0.2.101/32", "route", "rule"]
+
+
+async def test_the_record_of_the_last_worker_does_not_remove_an_edited_route(director: Director) -> None:
+    """A reload that needs more privileges replaces the worker, and the old one ends after the reload."""
+    routes = ("10.9.0.0/16 dev eth0", "2001:db8:9::/64 dev eth0")
+    director.start(master(routes=routes))
+    former = director.performer._record
+    director.start(master(routes=routes))
+    director.reload(master(routes=tuple(f"{route} mtu 1400" for route in routes)))
+    assert former is not None
+    former._saved.release()
+    with removals() as removed:
+        director.performer._remove_leftovers(1.0)
+    assert removed == []

@@ -75,6 +75,10 @@ STAYS = {
         one("Y", 24, vip(27)) + one("Z", 25, vip(28), more=ROUTE % 9),
     ),
     "another source": (one("AA", 26, vip(29)), one("AA", 26, vip(29), more="mcast_src_ip 198.51.100.1")),
+    "an option of a route": (
+        one("AC", 28, vip(31), more=ROUTE % 8),
+        one("AC", 28, vip(31), more=(ROUTE % 8).replace("eth0", "eth0 mtu 1400")),
+    ),
     "an address is there for good": (
         one("AB", 27, vip(30)) + "static_ipaddress {\n10.1.1.1/24 dev eth0\n}\n",
         one("AB", 27, vip(30)) + "static_ipaddress {\n10.1.1.1/24 dev eth0\n10.1.2.1/24 dev eth0\n}\n",
@@ -99,6 +103,9 @@ def test_addresses_and_routers_that_move_are_not_interrupted(lab: Lab) -> None:
         lab.until_logged("d1", "(M) Entering MASTER STATE")
     assert not [line for line in changes if "Deleted" in line]
     assert all(lab.hosts["d1"].holds(address) for address in held)
+    assert ["mtu 1400" in line for line in lab.hosts["d1"].run("ip", "route", "show", "10.8.0.0/16").splitlines()] == [
+        True
+    ]
     new = re.findall(r"\((.*)\) Entering (\w+)", lab.daemons["d1"].log())[entered:]
     assert set(new) == {("D", "DELETED"), ("M", "BACKUP"), ("M", "MASTER")}
     lab.set_cable("d1", up=False)  # otherwise packets may arrive faster than a busy machine decodes them

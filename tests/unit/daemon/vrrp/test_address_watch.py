@@ -97,3 +97,20 @@ async def test_a_recording_has_the_decision_to_remove_a_leftover(monkeypatch: py
         assert replayed.handle(from_graph(json.loads(json.dumps(to_graph(event))))) == actions
     assert vrrp_event(recorded[0][0]).endswith("eth1 has 198.51.100.1")
     assert any(RemoveAddresses("V", (left,)) in actions for _, actions in recorded)
+
+
+@pytest.mark.parametrize("stays_static", [False, True])
+async def test_a_static_address_that_becomes_virtual_is_not_the_machines_own(stays_static: bool) -> None:
+    """It is the only address of its device."""
+    moved, alone = vip("198.51.100.1/24", "eth1"), Hosted(Segment(), 1, FAST)
+    alone.kernel.set_device("eth1", InterfaceFacts(3, True, b""))
+    alone.config = before = replace(alone.config, static_ipaddress=(moved,))
+    alone.start()
+    await eventually(lambda: alone.holds and moved.address in alone.role._devices.reported["eth1"].addresses)
+    virtual = (replace(FAST, virtual_ipaddress=(VIP, moved)),)
+    alone.role.reload(replace(before, vrrp_instances=virtual, static_ipaddress=(moved,) if stays_static else ()))
+    assert [address.present for address in alone.picture().instances[0].addresses] == [True, True]
+    alone.role.reload(before)
+    assert not [step for step in alone.kernel.operations if step.verb is Verb.REMOVE and step.address == moved.address]
+    assert not [text for text in alone.texts if "own address" in text]
+    await alone.leave()
