@@ -36,7 +36,7 @@ _FIRST_RELEASE: Final = (
 
 
 def check_release(daemon: FoundDaemon, task: str) -> None:
-    """Raises RefusedError if the daemon is of an earlier release. Replacing its program first would load the file."""
+    """Raise RefusedError if the daemon is of an earlier release. Replacing its program first would load the file."""
     running = daemon.status.daemon
     if not running.own_program:
         raise RefusedError(

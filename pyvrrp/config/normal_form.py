@@ -78,7 +78,7 @@ def _plain(word: str) -> str:
     if found is None:
         return _plain_address(word)
     fraction = (found[3] or "").rstrip("0")
-    return found[1].replace("+", "") + found[2] + f".{fraction}" * bool(fraction)
+    return found[1].replace("+", "") + found[2] + (f".{fraction}" if fraction else "")
 
 
 def _plain_address(word: str) -> str:

@@ -115,7 +115,9 @@ class _Cleaner:
         text = node.text
         is_data = node.statement is not None and node.statement.row is None
         indent = len(problem.span.text) - len(problem.span.text.lstrip())
-        for start, length in () if node.opens else word_spans(text)[0 if is_data else 1 :]:
+        first = 0 if is_data else 1
+        arguments = () if node.opens else word_spans(text)[first:]
+        for start, length in arguments:
             if start != problem.span.column - 1 - indent:
                 continue
             for shorter in _shorter(text[start : start + length]):

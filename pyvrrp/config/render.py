@@ -107,7 +107,7 @@ class _Renderer:
 
     def read(self, nodes: list[Node]) -> tuple[Loaded, Sequence[Node]]:
         """Write the nodes as a configuration and load it. The second value has the node of each line."""
-        lines = list(_lines(nodes, 0, True, False))
+        lines = list(_lines(nodes, 0, show=True, origins=False))
         source = expand("", _Text("".join(line for line, _ in lines)), "", {})
         source.names = self.source.names
         return load(source), [node for line, node in lines for _ in range(line.count("\n"))]
@@ -244,7 +244,7 @@ def _lines(nodes: Iterable[Node], depth: int, show: bool, origins: bool) -> Iter
         yield line + "\n", node
         if node.opens:
             yield from _lines(node.children, depth + 1, show, origins)
-            yield INDENT * depth + "}\n" + "\n" * (depth == 0), node
+            yield INDENT * depth + "}\n" + ("\n" if depth == 0 else ""), node
 
 
 def _closed(line: str) -> bool:

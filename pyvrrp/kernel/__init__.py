@@ -37,6 +37,7 @@
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | limiting the CPU time of repeated work | `throttle` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |
+| the mode of SELinux, and the types of programs | `selinux` |
 | **Files and names** | |
 | reading configuration files; watching files | `config_files`, `inotify` |
 | resolving host names | `host_lookup` |

@@ -24,7 +24,7 @@ _PROGRAM: Final = f"import marshal, os; exec(marshal.loads(os.read({LISTENER_FD}
 
 
 def launch_starter(*, is_small: bool) -> socket.socket:
-    """Returns the socket through which clients connect. Raises OSError.
+    """Start the script starter, and return the socket through which clients connect. Raises OSError.
 
     `is_small`: it is a new interpreter. Otherwise it is a fork, which starts sooner and needs no file.
     """

@@ -219,7 +219,8 @@ class LinuxIpvs:
     def table(self, keys: Iterable[ServiceKey] | None = None) -> Table:
         """See `kernel.api.Ipvs`."""
         found: dict[ServiceKey, tuple[Service, Mapping[Endpoint, Destination]]] = {}
-        for body in self._dump(ip_vs.GET_SERVICE, b"") if keys is None else self._services(keys):
+        bodies = self._dump(ip_vs.GET_SERVICE, b"") if keys is None else self._services(keys)
+        for body in bodies:
             if body is not None and (service := _decode_service(body)) is not None:
                 found[service.key] = service, self._decode(service.key, self._destinations(service.key))
         return found

@@ -52,7 +52,9 @@ def find_obstacle(path: str, search: Search = which) -> Obstacle | None:
         reason = "its first line ends with a carriage return (\\r), as in files from Windows"
         return Obstacle(reason, f"sed -i 's/\\r$//' {shlex.quote(path)}", starts=len(words) > 1)
     if _forbids_programs(path):
-        fix = "copy it to another disk" + f", or run it with `{words[0]} {path}`" * bool(words)
+        fix = "copy it to another disk"
+        if words:
+            fix += f", or run it with `{words[0]} {path}`"
         return Obstacle(f"the disk {_mount_point(path)} is mounted with noexec", fix)
     return _interpreter_problem(path, search, *words) if words else None
 

@@ -121,8 +121,11 @@ def _has_permission(status: os.stat_result, uid: int, gid: int, bit: int) -> boo
     """
     if uid == 0:
         return bit != 1 or stat.S_ISDIR(status.st_mode) or bool(status.st_mode & 0o111)
-    shift = 6 if status.st_uid == uid else 3 if status.st_gid == gid else 0
-    return bool(status.st_mode >> shift & bit)
+    if status.st_uid == uid:
+        return bool(status.st_mode >> 6 & bit)
+    if status.st_gid == gid:
+        return bool(status.st_mode >> 3 & bit)
+    return bool(status.st_mode & bit)
 
 
 def _user(uid: int) -> str:

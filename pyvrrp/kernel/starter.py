@@ -129,7 +129,7 @@ class _Forker:
             return
 
     def fork(self, script: _Script, stderr: int | None) -> int:
-        """Returns the process id, without waiting until the script runs. Raises OSError."""
+        """Start a script, and return its process id without waiting until it runs. Raises OSError."""
         if not (pid := os.fork()):
             try:
                 self._prepare(script, stderr)

@@ -46,4 +46,7 @@ PROVIDERS: Final[Mapping[str, CloudProvider]] = {
 
 def usages() -> list[str]:
     """How the keyword is written for each provider."""
-    return [f"cloud {name}{' /PATH/OF/TOKEN' * provider.needs_token}" for name, provider in PROVIDERS.items()]
+    return [
+        f"cloud {name} /PATH/OF/TOKEN" if provider.needs_token else f"cloud {name}"
+        for name, provider in PROVIDERS.items()
+    ]

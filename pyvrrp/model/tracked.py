@@ -146,7 +146,9 @@ def unit_name(text: str) -> str:
     is_path = text.startswith("/")
     plain = re.sub("/+", "/", text).strip("/") if is_path else text
     name = re.sub(r"(?a)[^\w:./]" if is_path else r"(?a)[^\w:./\\@-]", _escape, plain).replace("/", "-")
-    kind = "service" if not is_path else "device" if text.startswith(("/dev/", "/sys/")) else "mount"
+    kind = "service"
+    if is_path:
+        kind = "device" if text.startswith(("/dev/", "/sys/")) else "mount"
     return f"{name or '-'}.{kind}"
 
 

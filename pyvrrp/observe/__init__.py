@@ -1,1 +1,28 @@
+"""What the daemon and the commands share: the status, its formats, and the rules that both use to judge it.
 
+| topic | modules |
+|---|---|
+| **The status** | |
+| its classes; those for other directors, and whether one would take over | `status`, `others` |
+| dataclasses to JSON and back; times of day in that JSON | `codec`, `json_times` |
+| the protocol and client of the control socket; finding the daemon | `control`, `selection` |
+| **pyvrrp show** | |
+| the whole output; its first sentences; tables for 80 columns | `views`, `summary`, `layout` |
+| the tables of instances and of virtual servers | `view_vrrp`, `view_lvs` |
+| the tables of BFD sessions and of announced addresses | `view_bfd`, `view_announcements` |
+| **Other formats** | |
+| metrics; the status page; SNMP objects; keepalived's dump files | `prometheus`, `page`, `snmp`, `dumps` |
+| the names of an instance's counters in these formats | `counter_names` |
+| **History** | |
+| reading stored events; the last state changes of other directors | `events`, `known_directors` |
+| who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
+| **Reloads** | |
+| comparing two configurations; predicting the states of instances | `reload_changes`, `reload_forecast` |
+| the output of a dry run | `reload_plan` |
+| **Ports and failovers** | |
+| the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
+| which ports of the master would be closed here after a takeover | `port_comparison` |
+| the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |
+| what a new master starts or reloads; reading the user's scripts | `master_actions`, `script_texts` |
+| the result of pyvrrp failover and of its test | `failover_report` |
+"""

@@ -235,7 +235,12 @@ def short_number(number: float) -> str:
     while value >= 999.5 and unit < len(_UNITS) - 1:
         value /= 1000
         unit += 1
-    digits = 2 if value < 9.995 else 1 if value < 99.95 else 0
+    if value < 9.995:
+        digits = 2
+    elif value < 99.95:
+        digits = 1
+    else:
+        digits = 0
     return f"{value:.{digits}f}{_UNITS[unit]}"
 
 
@@ -262,8 +267,10 @@ class Rates:
 
 
 def _counters(lvs: LvsSnapshot | None) -> dict[tuple[str, str | None], Traffic]:
+    if not lvs:
+        return {}
     counters: dict[tuple[str, str | None], Traffic] = {}
-    for service in lvs.virtual_servers if lvs else ():
+    for service in lvs.virtual_servers:
         if service.traffic is not None:
             counters[service.name, None] = service.traffic
         for server in service.real_servers:

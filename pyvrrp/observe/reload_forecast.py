@@ -89,7 +89,7 @@ def _report(router: Router, at: Micros, devices: Interfaces, results: _Results) 
 
 def _devices(interfaces: Interfaces, old: Config, new: Config) -> dict[str, InterfaceFacts]:
     """The devices without VIPs, and with the VMAC devices that the reload makes."""
-    virtual = {vip.address for instance in (*old.vrrp_instances, *new.vrrp_instances) for vip in instance.addresses}
+    virtual = old.vips | new.vips
     devices = {name: without_virtual(facts, virtual) for name, facts in interfaces.items()}
     existing = {vmac for instance in old.vrrp_instances for vmac in instance.vmacs}
     for vmac in (vmac for instance in new.vrrp_instances for vmac in instance.vmacs):

@@ -145,7 +145,8 @@ def _join_semicolons(problems: list[ConfigProblem]) -> list[ConfigProblem]:
     worst = ended[0]
     others = len({problem.span.line for problem in ended}) - 1
     effect = f"{worst.effect}; {others} other {'line is' if others == 1 else 'lines are'} misread"
-    both = ", on both directors" * any("both directors" in (problem.suggestion or "") for problem in ended)
+    is_for_both = any("both directors" in (problem.suggestion or "") for problem in ended)
+    both = ", on both directors" if is_for_both else ""
     message, fix = "a line does not end with `;`", f"delete the `;` at the end of all lines{both}"
     kind = max(problem.kind for problem in ended)
     first = replace(worst, message=message, effect=effect, suggestion=fix, kind=kind)

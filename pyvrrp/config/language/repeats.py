@@ -68,7 +68,8 @@ def _sequence(inside: str, *, hexadecimal: bool) -> tuple[tuple[str, ...], Itera
         start, step = (1 if end >= 0 else -1), (1 if end >= 1 else -1)
     else:
         start = values[0]
-        step = values[1] if len(values) == 3 else (1 if start <= end else -1)
+        direction = 1 if start <= end else -1
+        step = values[1] if len(values) == 3 else direction
     if step == 0 or (end - start) * step < 0:
         raise BadRepeatError(f"counting from {start} by {step} never reaches {end}")
     if hexadecimal and min(start, end) < 0:

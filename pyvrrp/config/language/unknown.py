@@ -120,7 +120,9 @@ def place_of(word: str) -> str:
     """Where a keyword belongs: ``in global_defs``, ``outside of blocks``. Empty if there is no such keyword."""
     blocks = blocks_of(word)
     named = sorted({block.rpartition("/")[2] for block in blocks if block != ROOT})
-    return f"in {' or '.join(named[:4])}" if named else "outside of blocks" if blocks else ""
+    if named:
+        return f"in {' or '.join(named[:4])}"
+    return "outside of blocks" if blocks else ""
 
 
 def _letter(letter: str) -> str:

@@ -137,7 +137,7 @@ class _Reader(LineReader):
     def fwmark(self) -> None:
         text = self.words.argument()
         mark, slash, mask = text.partition("/")
-        parts = [part or "0" for part in ([mark, mask] if slash else [mark])]
+        parts = [mark or "0", mask or "0"] if slash else [mark or "0"]
         numbers = [None if "-" in part else c_integer(part) for part in parts]
         good = [number for number in numbers if number is not None and number <= 2**32 - 1]
         if len(good) != len(numbers):

@@ -190,7 +190,11 @@ def _read_weight(line: Statement, default: tuple[int, bool], limit: int, problem
     if isinstance(number, str):
         digits = leading_integer(options[1], -INT_MAX, INT_MAX) or 0
         # Without a usable number, the option `reverse` does not count either: see `is_reversed`.
-        instead = default if abs(digits) > WEIGHT_MAX + 1 else None if digits else (0, False)
+        instead = None
+        if abs(digits) > WEIGHT_MAX + 1:
+            instead = default
+        elif not digits:
+            instead = (0, False)
         used = digits if instead is None else instead[0]
         effect = f"{used} is used" if used else "a failure puts the instance into FAULT"
         problems.error(line.line, f"weight: {number}", effect, word=2, kind=ProblemClass.INVALID_NUMBER)

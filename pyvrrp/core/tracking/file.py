@@ -21,7 +21,11 @@ def number_in(content: bytes | None) -> int | None:
     if found is None:
         return 0
     sign, digits = found[1], found[2]
-    base = 16 if digits[:2] in (b"0x", b"0X") else 8 if digits[:1] == b"0" else 10
-    value = int(digits, base)
+    if digits[:2] in (b"0x", b"0X"):
+        value = int(digits, 16)
+    elif digits[:1] == b"0":
+        value = int(digits, 8)
+    else:
+        value = int(digits)
     value = -value if sign == b"-" else value
     return value if value in _RANGE else None

@@ -78,7 +78,7 @@ class ProcessMachine:
     def describe(self) -> str:
         """Describe how many processes run, and how many should: ``none runs``, ``2 run, at most 1 wanted``."""
         low, high = self.config.quorum, self.config.quorum_max
-        present = "none runs" if not self.count else "1 runs" if self.count == 1 else f"{self.count} run"
+        present = {0: "none runs", 1: "1 runs"}.get(self.count, f"{self.count} run")
         if high is not None and self.count > high:
             return f"{present}, {'none' if not high else f'at most {high}'} wanted"
         return f"{present}, {low} wanted" if self.count < low and low > 1 else present

@@ -92,8 +92,10 @@ class UnitChecks:
 def describe_unnamed(config: VrrpInstance, results: TrackerResults) -> Iterator[str]:
     """Describe failed trackers that may check a unit but are not named after it, with the fix."""
     units = () if config.options is None else config.options.run_unit
+    if not units:
+        return
     failed = {tracker for tracker, result in results.items() if not result.value} - {*config.unit_checks}
-    for kind, track in config.tracked if units else ():
+    for kind, track in config.tracked:
         if kind in (Tracker.SCRIPT, Tracker.PROCESS) and (kind, track.name) in failed and not track.weight:
             fix = f"call it {track.name}_{program_name(units[0])}"
             yield f"if {track.name} checks {units[0]}, which runs on the MASTER only, {fix}"

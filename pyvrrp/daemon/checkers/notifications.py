@@ -47,10 +47,11 @@ class LvsNotifications:
         """Continue with those of these failures whose scripts are still configured."""
         names = {script.subject.rpartition(" of ")[2] for script in scripts}
         found: dict[str, VirtualServer | RealServer] = {}
-        for service in self._config.virtual_servers if names else ():
-            if (name := str(service.key)) in names:
-                found[name] = service
-                found |= {_subject(server.endpoint, service.key): server for server in service.real_servers}
+        if names:
+            for service in self._config.virtual_servers:
+                if (name := str(service.key)) in names:
+                    found[name] = service
+                    found |= {_subject(server.endpoint, service.key): server for server in service.real_servers}
         self._notifications.keep_failed(
             scripts, lambda failure: getattr(found.get(failure.subject), failure.keyword, None)
         )

@@ -41,7 +41,8 @@ async def connect(
 def _bind(place: DirectorPlace, sock: socket.socket, *, as_root: bool) -> None:
     """Choose the address and the port from which the master sees this director."""
     address = place.own_address or ("::" if sock.family == socket.AF_INET6 else "0.0.0.0")
-    for port in (*sample(_ROOT_PORTS, _ATTEMPTS), 0) if as_root else (0,):
+    root_ports = sample(_ROOT_PORTS, _ATTEMPTS) if as_root else []
+    for port in (*root_ports, 0):
         try:
             sock.bind(_address(place, address, port))
             return

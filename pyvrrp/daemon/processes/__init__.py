@@ -21,6 +21,9 @@ machines. All live by one rule:
 | whether a silent VRRP worker causes a split brain | `stall` |
 | how to start one, and from which files | `spawn`, `own_program` |
 | the messages between them | `messages`, `channel` |
+| how a large configuration and a large snapshot are sent | `compact_pickle`, `snapshot_text` |
+| how the states of BFD sessions reach the other workers | `session_lines` |
+| what a helper runs (a worker runs daemon.worker) | `helper_process` |
 | which privileges each has | `process_settings`; a short-lived child: `unprivileged` |
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
@@ -28,6 +31,4 @@ machines. All live by one rule:
 | who ends those that a killed supervisor has left under systemd | `remaining_processes` |
 | how another program or daemon continues | `restart`, `former_workers`, `former_supervisor`, `kept_state` |
 | who ends the FIFO readers of earlier versions | `_former_readers` |
-
-The program of a worker is `daemon.worker`, that of a helper uses `helper_process`.
 """

@@ -133,7 +133,10 @@ class AdvertListener:
     """Receives advertisements for some instances. The sockets of the worker have joined the multicast groups."""
 
     def __init__(self, instances: Collection[VrrpInstance], snapshots: Mapping[str, _Snapshot] = {}) -> None:
-        """`snapshots`: the last ones of the instances, by name. Raises OSError or KernelError without a socket."""
+        """`snapshots` has the last snapshot of each instance, by name.
+
+        Raises OSError or KernelError if a socket cannot be opened.
+        """
         self._clock = Clock()
         self._watched: dict[tuple[int, int], dict[int, list[_Watched]]] = {}
         """By IP version and protocol, and then by VRID."""

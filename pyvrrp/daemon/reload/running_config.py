@@ -272,7 +272,10 @@ class RunningConfig:
         self._report(text, Level.INFO if is_complete else Level.ERROR)
         self._service_manager.notify("READY=1")
         self._reloads += 1
-        self._status.count_reload("refused" if not result.applied else "incomplete" if reasons else "complete")
+        if result.applied:
+            self._status.count_reload("incomplete" if reasons else "complete")
+        else:
+            self._status.count_reload("refused")
         if self._reloads % _COLLECTION == 0:  # configurations are hidden from the collector, but there may be a cycle
             gc.unfreeze()
             gc.collect()

@@ -66,11 +66,12 @@ class Lifetimes:
         instances = config.vrrp_instances
         self._virtual = [address for instance in instances for address in instance.addresses]
         found = {(address.dev, address.address): FOREVER for address in config.static_ipaddress}
-        for instance in instances if any(instance.vip_lifetime for instance in instances) else ():
-            for address in instance.addresses:
-                # The temporary addresses that the kernel derives from one with mngtmpaddr would expire with it.
-                lifetime = FOREVER if address.mngtmpaddr else instance.vip_lifetime or FOREVER
-                found[address.dev, address.address] = max(lifetime, found.get((address.dev, address.address), 0))
+        if any(instance.vip_lifetime for instance in instances):
+            for instance in instances:
+                for address in instance.addresses:
+                    # The temporary addresses that the kernel derives from one with mngtmpaddr would expire with it.
+                    lifetime = FOREVER if address.mngtmpaddr else instance.vip_lifetime or FOREVER
+                    found[address.dev, address.address] = max(lifetime, found.get((address.dev, address.address), 0))
         self._lifetimes = {key: lifetime for key, lifetime in found.items() if lifetime != FOREVER}
         self._shortest = min(self._lifetimes.values(), default=0) * SECOND
         self._interval = min((instance.renewal_interval for instance in instances if instance.vip_lifetime), default=0)

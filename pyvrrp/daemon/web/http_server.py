@@ -265,7 +265,8 @@ async def _write(writer: asyncio.StreamWriter, response: Response, *, with_body:
     writer.transport.set_write_buffer_limits(0)
     writer.write("\r\n".join(lines).encode("latin-1"))
     body = response.body if with_body else b""
-    for part in (body,) if isinstance(body, bytes) else body:
+    parts = (body,) if isinstance(body, bytes) else body
+    for part in parts:
         rest = memoryview(part)
         while rest:
             writer.write(rest[:_CHUNK])

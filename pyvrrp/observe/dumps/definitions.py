@@ -68,7 +68,8 @@ def _mail(defs: GlobalDefs) -> Iterator[str]:
         yield from ("Email notification to:", *indented(mail.notification_email, 2))
     for suffix in ("", "_vrrp", "_checker"):
         setting = getattr(mail, f"smtp_alert{suffix}")
-        yield f"Default smtp_alert{suffix} = {'unset' if setting is None else 'on' if setting else 'off'}"
+        word = {None: "unset", True: "on", False: "off"}[setting]
+        yield f"Default smtp_alert{suffix} = {word}"
 
 
 def _reload(defs: GlobalDefs) -> Iterator[str]:
@@ -76,7 +77,7 @@ def _reload(defs: GlobalDefs) -> Iterator[str]:
     log = places.reload_check_config
     yield "No test config before reload" if log is None else f"Test config before reload, log to {log}"
     if places.reload_time_file is not None:
-        yield f"Reload time file = {places.reload_time_file}{' (repeat)' * places.reload_repeat}"
+        yield f"Reload time file = {places.reload_time_file}{' (repeat)' if places.reload_repeat else ''}"
     if places.reload_file is not None:
         yield f"Reload_file = {places.reload_file}"
     if places.config_save_dir is not None:

@@ -62,8 +62,10 @@ def _group(group: VirtualServerGroup) -> Iterator[str]:
         addresses = f"VIP = {first}" if first == last else f"VIP Range = {first}-{last}"
         yield f"  {addresses}, VPORT = {vip_range.port}"
     for mark in group.marks:
-        version = "" if mark.family is None else " IPv4" if mark.family == AF_INET else " IPv6"
-        yield f"  FWMARK = {mark.mark}{version}"
+        if mark.family is None:
+            yield f"  FWMARK = {mark.mark}"
+        else:
+            yield f"  FWMARK = {mark.mark} {'IPv4' if mark.family == AF_INET else 'IPv6'}"
 
 
 def _virtual_server(config: Config, virtual: VirtualServer, now: VirtualServerSnapshot | None) -> Iterator[str]:
@@ -81,7 +83,12 @@ def _virtual_server(config: Config, virtual: VirtualServer, now: VirtualServerSn
     if virtual.snmp_name is not None:
         lines.append(f"SNMP name = '{virtual.snmp_name}'")
     families = {key.family} if key.family else {family(server.endpoint.address) for server in virtual.real_servers}
-    named = "unknown" if not families else "IPv4 & IPv6" if len(families) > 1 else _FAMILIES[families.pop()]
+    if len(families) > 1:
+        named = "IPv4 & IPv6"
+    elif families:
+        named = _FAMILIES[families.pop()]
+    else:
+        named = "unknown"
     lines += [
         f"Address family = {named}",
         f"connection timeout = {_seconds(defaults.connect_timeout)}",

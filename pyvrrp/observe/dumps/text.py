@@ -73,16 +73,22 @@ def address(virtual: VirtualAddress, parents: Mapping[str, str] = _NO_PARENTS) -
         words.append(f"track_group {virtual.track_group}")
     if interface.version == 6:
         lifetime = 0 if virtual.preferred_lft is None and whole else virtual.preferred_lft
-        words.append(
-            "preferred_lft forever" if lifetime is None else f"preferred_lft {lifetime}" if lifetime else "deprecated"
-        )
+        if lifetime is None:
+            words.append("preferred_lft forever")
+        else:
+            words.append(f"preferred_lft {lifetime}" if lifetime else "deprecated")
     return " ".join(words)
 
 
 def route(one: Route) -> str:
     """Write a route: `prepend 10.77.0.0/16 via inet 10.9.9.254 dev eth0 table 100 proto 18 metric 7`."""
     unicast = one.type == RouteType.UNICAST
-    words = ["append" if one.append else "prepend" if unicast and not one.add else "add"]
+    if one.append:
+        words = ["append"]
+    elif unicast and not one.add:
+        words = ["prepend"]
+    else:
+        words = ["add"]
     if not unicast:
         words.append(RouteType(one.type).name.lower() if one.type in set(RouteType) else str(one.type))
     words.append(_prefix(one.destination))
@@ -109,11 +115,14 @@ def route(one: Route) -> str:
         "ttl-propagate": None if one.ttl_propagate is None else enabled(one.ttl_propagate),
     }
     words += named_values({name: _locked(name, value, metrics) for name, value in named.items()})
-    words += ["onlink"] * one.onlink
+    if one.onlink:
+        words.append("onlink")
     for hop in one.nexthops:
         words += ["nexthop", *_encap(hop.encap), *named_values({"via": hop.via and _via(hop.via), "dev": hop.dev})]
         words += named_values({"weight": hop.weight if hop.weight > 1 else None})
-        words += ["onlink"] * hop.onlink + named_values({"realm": _realms(hop.realms) if hop.realms else None})
+        if hop.onlink:
+            words.append("onlink")
+        words += named_values({"realm": _realms(hop.realms) if hop.realms else None})
     return " ".join([*words, *([] if one.track else ["no_track"])])
 
 
@@ -136,7 +145,8 @@ def rule(one: Rule) -> str:
             "uidrange": one.uidrange and _range(one.uidrange),
         }
     )
-    words += ["l3mdev"] * one.l3mdev
+    if one.l3mdev:
+        words.append("l3mdev")
     words += named_values(
         {
             "protocol": _protocol(one),

@@ -147,7 +147,9 @@ def _tiles(status: Status) -> list[tuple[str, str, Style]]:
         tiles.append(("no", "load balancing", Style.BAD))
     elif status.lvs is not None and (totals := status.lvs.count()).real_servers:
         up, every = totals.real_servers_up, totals.real_servers
-        style = Style.GOOD if up == every else Style.WARN if up else Style.BAD
+        style = Style.GOOD
+        if up != every:
+            style = Style.WARN if up else Style.BAD
         tiles.append((f"{up}/{every}", "servers up", style))
     return tiles
 

@@ -37,7 +37,9 @@ def _server(source: Source) -> Address | None:
 
 def _port(source: Source) -> int:
     server = _mail(source).smtp_server
-    return 0 if not server else int(server[1]) if len(server) > 1 and server[1].isdecimal() else _SMTP_PORT
+    if not server:
+        return 0
+    return int(server[1]) if len(server) > 1 and server[1].isdecimal() else _SMTP_PORT
 
 
 def _sender(source: Source) -> str | None:
@@ -51,7 +53,9 @@ def _alert(number: int, name: str, keyword: str) -> Column:
 
     def get(source: Source) -> int:
         value = getattr(_mail(source), keyword)
-        return 3 if value is None else 1 if value else 2
+        if value is None:
+            return 3
+        return 1 if value else 2
 
     return integer(number, name, get)
 

@@ -211,13 +211,17 @@ def _quorum_up(row: Service) -> bool:
 
 def _service_type(row: Service) -> int:
     """The kind of virtual server: fwmark(1), ip(2) or group(3)."""
-    return 3 if row.config.group is not None else 1 if row.config.key.endpoint is None else 2
+    if row.config.group is not None:
+        return 3
+    return 1 if row.config.key.endpoint is None else 2
 
 
 def _service_family(row: Service) -> int:
     """The address family: ipv4(1) or ipv6(2). For a group, it is that of the real servers."""
     family = row.config.key.family
-    return (1 if family == AF_INET else 2) if family else address_type(row.first.endpoint.address) or 0
+    if family:
+        return 1 if family == AF_INET else 2
+    return address_type(row.first.endpoint.address) or 0
 
 
 def _mask(row: Service) -> IPv4Address | None:
@@ -331,7 +335,9 @@ def _failed_checks(row: Server) -> int | None:
 
 def _inhibit(row: Server) -> int | None:
     """What happens to a failed server: remove(1) or inhibit(2)."""
-    return None if row.real is None else 2 if row.real.inhibit_on_failure else 1
+    if row.real is None:
+        return None
+    return 2 if row.real.inhibit_on_failure else 1
 
 
 SERVER_ADDRESS_TYPE: Final = integer(3, "AddrType", lambda row: address_type(row.config.endpoint.address))
@@ -383,7 +389,9 @@ REAL_SERVER: Final = (
 
 def _entry_type(entry: GroupMark | AddressRange) -> int:
     """The kind of a group's entry: fwmark(1), ip(2) or range(3)."""
-    return 1 if isinstance(entry, GroupMark) else 2 if entry.first == entry.last else 3
+    if isinstance(entry, GroupMark):
+        return 1
+    return 2 if entry.first == entry.last else 3
 
 
 def _address_of(number: int, name: str, field: str, kind: int) -> Column:

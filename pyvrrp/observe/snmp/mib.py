@@ -86,7 +86,13 @@ def text(number: int, name: str, get: Callable[[Any], str | bytes | Address | No
 
 def switch(number: int, name: str, get: Callable[[Any], object]) -> Column:
     """A column with two values: 1 for enabled, true, set or up, and 2 for the opposite."""
-    return Column(number, name, Type.INTEGER, lambda row: None if (on := get(row)) is None else 1 if on else 2)
+
+    def value(row: Any) -> int | None:
+        if (is_on := get(row)) is None:
+            return None
+        return 1 if is_on else 2
+
+    return Column(number, name, Type.INTEGER, value)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,4 +205,6 @@ class View:
 
 def address_type(address: Address | None) -> int | None:
     """The InetAddressType of an address: ipv4(1) or ipv6(2)."""
-    return None if address is None else 1 if isinstance(address, IPv4Address) else 2
+    if address is None:
+        return None
+    return 1 if isinstance(address, IPv4Address) else 2

@@ -163,7 +163,9 @@ _Rule = tuple[Rule, bool]
 
 def _direction(row: _Rule) -> str:
     rule = row[0]
-    return "both" if rule.source and rule.destination else "from" if rule.source else "to" if rule.destination else ""
+    if rule.source:
+        return "both" if rule.destination else "from"
+    return "to" if rule.destination else ""
 
 
 def _prefix(row: _Rule) -> Interface | None:

@@ -71,7 +71,9 @@ def _advert_int(row: Instance) -> int:
 
 def _accept(row: Instance) -> int:
     """The accept mode. It is 0 in version 2, which does not have it."""
-    return 0 if row.config.version == 2 else 1 if row.config.accept else 2
+    if row.config.version == 2:
+        return 0
+    return 1 if row.config.accept else 2
 
 
 def _sync_daemon(row: Instance) -> str | None:

@@ -62,7 +62,7 @@ class Recording:
     """A recording, read line by line."""
 
     def __init__(self, lines: Iterable[str | bytes]) -> None:
-        """Raises RecordingError."""
+        """Read the beginning of a recording. Raises RecordingError if it is damaged or has an unknown format."""
         self._lines = iter(lines)
         first = _parsed(next(self._lines, ""), 1)
         if "pyvrrp_recording" not in first:

@@ -86,7 +86,7 @@ class Director:
 
     @property
     def virtual(self) -> frozenset[Address]:
-        return frozenset(a.address for instance in self.config.vrrp_instances for a in instance.addresses)
+        return self.config.vips
 
     def refresh(self) -> None:
         """Take new snapshots of the instances."""

@@ -72,7 +72,9 @@ def clock_text(at: Micros) -> str:
     minutes, rest = divmod(thousandths, 60_000)
     hours, minutes = divmod(minutes, 60)
     second = f"{rest / 1000:.3f}s" if not minutes and not hours else f"{rest / 1000:06.3f}s"
-    return f"{hours}h{minutes:02d}m{second}" if hours else f"{minutes}m{second}" if minutes else second
+    if hours:
+        return f"{hours}h{minutes:02d}m{second}"
+    return f"{minutes}m{second}" if minutes else second
 
 
 def length_text(duration: Micros) -> str:

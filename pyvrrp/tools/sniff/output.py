@@ -40,7 +40,8 @@ def packet_lines(
         case TruncatedPacket():
             why = "the capture has" if packet.cut else "it has"
             where = _where(packet.vlan, interface)
-            length = f"{packet.length} byte{'s' * (packet.length != 1)}" if packet.length else "the IP header"
+            unit = "byte" if packet.length == 1 else "bytes"
+            length = f"{packet.length} {unit}" if packet.length else "the IP header"
             text = f"{packet.source} > {packet.destination}{where}: {why} only {length} of the packet"
             yield from _wrapped(f"{time} {'?':4} {'':4} {'':4} {'':6} {'':4}", text)
     if refusal is not None:
@@ -110,7 +111,7 @@ def _router(router: Router, now: Micros) -> Iterator[str]:
     if others:
         notes.append(f"other senders: {', '.join(others)}")
     if router.changes:
-        notes.append(f"sender changed {router.changes} time{'s' * (router.changes != 1)}")
+        notes.append(f"sender changed {router.changes} {'time' if router.changes == 1 else 'times'}")
     note = f" ({'; '.join(notes)})" if notes else ""
     yield from _wrapped(head, f"{who}{note}: {_addresses(router.addresses, cut=router.cut)}")
 

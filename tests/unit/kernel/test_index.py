@@ -1,12 +1,15 @@
-"""The docstring of `pyvrrp.kernel` is an index of its modules."""
+"""The docstrings of the large packages are indexes of their modules."""
 
+import importlib
 import pkgutil
 import re
 
-from pyvrrp import kernel
+import pytest
 
 
-def test_the_index_names_each_module_once() -> None:
-    last_cells = re.findall(r"([^|\n]*)\|$", kernel.__doc__ or "", re.MULTILINE)
+@pytest.mark.parametrize("name", ["kernel", "daemon", "daemon.processes", "observe", "tools.diagnosis"])
+def test_the_index_names_each_module_once(name: str) -> None:
+    package = importlib.import_module(f"pyvrrp.{name}")
+    last_cells = re.findall(r"([^|\n]*)\|$", package.__doc__ or "", re.MULTILINE)
     named = re.findall(r"`(\w+)`", " ".join(last_cells))
-    assert sorted(named) == sorted(module.name for module in pkgutil.iter_modules(kernel.__path__))
+    assert sorted(named) == sorted(module.name for module in pkgutil.iter_modules(package.__path__))
