@@ -25,7 +25,7 @@ def printable(text: str) -> str:
 
 
 def printable_lines(text: str, kept: str = _LAYOUT) -> str:
-    """The same for a text of several lines. What matches the regular expression `kept` stays as it is."""
+    """Apply `printable` to a text of several lines. What matches the regular expression `kept` stays as it is."""
     if text.isprintable():
         return text
     parts = re.split(f"({kept})", text)

@@ -41,7 +41,7 @@ def complete_names(
 def complete_subjects(
     incomplete: str, *, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> list[str]:
-    """For `pyvrrp events`: the names that begin like this."""
+    """Return the names for `pyvrrp events` that begin with this text."""
     from pyvrrp.observe.selection import names
 
     return [name for name in dict.fromkeys(_query(names, socket, netns, directory)) if name.startswith(incomplete)]

@@ -25,7 +25,10 @@ def _status(socket: str | None, netns: str | None) -> Status:
 
 
 def _only_name(status: Status) -> str:
-    """The only sync group, or the only instance. CommandFailedError if there are several that change separately."""
+    """Return the only sync group, or the only instance.
+
+    Raises CommandFailedError if there are several that change separately.
+    """
     names = dict.fromkeys(instance.sync_group or instance.name for instance in status.instances)
     if len(names) == 1:
         return next(iter(names))
@@ -34,7 +37,7 @@ def _only_name(status: Status) -> str:
 
 
 def check_successor(status: Status, name: str) -> None:
-    """RefusedError if the other director fails a check that succeeds here, or lacks a port."""
+    """Raise RefusedError if the other director fails a check that succeeds here, or lacks a port."""
     failures = status.other_failures
     for instance in status.instances:
         is_affected = instance.state == "MASTER" and name == (instance.sync_group or instance.name)

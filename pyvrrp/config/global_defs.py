@@ -40,6 +40,7 @@ def build_global_defs(root: Statement, problems: Problems) -> tuple[GlobalDefs, 
             values |= scalars(block)
             _check(block, problems)
     flush = values.get("lvs_flush_on_stop", values.get("lvs_flush_onstop"))
+    flushed = FlushOnStop.ALL if flush is BARE else FlushOnStop.SERVICES
     namespace, instance = text(values, "net_namespace"), text(values, "instance")
     metrics_address = values.get("metrics_address")
     definitions = GlobalDefs(
@@ -49,9 +50,7 @@ def build_global_defs(root: Statement, problems: Problems) -> tuple[GlobalDefs, 
         use_pid_dir=flag(values, "use_pid_dir") or namespace is not None or instance is not None,
         child_wait_time=integer(values, "child_wait_time", 5) * SECOND,
         lvs_flush=flag(values, "lvs_flush"),
-        lvs_flush_on_stop=FlushOnStop.NO
-        if flush is None
-        else (FlushOnStop.ALL if flush is BARE else FlushOnStop.SERVICES),
+        lvs_flush_on_stop=FlushOnStop.NO if flush is None else flushed,
         keep_state_on_restart=flag(values, "keep_state_on_restart"),
         vrrp_startup_delay=integer(values, "vrrp_startup_delay", 0),
         garp_interval=integer(values, "vrrp_garp_interval", 0),

@@ -41,7 +41,7 @@ def launch_starter(*, is_small: bool) -> socket.socket:
 
 
 def _run_starter(listener: int, is_small: bool) -> None:
-    """In the child process."""
+    """Run the script starter. The child process calls this."""
     signal.pthread_sigmask(signal.SIG_SETMASK, signal.valid_signals())
     os.dup2(listener, LISTENER_FD)
     os.set_inheritable(LISTENER_FD, True)

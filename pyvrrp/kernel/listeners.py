@@ -84,7 +84,7 @@ class Sockets(NamedTuple):
 
 
 def read_sockets() -> Sockets:
-    """The listening sockets of the current network namespace. This reads no file. OSError."""
+    """Return the listening sockets of the current network namespace. This reads no file. Raises OSError."""
     found: dict[int, Listener] = {}
     unread = []
     try:
@@ -123,7 +123,7 @@ def _decode(protocol: str, body: bytes) -> tuple[int, Listener]:
 
 
 def read_listeners(programs: Iterable[Process]) -> Iterator[Listener]:
-    """The sockets of the current network namespace. Only root sees the owners of all of them. OSError."""
+    """Return the sockets of the current network namespace. Only root sees the owners of all of them. Raises OSError."""
     return with_owners(read_sockets(), programs)
 
 
@@ -157,7 +157,7 @@ def read_programs() -> Iterator[Process]:
 
 
 def read_stat(pid: int) -> tuple[str, list[str]]:
-    """The name in /proc/PID/stat, and the fields after it: state, parent … OSError if the process has exited."""
+    """Return the name in /proc/PID/stat, and the fields after it. Raises OSError if the process has exited."""
     text = Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape")
     name, _, rest = text.partition("(")[2].rpartition(")")
     return name, rest.split()

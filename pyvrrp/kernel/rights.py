@@ -98,7 +98,7 @@ def use_only(names: Collection[str]) -> None:
 
 
 def give_up_all() -> None:
-    """For a process that only uses the network: drop all privileges. Raises KernelError."""
+    """Drop all privileges of a process that only uses the network. Raises KernelError."""
     keep_capabilities(())
     _seal()
 

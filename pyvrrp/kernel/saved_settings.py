@@ -60,7 +60,10 @@ def saved_files(directory: str = DIRECTORY, suffix: str = SUFFIX) -> list[str]:
 
 
 def read_saved(suffix: str, directory: str = DIRECTORY) -> dict[str, str]:
-    """The entries of all processes in this network namespace, also of those that still run. OSError without root."""
+    """Return the entries of all processes in this network namespace, also of those that still run.
+
+    Raises OSError without root.
+    """
     found: dict[str, str] = {}
     for path in saved_files(directory, suffix):
         with suppress(FileNotFoundError):

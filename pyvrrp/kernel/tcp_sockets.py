@@ -44,7 +44,7 @@ class TcpSocket(NamedTuple):
 
 
 def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
-    """The connections that have one of these local addresses. KernelError."""
+    """Return the connections that have one of these local addresses. Raises KernelError."""
     wanted = {address.packed: address for address in addresses}
     found = []
     for body in _dump():
@@ -72,12 +72,12 @@ def _unmapped(family: int, address: bytes) -> bytes:
 
 
 def reset(sockets: Sequence[TcpSocket]) -> None:
-    """Send each client a reset, and give each program an error. KernelError."""
+    """Send each client a reset, and give each program an error. Raises KernelError."""
     _destroy([(connection.family, connection.id) for connection in sockets])
 
 
 def check_reset() -> None:
-    """KernelError if the kernel cannot reset connections. It is tried with a socket of this process."""
+    """Raise KernelError if the kernel cannot reset connections. It is tried with a socket of this process."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         own = _ID.pack(server.getsockname()[1], 0, socket.inet_aton("127.0.0.1"), b"")
         _destroy([(socket.AF_INET, own.removesuffix(bytes(len(_NO_COOKIE))) + _NO_COOKIE)])

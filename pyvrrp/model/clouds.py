@@ -16,7 +16,7 @@ class Cloud:
     token_file: str | None = None
 
     def __str__(self) -> str:
-        """As in the configuration."""
+        """Write it as in the configuration."""
         return self.provider if self.token_file is None else f"{self.provider} {self.token_file}"
 
 

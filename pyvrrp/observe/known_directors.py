@@ -68,7 +68,7 @@ class KnownDirector:
     """Its last changes of state, oldest first."""
 
     def with_events(self, lines: Iterable[str], clock_ahead: Micros) -> KnownDirector:
-        """The same with these events. Those that are known already have the time of their first arrival."""
+        """Return a copy with these events. Those that are known already have the time of their first arrival."""
         found = {event.line: event for event in self.events}
         for line in lines:
             if len(line) <= _MAX_LINE_LENGTH:

@@ -19,7 +19,7 @@ def place_of(port: ports.Port) -> Place:
 
 class VipMaker:
     def __init__(self, config: Config) -> None:
-        self.virtual = frozenset(vip.address for instance in config.vrrp_instances for vip in instance.addresses)
+        self.virtual = config.vips
         """The VIPs of all instances, for the parameter `virtual` of `ask`."""
         self._balanced: dict[tuple[Address, int, str], frozenset[Address]] = {}
         """The virtual servers on VIPs, with their NAT real servers."""

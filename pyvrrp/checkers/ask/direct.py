@@ -57,10 +57,9 @@ def _filter(sources: list[Address]) -> list[bpf.Instruction]:
     ]
     ipv4, ipv6 = _ports_filter(23, probes.ICMP, 34), _ports_filter(20, neighbors.IPPROTO_ICMPV6, 54)
     # The last four bytes of the destination (1: all nodes), or of the source, if a director sends our packet back.
+    offsets = {4: (26, 30), 6: (34, 50)}
     ends = {(6, 50, 1)} | {
-        (source.version, offset, int(source) & 0xFFFFFFFF)
-        for source in sources
-        for offset in ((26, 30) if source.version == 4 else (34, 50))
+        (source.version, offset, int(source) & 0xFFFFFFFF) for source in sources for offset in offsets[source.version]
     }
     for version, offset, end in ends:
         kind, rest = (neighbors.ETHERTYPE_IPV4, ipv4) if version == 4 else (neighbors.ETHERTYPE_IPV6, ipv6)
@@ -73,7 +72,7 @@ class Direct:
     """A packet socket for all devices: an answer can come through another one than the question."""
 
     def __init__(self, sources: list[Address]) -> None:
-        """`sources`: the addresses from which it will ask. OSError without the capability CAP_NET_RAW."""
+        """Open a socket for the replies to these source addresses. Raises OSError without CAP_NET_RAW."""
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
         with suppress(KernelError):  # too long for the kernel: `_read` ignores other frames too
@@ -92,7 +91,7 @@ class Direct:
         self._socket.close()
 
     def mac(self, device: str) -> bytes | None:
-        """None if it is no Ethernet device."""
+        """Return the MAC address of a device, or None if it is no Ethernet device."""
         try:
             return mac_address(self._socket, device)
         except OSError:

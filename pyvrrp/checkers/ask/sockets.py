@@ -122,7 +122,7 @@ class Datagrams:
             yield b""
 
     def judge(self, reply: bytes, sender: Address) -> PortAnswer | None:
-        """None if the datagram is no reply."""
+        """Return what a datagram says about the port, or None if it is no reply."""
         code = dns.rcode(reply, self._identifier) if self._port.is_dns else None
         if self._port.is_dns and code is None and dns.rcode(reply, self._identifier ^ 1) is None:
             return None

@@ -49,7 +49,7 @@ async def ask_async(
     timeout: float = TIMEOUT_SECONDS,  # noqa: ASYNC109 - not for the whole call
     thorough: bool = False,
 ) -> list[VipAnswer]:
-    """Ask in the network namespace of this thread. Returns one answer for each VIP, in order. KernelError.
+    """Ask in the network namespace of this thread. Returns one answer for each VIP, in order. Raises KernelError.
 
     `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
     three steps (ARP, socket, frames). `thorough`: send other UDP ports than 53 an empty datagram, to find closed ones,

@@ -23,7 +23,10 @@ def service_name(server: VirtualServer) -> str:
 
 
 def block_name(block: Statement, groups: dict[str | None, int]) -> str | None:
-    """The same name from the block; None if it is not valid. `groups` has the last number used for each group."""
+    """Return the name of the virtual server in a block, or None if it is not valid.
+
+    `groups` has the last number used for each group.
+    """
     words = [*block.words[1:], "", ""]
     if words[0] == "group":
         if words[1] not in groups:

@@ -142,7 +142,7 @@ def _new_server(virtual: VirtualServer, endpoint: Endpoint, weight: int) -> Real
 
 
 def _for_server(checker: Checker, old: Endpoint, new: Endpoint) -> Checker | None:
-    """The same check of another server. None if it does not check the server's own address."""
+    """Copy a check for another server. Returns None if it does not check the server's own address."""
     if not isinstance(checker, NetworkCheck) or checker.connect.target.address != old.address:
         return None
     target = checker.connect.target

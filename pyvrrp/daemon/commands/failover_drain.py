@@ -55,7 +55,10 @@ def refusing() -> Iterator[None]:
 
 
 async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance]) -> Drains:
-    """BadRequestError if the configuration does not allow a drain, or if no other director is connected."""
+    """Return the daemon's drains.
+
+    Raises BadRequestError if the configuration does not allow a drain, or if no other director is connected.
+    """
     check_instances(instances)
     link, loop = daemon.services.link, asyncio.get_running_loop()
     if link is None or not link.is_configured:
@@ -78,7 +81,7 @@ class RoundTrip:
         self._problem = ""
 
     async def hand_over(self, instances: Sequence[VrrpInstance]) -> None:
-        """Prepare the handover. BadRequestError."""
+        """Prepare the handover. Raises BadRequestError."""
         self._there = await self._drains.hand_over(instances, self._duration)
         self._there.is_limited = False
 

@@ -170,7 +170,7 @@ class Survey:
             place: Observed(may_be_client=place in found.clients, is_on_all_addresses=place in found.on_all_addresses)
             for place in places
         }
-        self._virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+        self._virtual = config.vips
         self._in_cloud = {vip.address for instance in instances if instance.cloud for vip in instance.addresses}
         self._is_test = is_test
         self._addresses: dict[Address, VipAnswer] = {}

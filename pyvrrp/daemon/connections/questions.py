@@ -9,7 +9,6 @@ Releases before 0.3.0 ignore both topics.
 from __future__ import annotations
 
 import asyncio
-import json
 import time
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
@@ -23,6 +22,7 @@ from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Resul
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.commands.failover_ports import ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
+from pyvrrp.daemon.takeover_time import read_snapshot
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
@@ -119,7 +119,7 @@ class Questions:
     # The other director.
 
     def _begin(self, peer: str, question: _Question) -> None:
-        """ValueError if the question is damaged."""
+        """Begin to test the ports for another director. Raises ValueError if the question is damaged."""
         now, token = time.monotonic(), question.token[:32]
         is_limited = len(self._answered) == _MAX_QUESTIONS and now - self._answered[0][0] < _WINDOW_SECONDS
         if self._task is not None or is_limited or any(token == known for _, known in self._answered):
@@ -150,14 +150,13 @@ class Questions:
 
     def _allowed(self, maker: VipMaker, peer: str, places: set[Place], snapshot: bytes | None) -> list[Vip]:
         """The ports that this director asks for that peer."""
-        states = {state["name"]: state for state in json.loads(snapshot)["instances"]} if snapshot else {}
+        known = read_snapshot(snapshot)
+        states = {state.name: state for state in known.instances} if known else {}
         instances = [
             (instance, states[instance.name]) for instance in self._config().vrrp_instances if instance.name in states
         ]
         followed = {
-            instance.name
-            for instance, state in instances
-            if (state["state"], state["master_address"]) == ("BACKUP", peer)
+            instance.name for instance, state in instances if (state.state, state.master_address) == ("BACKUP", peer)
         }
         # The link has the address of one instance. The master of that one has other addresses in other instances.
         is_master = any(
@@ -169,9 +168,9 @@ class Questions:
         again = places & granted if former == peer and time.monotonic() - at < _WINDOW_SECONDS else set()
         vips: list[Vip] = []
         for instance, state in instances:
-            if state["state"] == "MASTER":
+            if state.state == "MASTER":
                 vips += maker.vips(instance, again, is_here=True)
-            elif state["state"] == "BACKUP" and (is_master or instance.name in followed):
+            elif state.state == "BACKUP" and (is_master or instance.name in followed):
                 vips += maker.vips(instance, places, is_here=False)
         if asked := {(vip.address.ip, port) for vip in vips if not vip.is_here for port in vip.ports}:
             self._granted = peer, asked, time.monotonic()

@@ -91,7 +91,7 @@ class Drains:
     # Commands
 
     async def hand_over(self, instances: Sequence[VrrpInstance], duration: Micros) -> OldMaster:
-        """Prepare both directors before this master gives up mastership. BadRequestError."""
+        """Prepare both directors before this master gives up mastership. Raises BadRequestError."""
         drain = self._add(OldMaster, token_hex(8), instances)
         drain.duration = duration
         await self._offer(drain, self._link.directors, self._link.successor(instances[0].name))
@@ -99,7 +99,7 @@ class Drains:
         return drain
 
     async def take_over(self, instances: Sequence[VrrpInstance], duration: Micros) -> NewMaster:
-        """Prepare both directors before this backup preempts. BadRequestError."""
+        """Prepare both directors before this backup preempts. Raises BadRequestError."""
         vips = survey.drained_addresses(instances)
         states = await self._read_states()
         drain = self._add(NewMaster, token_hex(8), instances)
@@ -247,7 +247,7 @@ class Drains:
         self._loading.discard(drain.id)
 
     def _replace_others(self, drain: Drain) -> None:
-        """A VIP has one drain in each direction at most. BadRequestError if the present one must stay."""
+        """A VIP has one drain in each direction at most. Raises BadRequestError if the present one must stay."""
         for other in self._running():
             if other is drain or other.role is not drain.role or other.addresses.isdisjoint(drain.addresses):
                 continue
@@ -264,7 +264,10 @@ class Drains:
         return network
 
     def _masters(self, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> list[str]:
-        """The addresses of the director that this backup follows for these VIPs. BadRequestError if there is none."""
+        """Return the addresses of the director that this backup follows for these VIPs.
+
+        Raises BadRequestError if there is none.
+        """
         own = _states_with(states, vips)
         for state in own:
             if state.state != "BACKUP":
@@ -397,7 +400,7 @@ class Drains:
 
 
 async def _in_child(read: Callable[[], _T]) -> _T:
-    """BadRequestError, OSError."""
+    """Call `read` in a child process. Raises BadRequestError or OSError."""
 
     def run() -> _T:
         try:
@@ -418,7 +421,7 @@ def _lifetime(drain: Drain) -> int:
 
 
 def _sockets(drain: OldMaster) -> list[TcpSocket]:
-    """The connections whose packets the new master forwards. KernelError."""
+    """Return the connections whose packets the new master forwards. Raises KernelError."""
     ports = {ip_address(service.address): frozenset(service.ports) for service in drain.services}
     return [found for found in read_tcp_sockets(ports) if found.port in ports[found.address]]
 

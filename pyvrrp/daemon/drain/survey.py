@@ -61,7 +61,7 @@ def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
 
 
 def check_instances(instances: Sequence[VrrpInstance]) -> None:
-    """BadRequestError if their configuration does not allow a drain."""
+    """Raise BadRequestError if the configuration of the instances does not allow a drain."""
     for instance in instances:
         if instance.cloud is not None:
             raise BadRequestError(f"the VIPs of {instance.name} are in a cloud, which does not deliver by MAC address")
@@ -74,14 +74,17 @@ def check_instances(instances: Sequence[VrrpInstance]) -> None:
 
 
 def check_neighbor(peer: str) -> None:
-    """BadRequestError if a router is between the directors. KernelError."""
+    """Raise BadRequestError if a router is between the directors, and KernelError if the route cannot be read."""
     address = ip_address(peer)
     if not address.is_link_local and (gateway := find_route(address)[1]) is not None:
         raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
 
 
 def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> Network:
-    """`states`: the instances with these VIPs. BadRequestError if a device does not allow a drain. KernelError."""
+    """Read the devices of these VIPs. `states` has their instances.
+
+    Raises BadRequestError if a device does not allow a drain, and KernelError if the devices cannot be read.
+    """
     with closing(LinuxVmacs()) as vmacs, closing(Netlink(NETLINK_ROUTE)) as netlink:
         devices, addresses = vmacs.dump(), rt.dump_addresses(netlink)
     virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
@@ -119,7 +122,7 @@ def _main(device: str) -> str:
 
 
 def read_offer(config: Config, links: Mapping[Address, Link]) -> list[Service]:
-    """The ports of local programs on each VIP. BadRequestError, KernelError, OSError."""
+    """Return the ports of local programs on each VIP. Raises BadRequestError, KernelError or OSError."""
     connected = _ports_by_vip((found.address, found.port) for found in read_tcp_sockets(links))
     check_reset()
     listeners = [listener for listener in read_sockets().by_inode.values() if listener.protocol == "tcp"]
@@ -147,7 +150,7 @@ def _ports_by_vip(endpoints: Iterable[tuple[Address, int]]) -> dict[Address, set
 
 
 def find_paths(links: Mapping[Address, Link], services: Iterable[Service]) -> list[Path]:
-    """The ways to the old master. BadRequestError if both directors have the same MAC address."""
+    """Return the ways to the old master. Raises BadRequestError if both directors have the same MAC address."""
     groups: dict[tuple[str, int, str, str], dict[Address, Sequence[int]]] = {}
     for service in (service for service in services if service.ports):
         vip = ip_address(service.address)
@@ -169,7 +172,7 @@ def find_paths(links: Mapping[Address, Link], services: Iterable[Service]) -> li
 
 
 def read_flows(vips: Collection[Address]) -> list[Flow]:
-    """The connections to these VIPs that this director serves, translates or balances. KernelError."""
+    """Return the connections to these VIPs that this director serves, translates or balances. Raises KernelError."""
     return [*(found.flow for found in read_tcp_sockets(vips)), *_translated_flows(vips)]
 
 

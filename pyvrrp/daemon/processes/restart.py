@@ -60,7 +60,10 @@ def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | 
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
     lines = done.stderr.strip().splitlines()
-    return None if done.returncode == 0 else f"{command[0]}: {lines[-1] if lines else f'status {done.returncode}'}"
+    if done.returncode == 0:
+        return None
+    reason = lines[-1] if lines else f"status {done.returncode}"
+    return f"{command[0]}: {reason}"
 
 
 def execute(

@@ -94,7 +94,7 @@ def _unanswered(case: Case) -> set[Address]:
 def probes(case: Case) -> Iterator[Probe]:
     """One for each real server in a network of this machine, if this machine is master."""
     host = case.host
-    virtual_addresses = {address.address for instance in case.instances for address in instance.addresses}
+    virtual_addresses = case.config.vips
     seen = set()
     for virtual in case.loaded.config.virtual_servers:
         source = None if virtual.key.endpoint is None else virtual.key.endpoint.address

@@ -300,6 +300,6 @@ class Service:
     """None: TUN if a tunnel device is up, otherwise DR."""
 
     def __str__(self) -> str:
-        """As on the command line."""
+        """Write it as on the command line."""
         address = f"[{self.address}]" if self.port and self.address.version == 6 else str(self.address)
         return f"{address}:{self.port}" if self.port else address

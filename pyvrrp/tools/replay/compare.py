@@ -27,11 +27,9 @@ def find_difference(recorded: list[JSON] | None, actions: list[Any] | None) -> s
     """Describe how the decisions differ. Returns None if they are the same. `None` as actions means that the code
     failed."""
     if recorded is None or actions is None:
-        return (
-            None
-            if recorded is actions
-            else f"in the recording the code {'failed' if recorded is None else 'did not fail'}"
-        )
+        if recorded is actions:
+            return None
+        return f"in the recording the code {'failed' if recorded is None else 'did not fail'}"
     if recorded == [to_graph(action) for action in actions]:
         return None
     now = [action for action in actions if not isinstance(action, Log)]

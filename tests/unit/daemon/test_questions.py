@@ -12,17 +12,20 @@ from typing import Any
 import pytest
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.connections import questions
 from pyvrrp.daemon.connections.messages import ANSWERS, QUESTIONS
 from pyvrrp.model.config import Config
+from pyvrrp.observe.codec import to_json_text
 from tests.conformance.play import instance
+from tests.unit.observe import example_status
 
 VIP, MASTER, STRANGER = "192.0.2.100", "192.0.2.1", "192.0.2.66"
 
 
 class Director:
     def __init__(self) -> None:
-        self.state = {"name": "V", "state": "BACKUP", "master_address": MASTER}
+        self.state = replace(example_status.MASTER, name="V", state="BACKUP", master_address=MASTER)
         self.asked: list[tuple[str, str, bool]] = []
         self.sent: list[Mapping[str, str]] = []
         config = replace(Config(), vrrp_instances=(instance(),))
@@ -30,7 +33,7 @@ class Director:
         self.questions = questions.Questions(workers, lambda level, text: None, lambda: config, self.sent.append)  # type: ignore[arg-type]
 
     async def read_snapshot(self, role: str) -> bytes:
-        return json.dumps({"instances": [self.state]}).encode()
+        return to_json_text(VrrpSnapshot(instances=(self.state,))).encode()
 
     async def ask(self, vips: list[Vip], virtual: object, *, thorough: bool) -> list[VipAnswer]:
         self.asked += ((str(vip.address.ip), str(port), vip.is_here) for vip in vips for port in vip.ports)
@@ -64,7 +67,7 @@ async def test_a_backup_asks_only_its_own_vips_and_only_for_their_master(directo
 
 async def test_a_master_asks_itself_only_what_it_has_asked_as_backup(director: Director) -> None:
     await director.hear(MASTER, (VIP, "80/tcp"))
-    director.state["state"] = "MASTER"
+    director.state = replace(director.state, state="MASTER")
     assert await director.hear(STRANGER, (VIP, "80/tcp")) == []
     assert await director.hear(MASTER, (VIP, "80/tcp"), (VIP, "22/tcp")) == [(VIP, "80/tcp", True)]
 

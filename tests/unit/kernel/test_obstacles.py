@@ -117,6 +117,15 @@ print(ScriptFiles().inspect(str(script), 0, 0).refused)
     assert lines == [f"cannot run {tmp_path}/check: {reason}", f"{tmp_path}/check cannot run: {reason}"]
 
 
+def test_a_program_without_an_interpreter_on_a_disk_with_noexec(script: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    script.write_bytes(b"\x7fELF")
+    monkeypatch.setattr("pyvrrp.kernel.obstacles._forbids_programs", lambda path: True)
+    obstacle = find_obstacle(str(script))
+    assert obstacle is not None
+    assert obstacle.reason.endswith("is mounted with noexec")
+    assert obstacle.cure == "copy it to another disk"
+
+
 @pytest.mark.root
 def test_the_command_that_lets_a_script_run(script: Path) -> None:
     script.write_text("#!/bin/sh\n")
