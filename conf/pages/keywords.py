@@ -14,7 +14,7 @@ from pyvrrp.tools.explain import LANGUAGE, Block, argument, block_names, opened,
 
 COMMON = {
     "vrrp_instance": "interface virtual_router_id priority virtual_ipaddress advert_int version nopreempt preempt_delay"
-    " auth_hmac authentication unicast_peer track_script track_interface notify_master notify keep_connections",
+    " auth_hmac authentication unicast_peer track_script track_interface notify_master notify",
     "vrrp_sync_group": "",
     "vrrp_script": "script interval timeout weight fall rise",
     "virtual_server": "protocol lb_algo lb_kind delay_loop retry persistence_timeout quorum sorry_server",
@@ -26,8 +26,9 @@ COMMON_INTRODUCTION = """\
 # Configuration
 
 `pyvrrp init` writes a first `keepalived.conf`, and `pyvrrp check` [finds mistakes](check.md) in it. This page has the
-most common keywords. pyvrrp accepts [all keywords](#the-complete-reference) of keepalived up to version 2.4.3.
-A few, such as `nftables_ifindex` and `regex_stack`, have no effect, and `pyvrrp explain` says so.
+most common keywords, and [Examples](examples.md) shows how they work together. pyvrrp accepts
+[all keywords](#the-complete-reference) of keepalived up to version 2.4.3. A few, such as `regex_stack`, have no effect,
+and `pyvrrp explain` says so.
 
 `#` and `!` begin a comment. A value with spaces needs double quotes. `[WORD]` is optional, and `A|B` means A or B.
 """
@@ -63,10 +64,10 @@ COMPLETE = """\
 | | |
 |---|---|
 | `pyvrrp explain KEYWORD` | explains any keyword. `pyvrrp explain vrrp_instance` lists those of a block by topic |
-| `/usr/share/doc/pyvrrp/docs/all-keywords.md` | all keywords on one page, with the Debian package |
+| `/usr/share/doc/pyvrrp/docs/all-keywords.md` | all keywords on one page |
 | `/usr/share/doc/pyvrrp/docs/json.md` | all keys of [`pyvrrp show --json`](show.md#json) |
 
-Without the Debian package, write the two pages to a directory of your choice, in a checkout:
+The Debian package and the RPM have these two pages. Otherwise, write them to a directory, in a checkout:
 
 ```sh
 /opt/pyvrrp/bin/python conf/make.py --reference /tmp
