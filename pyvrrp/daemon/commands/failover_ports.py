@@ -122,6 +122,8 @@ class Observed:
 
 @dataclass(frozen=True, slots=True)
 class _Found:
+    """The VIPs with the ports to test, and what is known about these ports."""
+
     vips: list[Vip]
     clients: Collection[Place] = ()
     """See `Observed.may_be_client`."""

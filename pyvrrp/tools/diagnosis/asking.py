@@ -44,6 +44,8 @@ _SENTENCES: Final = {
 
 @dataclass(frozen=True, slots=True)
 class Seen:
+    """What the VIPs have answered, or why they were not tested."""
+
     answers: tuple[VipAnswer, ...] = ()
     why_not: str = ""
     """Why nothing was tested."""
