@@ -63,8 +63,12 @@ class Step(NamedTuple):
     phase: Phase
     entry: Route | Rule
     message: Message
-    fallback: tuple[Step, ...] = ()
-    """For a replacement: the steps that remove the old route, if the kernel refuses the new one."""
+    replaced: _Outdated = ()
+
+    @property
+    def fallback(self) -> list[Step]:
+        """The steps that remove the old route, if the kernel refuses to replace it."""
+        return [_removal(part, owner) for part, owner in self.replaced]
 
     @property
     def operation(self) -> str:
@@ -159,8 +163,7 @@ def _addition(new: Configured, flags: int | None) -> Step:
 
 
 def _replacement(new: Configured, replaced: _Outdated) -> Step:
-    fallback = tuple(_removal(part, owner) for part, owner in replaced)
-    return _addition(new, NLM_F_CREATE | NLM_F_REPLACE)._replace(fallback=fallback)
+    return _addition(new, NLM_F_CREATE | NLM_F_REPLACE)._replace(replaced=replaced)
 
 
 def _removal(part: Stored, owner: Configured, phase: Phase = Phase.REMOVE) -> Step:

@@ -43,8 +43,13 @@ class ResourceRecord:
         self._removed: set[str] = set()
         """The entries that this worker has removed while the one before it still ran."""
 
-    def note(self, changes: Iterable[Change]) -> None:
-        """Update the file. The caller notes additions before it performs them, and removals afterwards."""
+    def note(self, changes: Iterable[Change], added: Iterable[Change] = ()) -> None:
+        """Update the file. The caller notes additions before it performs them, and removals afterwards.
+
+        `added`: the additions that were noted for these removals. The edited version of a resource can have its entry.
+        """
+        kept = {resource: self._entries.get(resource) for change in added for resource in resources_of(change)}
+        kept_entries = set(kept.values())
         entries: dict[str, str | None] = {}
         for change in changes:
             if isinstance(change, AddAddresses | AddRouting):
@@ -53,8 +58,9 @@ class ResourceRecord:
                         self._entries[resource] = entry
                         entries[entry] = _describe(resource)
             elif self._saved.entries or self._saved.has_others or entries:
-                for resource in resources_of(change):
-                    if (former := self._entries.pop(resource, None) or self._encode(resource)) is not None:
+                for resource in (resource for resource in resources_of(change) if resource not in kept):
+                    former = self._entries.pop(resource, None) or self._encode(resource)
+                    if former is not None and former not in kept_entries:
                         entries[former] = None
         if self._saved.has_others:
             self._removed.update(entry for entry, text in entries.items() if text is None)

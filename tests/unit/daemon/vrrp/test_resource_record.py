@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
@@ -26,3 +27,15 @@ def test_an_address_that_may_be_the_machines_own_is_not_recorded(
     assert [read_description(text) for text in recorded().values()] == [("eth0", virtual.address)]
     record.note([RemoveAddresses("V", addresses)])
     assert not recorded()
+
+
+def test_an_address_stays_in_the_record_if_its_label_changes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(resource_record, "SavedSettings", partial(SavedSettings, str(tmp_path)))
+    old = vip("192.0.2.100/24")
+    added = [AddAddresses("V", (replace(old, label="eth0:1"),))]
+    record = ResourceRecord(lambda address: (0, 0, address.address.packed), print)
+    record.note([AddAddresses("V", (old,)), *added])
+    record.note([RemoveAddresses("V", (old,))], added)
+    assert len(read_saved(SUFFIX, str(tmp_path))) == 1
+    record.note([RemoveAddresses("V", added[0].addresses)])
+    assert not read_saved(SUFFIX, str(tmp_path))
