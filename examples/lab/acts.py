@@ -22,7 +22,7 @@ class Act:
 PAIR = (
     Act("election", "director1 starts, then director2", "election", vital=True),
     Act("pool", "the pools fill", "fill", vital=True),
-    Act("traffic", "a client asks 192.0.2.10:15000", "balance", vital=True),
+    Act("traffic", "a client uses 192.0.2.10:15000", "balance", vital=True),
     Act("test", "pyvrrp failover --test", "try_failover"),
     Act("kill", "the master is killed: kill -9", "kill"),
     Act("return", "it comes back (nopreempt)", "back"),

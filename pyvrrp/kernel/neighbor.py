@@ -49,7 +49,7 @@ class Neighbor:
         if not state & _KNOWN or self._calls % _CALLS_PER_PROBE == 0:
             wanted = (_PROBE, 0) if state & _KNOWN else (0, _USE)
             body = _MESSAGE.pack(AF_INET, index, *wanted, 0) + address
-            self._netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_REPLACE, body)], f"ask {self.address}")
+            self._netlink.transact([(_RTM_NEWNEIGH, NLM_F_CREATE | NLM_F_REPLACE, body)], f"probe {self.address}")
         return self._misses >= _MAX_MISSES
 
     def _state(self, index: int, address: bytes) -> int:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
-from pyvrrp.checkers.ask.answers import Port
+from pyvrrp.checkers.ask.answers import Port, describe_result
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
@@ -174,7 +174,8 @@ def row_lines(rows: Sequence[PortRow], width: int | None, *, with_before: bool) 
     headers = ("address", "port", "before", "after") if with_before else ("address", "port", "now")
     shown = []
     for row in (rows[number] for number in sorted(worst)):
-        cells = [Piece(row.address), Piece(row.label), Piece(row.before), Piece(row.after, _style(row.verdict))]
+        before, after = describe_result(row.before), describe_result(row.after)
+        cells = [Piece(row.address), Piece(row.label), Piece(before), Piece(after, _style(row.verdict))]
         if not with_before:
             del cells[2]
         shown.append(Row(cells, [words(row.note)] if row.note else []))

@@ -70,7 +70,7 @@ def test_each_result(lab: Lab, listeners: Listeners, vip: str, on_lo: bool) -> N
         *("ANSWERED", "NOT_ASKED", "REFUSED", "NOT_ASKED"),
     ]
     assert answer.ports[4].rcode == 0
-    assert results(ask(lab, vip, Port(124, "udp"))) == ["cannot be asked: its protocol is unknown"]
+    assert results(ask(lab, vip, Port(124, "udp"))) == ["cannot be tested: its protocol is unknown"]
 
 
 @FAMILIES
@@ -212,7 +212,7 @@ def test_without_root(lab: Lab, listeners: Listeners, monkeypatch: pytest.Monkey
     answer = ask(lab, f"{VIP}/24", Port(80))
     assert (answer.macs, results(answer)) == (None, ["answers"])
     give(lab, VIP, "d1", "lo")
-    assert results(ask(lab, f"{VIP}/24", Port(80))) == ["cannot be asked: this machine has the address on lo"]
+    assert results(ask(lab, f"{VIP}/24", Port(80))) == ["cannot be tested: this machine has the address on lo"]
 
 
 def test_many_vips_and_ports(lab: Lab, listeners: Listeners, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -230,4 +230,4 @@ def test_many_vips_and_ports(lab: Lab, listeners: Listeners, monkeypatch: pytest
     assert {(answer.macs, *results(answer)) for answer in answers} == {
         ((lab.mac("d2"),), "answers", "refused", "refused")
     }
-    assert results(last) == ["answers", *["cannot be asked: more than 598 ports"] * 2]
+    assert results(last) == ["answers", *["cannot be tested: more than 598 ports"] * 2]

@@ -113,7 +113,7 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
         f"{VIP}|ARP|here|answers",
         f"{VIP}|53/udp|answers|answers",
         f"{VIP}|80/tcp|answers|answers",
-        f"{VIP}|123/udp|cannot be asked|cannot be asked",
+        f"{VIP}|123/udp|cannot be tested|cannot be tested",
     ]
     assert output.splitlines()[-1].startswith("The test only connected")
     assert (status, output.splitlines()[-2]) == (
@@ -135,7 +135,7 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
         1,
         [
             f"{VIP}|443/tcp|answers|refused",
-            f"{VIP}|500/udp|cannot be asked|refused",
+            f"{VIP}|500/udp|cannot be tested|refused",
             f"{VIP}|8404/tcp|answers|no answer",
         ],
     )
@@ -153,7 +153,7 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
     assert [event["state"] for event in events if event["kind"] == "test"][:2] == ["passed", "failed"]
 
     status, output = run(command=failover)
-    assert (status, rows(output)[2], rows(output)[3]) == (0, f"{VIP}|80/tcp|answers", f"{VIP}|123/udp|cannot be asked")
+    assert (status, rows(output)[2], rows(output)[3]) == (0, f"{VIP}|80/tcp|answers", f"{VIP}|123/udp|cannot be tested")
     assert f"This director gets no answer from {VIP} 443/tcp and 8404/tcp." in output
     assert run() == (1, "pyvrrp: pyvrrp failover is in effect for VI_1. End it first: pyvrrp resume VI_1\n")
     assert run(command=resume)[0] == 0

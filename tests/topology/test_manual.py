@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+import select
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack
 from pathlib import Path
@@ -12,6 +14,7 @@ import pytest
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.lab import CALM, VIP, Lab, instance
 from tests.topology.machines import Machines, commands
+from tests.topology.net import inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
@@ -65,6 +68,25 @@ def test_the_failover_test_while_the_backup_runs_keepalived(lab: Lab) -> None:
     assert "The test passed: 192.0.2.2 took over" in lab.hosts["d1"].run(str(BIN / "pyvrrp"), *command.split())
     assert lab.hosts["d1"].holds(VIP)
     lab.until(lambda: lab.holders() == ["d1"], what="keepalived removes the address")
+
+
+def test_the_firewall_rule_of_the_troubleshooting_page_allows_vrrp(lab: Lab) -> None:
+    (command,) = re.findall(r"`(nft insert .*?)`", (ROOT / "docs/troubleshooting.md").read_text())
+    host = lab.hosts["d1"]
+    host.run("nft", "table inet filter { chain input { type filter hook input priority filter; policy drop; }; }")
+    with inside(host.namespace):
+        receiver = socket.socket(socket.AF_INET, socket.SOCK_RAW, 112)
+    with inside(lab.hosts["d2"].namespace):
+        sender = socket.socket(socket.AF_INET, socket.SOCK_RAW, 112)
+
+    def arrives() -> bool:
+        sender.sendto(bytes(20), (lab.address("d1"), 0))
+        return bool(select.select([receiver], [], [], 0.2)[0])
+
+    with receiver, sender:
+        assert not arrives()
+        host.run(*command.split())
+        until(arrives, "the rule allows VRRP")
 
 
 def test_two_directors_by_hand(machines: Machines) -> None:

@@ -64,6 +64,12 @@ class Result(StrEnum):
     SILENT = "no answer"
     """Nothing came, or an ICMP error of a firewall or a router. Other clients may get an answer."""
     NOT_ASKED = "cannot be asked"
+    """Programs read this value in JSON, so it stays. People get the words of `describe_result`."""
+
+
+def describe_result(result: str) -> str:
+    """Return the value of a `Result` as tables and messages print it."""
+    return "cannot be tested" if result == Result.NOT_ASKED else str(result)
 
 
 class Reaction(StrEnum):
@@ -82,7 +88,7 @@ class PortAnswer:
     port: Port
     result: Result
     detail: str = ""
-    """Why it cannot be asked, or the error that came instead of an answer."""
+    """Why it cannot be tested, or the error that came instead of an answer."""
     sender: Address | None = None
     """With OTHER_ADDRESS: where the answer came from."""
     rcode: int | None = None
@@ -95,7 +101,8 @@ class PortAnswer:
         """``answers from 192.0.2.1``, ``no answer: no route to host``."""
         if self.result is Result.OTHER_ADDRESS:
             return f"answers from {self.sender}"
-        return f"{self.result}: {self.detail}" if self.detail else str(self.result)
+        result = describe_result(self.result)
+        return f"{result}: {self.detail}" if self.detail else result
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -208,7 +208,7 @@ class _Asker:
         if port.protocol != "tcp" and not port.is_dns and not (self._thorough and port.protocol == "udp"):
             return sockets.NO_QUESTION
         if vip.is_here and port.is_virtual_server:
-            return "a virtual server must be asked from another machine"
+            return "a virtual server must be tested from another machine"
         if way.source is None and not vip.is_here:
             return f"this machine has no IPv{vip.address.version} address on {way.device}"
         return ""

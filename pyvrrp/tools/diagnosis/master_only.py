@@ -65,7 +65,7 @@ def master_only(case: Case) -> Iterator[ConfigProblem]:
                     effect = f"after a fault, this director stays in FAULT until somebody starts `{name}`"
             elif use and not tracked.weight and (address := _needed_address(text, instance.unicast_peer)) is not None:
                 reason, effect = f"needs {address}, another director", GIVES_UP
-                fix = "ask a router instead: a backup notices without it that the master fails"
+                fix = "test a router instead: a backup notices without it that the master fails"
             else:
                 continue
             keyword = TRACKER_KINDS[kind].defined_by
