@@ -1,0 +1,5 @@
+"""Reloads of generated files. After each edit, the running daemon is compared with a fresh start of the same file.
+
+- `edits` chooses the edits, `instance_files` and `pool_files` write the files.
+- `comparison` reloads and judges. `instances` and `pools` tell it what the kernel has and what must stay.
+"""
