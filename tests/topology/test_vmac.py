@@ -254,6 +254,19 @@ def test_a_reload_undoes_the_group_and_the_source_address_of_a_vmac(lab: Lab) ->
     assert "group default" in host.run("ip", "link", "show", NAME)
 
 
+def test_with_keep_connections_neighbors_do_not_learn_the_virtual_mac_address_for_the_own_address(lab: Lab) -> None:
+    """The VMAC shares the link-local address of its parent, and the kernel probes neighbors from there."""
+    host, neighbor = lab.hosts["d1"], lab.hosts["d2"]
+    lab.start("d1", OURS, instance(priority=255, more="use_vmac\nkeep_connections", vips=SIX))
+    lab.until_master("d1", GLOBAL)
+    lab.until_started("d1")
+    lab.until(lambda: "fe80::ff:fe00:2" in neighbor.run("ip", "address", "show", "-tentative"), what="d2 has IPv6")
+    host.run("sysctl", "-w", f"net/ipv6/neigh/{NAME}/retrans_time_ms=100")
+    host.run("ip", "neighbor", "replace", "fe80::ff:fe00:2", "dev", NAME, "lladdr", lab.mac("d2"), "nud", "probe")
+    lab.until(lambda: "PROBE" not in host.run("ip", "neighbor", "show", "dev", NAME), what="the probe has ended")
+    assert MAC6 not in neighbor.run("ip", "neighbor", "show", "fe80::ff:fe00:1")
+
+
 def test_existing_devices(lab: Lab) -> None:
     """A suitable device is used with its own name. A device of another type keeps its name."""
     host = lab.hosts["d1"]
