@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import cache
 from ipaddress import ip_interface
 from itertools import permutations
 
@@ -25,6 +26,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind, Vmac, virtual_mac
 from pyvrrp.model.vrrp import VrrpInstance
+from tests.linear import Life, assert_linear
 from tests.unit.config.files import source
 
 MAC = virtual_mac(5, 4)
@@ -83,6 +85,7 @@ def block(name: str, device: str, vip: str, more: str = "use_vmac") -> str:
     return f"{head}{more}\nvirtual_ipaddress {{\n{vip}\n}}\n}}\n"
 
 
+@cache
 def read(*blocks: str) -> Config:
     return load(source("".join(blocks))).config
 
@@ -128,6 +131,15 @@ def test_running_devices_keep_their_names_whatever_is_added_removed_or_reordered
         saved = {name: str(purpose) for name, purpose in purposes(after).items()}
         assert choose_names(read(*new), kernel(after), saved_purposes(saved, read(*new))) == after, "after a restart"
         assert choose_names(after, kernel(running), purposes(running)) == after, "the worker agrees"
+
+
+def test_many_devices_with_one_id_get_their_names_in_linear_time() -> None:
+    def life(count: int) -> Life:
+        blocks = [block(f"I{n}", f"eth{n}", f"10.{n // 250}.{n % 250}.1") for n in range(2 * count)]
+        running, new = read(*blocks[count:]), read(*blocks)
+        return [("new ones come first", lambda: choose_names(new, kernel(running), purposes(running)))]
+
+    assert_linear(life, few=40)
 
 
 def test_a_device_keeps_its_name_while_its_parent_is_missing() -> None:
