@@ -11,8 +11,6 @@ from ipaddress import ip_interface
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
-from pyvrrp.core.vrrp.messages import AddAddresses, AddRouting, Change
-from pyvrrp.core.vrrp.resources import resources_of
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Message, Netlink
 from pyvrrp.kernel.saved_settings import SavedSettings
@@ -20,6 +18,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.messages import Change
     from pyvrrp.core.vrrp.resources import Resource
 
 SUFFIX: Final = ".added"
@@ -48,6 +47,10 @@ class ResourceRecord:
 
         `added`: the additions that were noted for these removals. The edited version of a resource can have its entry.
         """
+        # `pyvrrp check` reads these files, and needs none of the classes of a worker.
+        from pyvrrp.core.vrrp.messages import AddAddresses, AddRouting
+        from pyvrrp.core.vrrp.resources import resources_of
+
         kept = {resource: self._entries.get(resource) for change in added for resource in resources_of(change)}
         kept_entries = set(kept.values())
         entries: dict[str, str | None] = {}
