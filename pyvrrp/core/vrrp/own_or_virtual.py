@@ -63,9 +63,11 @@ class OwnAddresses:
         before, held = self.other_prefix, present_addresses(machines) if self.other_prefix else ()
         self.other_prefix = {*listed.other_prefix, *(vip for vip in before if (vip.dev, vip.address) in held)}
         new = self.other_prefix - before
+        if not new:
+            return []
         return [
             Log(Level.WARNING, f"({instance.name}) {describe_other_prefix(vip)}")
-            for instance in (config.vrrp_instances if new else ())
+            for instance in config.vrrp_instances
             for vip in instance.addresses
             if vip in new
         ]

@@ -57,7 +57,7 @@ class KnownDevices:
             self._changed(name, self.reported[name])
 
     def configure(self, config: Config) -> None:
-        self._virtual = frozenset(vip.address for instance in config.vrrp_instances for vip in instance.addresses)
+        self._virtual = config.vips
         self._static = frozenset(address.address for address in config.static_ipaddress)
         self._used = frozenset[str]().union(*map(relevant_devices, config.vrrp_instances))
 

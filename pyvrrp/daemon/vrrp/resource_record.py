@@ -31,7 +31,10 @@ class ResourceRecord:
     """The file of this worker. Each entry is a message for the kernel that removes something, and its description."""
 
     def __init__(self, removal: Callable[[Resource], Message] | None, log: Callable[[Level, str], None]) -> None:
-        """`removal` encodes the message. KernelError if the device is missing. None: it will not be needed."""
+        """`removal` encodes the message, or raises KernelError if the device is missing.
+
+        It is None if no message will be needed.
+        """
         self._removal = removal
         self._log = log
         self._saved = SavedSettings(suffix=SUFFIX)
