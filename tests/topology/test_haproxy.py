@@ -18,6 +18,9 @@ pytestmark = pytest.mark.root
 PAGE = (Path(__file__).parents[2] / "docs/haproxy.md").read_text()
 FIRST, SECOND, CLIENT = "director1", "director2", "client"
 ANSWER = "from the web server"
+README = (Path(__file__).parents[2] / "README.md").read_text().partition("## Share an address")[2].partition("\n## ")[0]
+DOWNLOAD = 30_000_000
+"""More bytes than the socket buffers hold."""
 
 SYSTEMCTL = """#!/bin/sh
 case "$*" in
@@ -27,13 +30,17 @@ case "$*" in
 "reload haproxy") kill -USR2 $(cat /run/haproxy.pid) ;;
 "reload nginx") nginx -s reload ;;
 "stop haproxy" | "stop nginx") pid=$(cat /run/$2.pid); kill -KILL $pid $(cat /proc/$pid/task/$pid/children) ;;
+"stop pyvrrp") [ ! -e /run/keepalived.pid ] || exec "$0-pyvrrp" "$@" ;;
+"enable --now pyvrrp") [ -e /run/keepalived.pid ] || exec "$0-pyvrrp" "$@" ;;
 *) exec "$0-pyvrrp" "$@" ;;
 esac >/dev/null
 """
 """Does what the units of the two services do, except that `stop` kills them."""
 WEB_SERVER = f"""
 ip addr add 192.0.2.21/24 dev eth0; ip addr add 192.0.2.22/24 dev eth0; mkdir /var/lib/nginx
-echo 'pid /run/web.pid; events {{}} http {{ access_log off; server {{ return 200 "{ANSWER}"; }} }}' >/run/web.conf
+mkdir /run/www; head -c {DOWNLOAD} /dev/zero >/run/www/download
+PAGES='location = / {{ return 200 "{ANSWER}"; }} location / {{ root /run/www; }}'
+echo "pid /run/web.pid; events {{}} http {{ access_log off; server {{ $PAGES }} }}" >/run/web.conf
 nginx -e /dev/null -c /run/web.conf >/dev/null
 """
 
@@ -57,19 +64,27 @@ def machines(tmp_path: Path, service: str) -> Iterator[Machines]:
         yield made
 
 
+def started(stack: ExitStack, command: list[str]) -> subprocess.Popen[str]:
+    process = stack.enter_context(subprocess.Popen(command, stdout=subprocess.PIPE, text=True))
+    stack.callback(process.kill)
+    return process
+
+
 def page_for(service: str) -> str:
     """The steps of the page, with the changes that its section about nginx asks for."""
     steps, _, rest = PAGE.partition("## nginx")
     if service == "nginx":
         configuration = re.compile(r"^cat >.*?^END$", re.DOTALL | re.MULTILINE)
         steps = configuration.sub(configuration.findall(rest)[0], steps).replace("haproxy", "nginx")
+        steps = steps.replace("-USR1", "-QUIT")
     return steps
 
 
 @pytest.mark.parametrize("service", ["haproxy", "nginx"])
 def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
-    page = page_for(service)
+    page, _, maintenance = page_for(service).partition("## Maintenance")
     places = {"the first": [FIRST], "each": [FIRST, SECOND], "the master": [FIRST], "a client": [CLIENT]}
+    places |= {"the second": [SECOND], "the same": [FIRST]}
     *steps, (_, test), (_, request) = commands(page, places)
     reload, stop, start, failover, resume = re.findall(r"^\| `(.*?)`", page, re.MULTILINE)
 
@@ -93,8 +108,13 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
             describe=lambda: show(master),
         )
 
+    if service == "haproxy":  # the pair of README runs already
+        for where, block in list(commands(README, places))[:2]:
+            machines.play(where, block)
+        until(lambda: holders() == [FIRST], "the first director is master", lasting=1)
     for where, block in steps:
         machines.play(where, block)
+        until(lambda: len(holders()) < 2, "no split brain while the operator types", lasting=1)
     until_standby(FIRST)
     until_served_by(FIRST)
     assert "The test passed: 192.0.2.2 took over, and answered on 192.0.2.10 80/tcp." in machines.run(FIRST, test)
@@ -131,6 +151,27 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     machines.run(SECOND, failover)
     until_served_by(FIRST)
     machines.run(SECOND, resume)
+    until_standby(FIRST)
+
+    # Maintenance. The client reads its download only after the soft stop.
+    (_, drain), (_, soft_stop), (_, back) = commands(maintenance, places)
+    download = "curl -sS http://192.0.2.10/download | { dd bs=1 count=1 status=none; echo; read _ </run/go; wc -c; }"
+    machines.run(CLIENT, "mkfifo /run/go")
+    with ExitStack() as stack:
+        client = started(stack, machines.command(CLIENT, download))
+        client.stdout.readline()
+        command = started(stack, machines.command(FIRST, drain))
+        assert any("Draining" in line for line in command.stdout)
+        machines.run(FIRST, soft_stop)
+        assert machines.run(CLIENT, f"{request.strip()} -sS") == ANSWER
+        machines.run(CLIENT, "echo >/run/go")
+        assert int(client.stdout.read()) + 1 == DOWNLOAD
+        assert command.wait() == 0
+    until(lambda: "FAULT" in show(FIRST), f"{service} has ended")
+    machines.play([FIRST], back)
+    until_standby(SECOND)
+    machines.run(SECOND, f"{drain}{resume}")
+    until_served_by(FIRST)
     until_standby(FIRST)
 
     # A power loss: the switch gets no last packet, and the address is gone.
