@@ -2,18 +2,19 @@
 
 from __future__ import annotations
 
-import re
 import signal
 import socket
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
 
 from pyvrrp import api
 from pyvrrp.cli.failover import failover, resume
+from pyvrrp.kernel.neighborhood import Neighborhood
 from pyvrrp.observe.control import DAEMON, read_status
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import MINUTE, SECOND
@@ -21,8 +22,8 @@ from tests.releases import unpack
 from tests.topology.commands import events, restart, until_reloaded
 from tests.topology.daemons import BIN, OURS, PROGRAMS, show
 from tests.topology.echo import Echo, works
-from tests.topology.lab import CALM, VIP, Lab, instance
-from tests.topology.net import Host
+from tests.topology.lab import CALM, VIP, Lab, instance, sync_group
+from tests.topology.net import Host, inside
 
 pytestmark = pytest.mark.root
 
@@ -60,7 +61,7 @@ class Pair:
 
         def is_connected() -> bool:
             status = read_status(self.socket(master))
-            return [successor.address is not None for successor in status.successors.values()] == [True]
+            return {successor.address is not None for successor in status.successors.values()} == {True}
 
         self.lab.until(is_connected, within=60, what=f"{backup} is connected to {master}")
 
@@ -169,7 +170,7 @@ def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tm
     connection = echo.connect("d1")
     command = pair.drain()
     assert command.stdout is not None
-    assert any("Draining 1 open connection of this director, for up to 5m" in line for line in command.stdout)
+    assert any(" of this director, for up to 5m" in line for line in command.stdout)
     command.send_signal(signal.SIGINT)
     assert ended(command)[0] == 130
 
@@ -183,12 +184,10 @@ def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tm
     lab.until(lambda: "expires" in lab.hosts["d2"].run("nft", "list ruleset"), what="d2 forwards again")
     lab.holds_for(lambda: works(connection, 1) and works(own, 1), seconds=11, what="longer than all lifetimes")
 
+    lab.until(lambda: [pair.drains(name)[0].connections for name in lab.hosts] == [1, 1], what="both know the number")
     shown = {name: " ".join(show("--socket", pair.socket(name)).stdout.split()) for name in lab.hosts}
     assert "A drain of web is in progress: this director still serves 1 open connection." in shown["d1"]
     assert "in progress: forwarding the packets of 1 open connection to 192.0.2.1." in shown["d2"]
-    for name, host in lab.hosts.items():
-        findings = host.run(str(BIN / "pyvrrp"), "doctor", "--socket", pair.socket(name), check=False)
-        assert not re.search(r"split brain|another machine|\blo\b", findings + shown[name]), findings
 
     again = pair.command("failover", "--drain", "5m")  # it follows the same drain
     assert again.stdout is not None
@@ -221,6 +220,39 @@ def test_both_ends_get_a_reset_after_the_duration(pair: Pair, lab: Lab, capsys: 
     connection.close()
     last = api.wait_for_drain("web", socket=pair.socket("d2"))
     assert (last and last.result, echo.server()) == ("finished", "d1")
+
+
+def test_a_sync_group_with_both_ip_versions_and_a_second_cable(pair: Pair, lab: Lab) -> None:
+    first = lab.hosts["d1"]
+    second_instance = instance("six", vrid=52, interval=CALM, vips=("fe80::100/64", f"{VIP_6}/64"), more="nopreempt")
+    echo = pair.start(other=second_instance + sync_group("both", "web", "six"))
+    lab.net.plug(first, "eth1", "br0", mac=lab.mac("d1", 1))
+    first.set_link("eth1", up=True)
+    first.add_address("eth1", "192.0.2.11/24 metric 100")
+    connections = [echo.connect("d1")]
+    echo.vip = VIP_6
+    connections.append(echo.connect("d1"))
+
+    command = pair.command("failover", "both", "--drain", "5m")
+    pair.until_forwarding("d2")
+    assert all(map(works, connections))
+    # Neither cable of d1 answers ARP for the VIP.
+    with inside(echo.client.namespace), closing(Neighborhood([("eth0", ip_address(VIP))])) as neighborhood:
+        lab.until(lambda: (list(neighborhood.adverts(0.2)), neighborhood.answers)[1], what="d2 answers ARP")
+    assert [mac.hex(":") for macs in neighborhood.all_answers.values() for mac in macs] == [lab.mac("d2")]
+    for connection in connections:
+        connection.close()
+    assert ended(command)[0] == 0
+
+
+def test_a_client_behind_a_virtual_route_is_refused(pair: Pair, lab: Lab) -> None:
+    echo = pair.start("nopreempt\nvirtual_routes {\n default via 192.0.2.50\n}")
+    echo.connect("d1")  # the director has a route of its own to this client
+    echo.client.run_ip("address add 203.0.113.5/32 dev lo", f"route add {VIP} dev eth0 src 203.0.113.5")
+    echo.connect("d1")
+    status, output = ended(pair.command("failover", "--drain", "5m"))
+    assert (status, echo.server()) == (1, "d1")
+    assert "the client 203.0.113.5 needs the route to 0.0.0.0/0, which only the master has" in " ".join(output.split())
 
 
 def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:

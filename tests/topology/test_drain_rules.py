@@ -11,7 +11,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.core.drain.rules import ForwardingTable, Path
-from pyvrrp.daemon.drain.survey import Link, read_flows, read_offer
+from pyvrrp.daemon.drain.survey import Link, Network, read_flows, read_offer
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.config import Config
 from tests.topology.echo import PORT, Echo, works
@@ -103,6 +103,6 @@ def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
         listeners.tcp(first, 25, address="127.0.0.1")
         assert sock.recv(2) == b"d2"
         with inside(first.namespace):
-            [service] = read_offer(Config(), {vip: Link(device="eth0", mac=lab.mac("d1"), virtual_mac=None)})
+            [service] = read_offer(Config(), Network(links={vip: Link(device="eth0", mac=lab.mac("d1"))}, senders=()))
             assert [flow.port for flow in read_flows([vip])] == [8080]
     assert service.ports == (PORT, 443)

@@ -126,4 +126,4 @@ def describe_end(result: Result, old_master: str, connections: int, reason: str)
         return f"{old_master} is master again, and keeps its {count}"
     if result is Result.TIMEOUT:
         return f"the time is over: {old_master} has reset {count}"
-    return f"{reason}; {old_master} has lost {count}" if connections else reason
+    return f"{reason}; {old_master} still had {count}" if connections else reason

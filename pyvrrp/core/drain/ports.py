@@ -1,13 +1,15 @@
-"""Chooses the ports of a VIP whose open connections stay with the old master."""
+"""Chooses the ports of a VIP whose open connections stay with the old master, and finds the routes that it loses."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import Protocol
-from pyvrrp.net import Address
+from pyvrrp.model.routing import MAIN
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.net import Address, Interface
 
 
 class Flow(NamedTuple):
@@ -27,6 +29,14 @@ def balanced_ports(config: Config) -> dict[Address, set[int]]:
             if key.endpoint is not None and key.protocol is Protocol.TCP:
                 found.setdefault(key.endpoint.address, set()).add(key.endpoint.port)
     return found
+
+
+def lost_routes(instances: Iterable[VrrpInstance], own: Iterable[Interface]) -> Iterator[Interface]:
+    """The destinations of the routes that a master loses with its VIPs. `own`: the machine's other addresses."""
+    kept = {address.network for address in own}
+    for instance in instances:
+        yield from (vip.interface for vip in instance.addresses if vip.interface.network not in kept)
+        yield from (route.destination for route in instance.virtual_routes if route.table == MAIN)
 
 
 def local_ports(

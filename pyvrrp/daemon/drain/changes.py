@@ -26,8 +26,8 @@ from pyvrrp.net import Address
 _LOOPBACK: Final = "lo"
 _ADDRESS, _TABLE, _SYSCTL = "address ", "table ", "net/"
 """The prefixes of the saved entries."""
-_ARP_SETTINGS: Final = (("arp_ignore", 1, "3"), ("arp_announce", 2, "2"))
-"""The name of each setting, its lowest sufficient value, and the value that is set otherwise.
+_ARP_SETTINGS: Final = {"arp_ignore": (1, "3"), "arp_announce": (2, "2")}
+"""By name: the lowest sufficient value, and the value that is set otherwise.
 
 The VIPs on lo have the scope host. With these values, the kernel answers no ARP request for them, and never uses them
 as the sender of a request. It still answers for all other addresses. IPv6 needs no setting.
@@ -48,9 +48,9 @@ class KernelChanges:
         self.keep_addresses({}, 0)
         self.keep_tables(())
 
-    def keep_addresses(self, devices: Mapping[Address, str], seconds: int) -> None:
+    def keep_addresses(self, devices: Mapping[Address, Collection[str]], seconds: int) -> None:
         """Have these VIPs on lo for this long, and remove the others. `devices`: where their clients are."""
-        ipv4_devices = {device for vip, device in devices.items() if vip.version == 4}
+        ipv4_devices = {name for vip, names in devices.items() if vip.version == 4 for name in names}
         settings = {path for device in ipv4_devices for path in self._hide_from_arp(device)}
         ours = {ip_address(name.removeprefix(_ADDRESS)) for name in self._entries(_ADDRESS)}
         with closing(Netlink(NETLINK_ROUTE)) as netlink:
@@ -64,14 +64,15 @@ class KernelChanges:
                 raise error
         self._saved.update({f"{_ADDRESS}{vip}": None for vip in ours - wanted})
         for path in set(self._entries(_SYSCTL)) - settings:
-            if self._sysctls.read(path) is not None:  # the device may be gone
+            # The device may be gone, or a new VMAC or another program may have changed the setting.
+            if self._sysctls.read(path) == _ARP_SETTINGS[path.rpartition("/")[2]][1]:
                 self._sysctls.write(path, self._saved.entries[path])
             self._saved.forget(path)
 
     def _hide_from_arp(self, device: str) -> list[str]:
         """Returns the paths of the settings."""
         paths = []
-        for name, sufficient, value in _ARP_SETTINGS:
+        for name, (sufficient, value) in _ARP_SETTINGS.items():
             path = f"net/ipv4/conf/{device}/{name}"
             own, common = self._sysctls.read(path), self._sysctls.read(f"net/ipv4/conf/all/{name}")
             if own is not None and max(int(own), int(common or 0)) < sufficient:

@@ -76,7 +76,7 @@ class Drains:
         self._tasks: set[asyncio.Task[None]] = set()
         self._timer: asyncio.TimerHandle | None = None
         self._published: tuple[Message, ...] = ()
-        self._kept: dict[Address, str] = {}
+        self._kept: dict[Address, frozenset[str]] = {}
         """The VIPs on lo, and the devices of their clients."""
         self._heartbeat_at: Micros = 0
         self._count_at: Micros = 0
@@ -206,9 +206,9 @@ class Drains:
             for state in _states_with(states, drain.addresses):
                 if state.state != "MASTER":
                     raise BadRequestError(f"{state.name} is {state.state}, not MASTER")
-            links = self._read_network(drain, states).links
+            network = self._read_network(drain, states)
             self._replace_others(drain)
-            services = await _in_child(partial(survey.read_offer, self._link.config, links))
+            services = await _in_child(partial(survey.read_offer, self._link.config, network))
             drain.offer(monotonic(), services, backups, successor)
             self._count_at = 0
         self.update()
@@ -355,7 +355,7 @@ class Drains:
                 self._renew_table(running[drain_id])
 
     def _keep_addresses(self, *, renew: bool) -> None:
-        wanted: dict[Address, str] = {}
+        wanted: dict[Address, frozenset[str]] = {}
         keepers = []
         for drain in self._running():
             if isinstance(drain, OldMaster) and drain.keeps_addresses:
@@ -365,7 +365,7 @@ class Drains:
                 links = {vip: link for vip, link in self._networks[drain.id].links.items() if link.virtual_mac}
             else:
                 continue
-            wanted |= {vip: link.device for vip, link in links.items()}
+            wanted |= {vip: link.arp_devices for vip, link in links.items()}
             keepers += [drain] if links else []
         if wanted == self._kept and not (renew and wanted):
             return

@@ -8,11 +8,12 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from ipaddress import ip_address, ip_interface
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SENDERS, Service
-from pyvrrp.core.drain.ports import Flow, balanced_ports, local_ports
+from pyvrrp.core.drain.ports import Flow, balanced_ports, local_ports, lost_routes
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.daemon.connections.director_link import PORT
@@ -21,11 +22,11 @@ from pyvrrp.kernel import conntrack, ipvs_connections
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.listeners import read_sockets
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.route_lookups import find_route
+from pyvrrp.kernel.route_lookups import find_route, precedence
 from pyvrrp.kernel.tcp_sockets import check_reset, read_tcp_sockets
 from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Interface
 from pyvrrp.observe.control import BadRequestError
 
 if TYPE_CHECKING:
@@ -34,6 +35,7 @@ if TYPE_CHECKING:
     from pyvrrp.model.vrrp import VrrpInstance
 
 _MAC_LENGTH: Final = 6
+_MAX_ROUTE_LOOKUPS: Final = 1000
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -43,7 +45,9 @@ class Link:
     device: str
     """For a VMAC, its parent."""
     mac: str
-    virtual_mac: str | None
+    virtual_mac: str | None = None
+    arp_devices: frozenset[str] = frozenset()
+    """All devices in that network. Each one would answer ARP requests for an address on lo."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -52,6 +56,8 @@ class Network:
     """By VIP."""
     senders: tuple[str, ...]
     """See `Message.senders`."""
+    lost_routes: tuple[Interface, ...] = ()
+    """The destinations of the routes that this director has only as master."""
 
 
 def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
@@ -65,6 +71,8 @@ def check_instances(instances: Sequence[VrrpInstance]) -> None:
     for instance in instances:
         if instance.cloud is not None:
             raise BadRequestError(f"the VIPs of {instance.name} are in a cloud, which does not deliver by MAC address")
+        if instance.options is not None and instance.options.dhcp_address is not None:
+            raise BadRequestError(f"{instance.name} has dhcp_address, so a backup needs its VIP as the gateway")
         if instance.is_owner:
             raise BadRequestError(f"{instance.name} has priority 255, so its VIPs are the director's own addresses")
         if not instance.accept:
@@ -89,7 +97,13 @@ def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Colle
         devices, addresses = vmacs.dump(), rt.dump_addresses(netlink)
     virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
     own = [entry for entry in addresses if entry.address not in virtual]
-    numbered = {(entry.index, entry.address.version) for entry in own}
+    interfaces = [(entry.index, ip_interface((entry.address, entry.prefix_length))) for entry in own]
+    names = {device.index: name for name, device in devices.items()}
+    networks: dict[tuple[int, int], set[IPv4Network | IPv6Network]] = {}
+    members: dict[IPv4Network | IPv6Network, set[str]] = {}
+    for index, interface in interfaces:
+        networks.setdefault((index, interface.version), set()).add(interface.network)
+        members.setdefault(interface.network, set()).add(names.get(index, ""))
     vrfs = {device.index for device in devices.values() if device.kind == "vrf"}
     parents = {_main(vmac.parent) for instance in config.vrrp_instances for vmac in instance.vmacs}
     links = {}
@@ -107,24 +121,34 @@ def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Colle
             raise BadRequestError(f"the device {name} of {address} is not an Ethernet device")
         if device.master in vrfs:
             raise BadRequestError(f"the device {name} of {address} is in a VRF")
-        if (device.index, address.version) not in numbered:
+        if (device.index, address.version) not in networks:
             raise BadRequestError(f"{name} has no own IPv{address.version} address, so a backup cannot reach clients")
         virtual_mac = None if holder.mac == device.mac else holder.mac.hex(":")
-        links[address] = Link(device=name, mac=device.mac.hex(":"), virtual_mac=virtual_mac)
+        arp_devices = frozenset(
+            other for network in networks[device.index, address.version] for other in members[network]
+        )
+        links[address] = Link(device=name, mac=device.mac.hex(":"), virtual_mac=virtual_mac, arp_devices=arp_devices)
     linked = (i.interface for i in config.vrrp_instances if i.options and i.options.keep_connections)
     indexes = {rt.device_index(name) for name in linked}
     senders = [str(entry.address) for entry in own if entry.index in indexes]
-    return Network(links=links, senders=tuple(senders[:MAX_SENDERS]))
+    moving = {state.name for state in states}
+    lost = lost_routes(
+        (i for i in config.vrrp_instances if i.name in moving), (interface for _, interface in interfaces)
+    )
+    return Network(links=links, senders=tuple(senders[:MAX_SENDERS]), lost_routes=tuple(lost))
 
 
 def _main(device: str) -> str:
     return rt.main_name(device) or device
 
 
-def read_offer(config: Config, links: Mapping[Address, Link]) -> list[Service]:
+def read_offer(config: Config, network: Network) -> list[Service]:
     """Return the ports of local programs on each VIP. Raises BadRequestError, KernelError or OSError."""
-    connected = _ports_by_vip((found.address, found.port) for found in read_tcp_sockets(links))
+    links = network.links
+    sockets = read_tcp_sockets(links)
     check_reset()
+    _check_routes((found.flow for found in sockets if found.is_open), network.lost_routes)
+    connected = _ports_by_vip((found.address, found.port) for found in sockets)
     listeners = [listener for listener in read_sockets().by_inode.values() if listener.protocol == "tcp"]
     translated = _ports_by_vip((flow.vip, flow.port) for flow in _translated_flows(links))
     balanced = balanced_ports(config)
@@ -140,6 +164,16 @@ def read_offer(config: Config, links: Mapping[Address, Link]) -> list[Service]:
     if sum(len(service.ports) for service in services) > MAX_PORTS:
         raise BadRequestError(f"local programs use more than {MAX_PORTS:,} ports of the VIPs")
     return services
+
+
+def _check_routes(flows: Iterable[Flow], lost: Collection[Interface]) -> None:
+    """BadRequestError if this director could no longer answer a client after the handover."""
+    destinations = {destination.network for destination in lost if destination.network.num_addresses > 1}
+    clients = {flow.client: flow.vip for flow in flows} if destinations else {}
+    for client, vip in islice(clients.items(), _MAX_ROUTE_LOOKUPS):
+        with suppress(KernelError):  # there is no route even now
+            if (used := ip_interface((client, precedence(client, vip)[0])).network) in destinations:
+                raise BadRequestError(f"the client {client} needs the route to {used}, which only the master has")
 
 
 def _ports_by_vip(endpoints: Iterable[tuple[Address, int]]) -> dict[Address, set[int]]:

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.api import read_config
-from pyvrrp.core.drain.ports import balanced_ports, local_ports
+from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes
+from pyvrrp.daemon.drain import survey
 from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
+from pyvrrp.kernel import ipvs_connections
+from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError
 
@@ -48,6 +51,31 @@ def test_balanced_ports_are_those_of_tcp(tmp_path: Path) -> None:
     assert balanced_ports(config(tmp_path, text)) == {ip_address("192.0.2.10"): {80}}
 
 
+def test_routes_that_only_the_master_has(tmp_path: Path) -> None:
+    routes = "virtual_routes {\ndefault via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 table 7\n}"
+    instances = config(tmp_path, instance(routes, "192.0.2.10/24\n203.0.113.2/29")).vrrp_instances
+    lost = lost_routes(instances, [ip_interface("192.0.2.1/24")])
+    assert [str(destination.network) for destination in lost] == ["203.0.113.0/29", "0.0.0.0/0"]
+
+
+def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.MonkeyPatch) -> None:
+    six = "2001:0db8:0000:0000:0000:0000:0000:00"
+    lines = [
+        "TCP C0000232 D431 C000020A 0050 0A000001 0050 ESTABLISHED 899",
+        "UDP C0000232 D431 C000020A 0035 0A000001 0035 UDP 299",
+        "TCP C0000232 D431 C000020B 0050 0A000001 0050 ESTABLISHED 899",
+        f"TCP {six}32 D431 {six}0a 01BB {six}01 01BB ESTABLISHED 899",
+    ]
+    monkeypatch.setattr(ipvs_connections, "read", lambda: [line.encode() for line in lines])
+    monkeypatch.setattr(Conntrack, "read", lambda _: [])
+    monkeypatch.setattr(survey, "read_tcp_sockets", lambda _: [])
+    flows = survey.read_flows([ip_address("192.0.2.10"), ip_address("2001:db8::a")])
+    assert [" ".join(map(str, flow)) for flow in flows] == [
+        "192.0.2.50 54321 192.0.2.10 80",
+        "2001:db8::32 54321 2001:db8::a 443",
+    ]
+
+
 def test_link_local_vips_are_not_drained(tmp_path: Path) -> None:
     instances = config(tmp_path, instance("version 3", "fe80::a\n2001:db8::a")).vrrp_instances
     assert drained_addresses(instances) == {"2001:db8::a"}
@@ -57,6 +85,7 @@ def test_link_local_vips_are_not_drained(tmp_path: Path) -> None:
     ("text", "cause"),
     [
         (instance("cloud aws\nunicast_peer {\n192.0.2.2\n}"), "are in a cloud"),
+        (instance("keep_connections\ndhcp_address eth1 52:54:00:12:34:56"), "has dhcp_address"),
         (instance("priority 255"), "has priority 255"),
         (instance("no_accept"), "has no_accept"),
         (instance("version 3", "fe80::a"), "only link-local ones"),

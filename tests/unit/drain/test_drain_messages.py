@@ -1,0 +1,128 @@
+"""What a backup does with the messages of other machines. Its master is 192.0.2.1."""
+
+from __future__ import annotations
+
+import asyncio
+import errno
+import json
+from dataclasses import replace
+from ipaddress import ip_address, ip_interface
+from types import SimpleNamespace
+from unittest.mock import MagicMock
+
+import pytest
+
+from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Role, Service
+from pyvrrp.daemon.drain import drains, survey
+from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.config import Config
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.observe.codec import to_json_text
+from pyvrrp.units import MINUTE
+
+MASTER, STRANGER, VIP = "192.0.2.1", "192.0.2.66", "192.0.2.10"
+SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
+OFFER = Message(id="0" * 16, role=Role.OLD, phase=Phase.OFFERED, services=(SERVICE,), duration=MINUTE)
+
+
+class Backup:
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        async def read_states() -> list[SimpleNamespace]:
+            vips = [SimpleNamespace(address=f"{VIP}/24")]
+            return [SimpleNamespace(name="web", state="BACKUP", master_address=MASTER, addresses=vips)]
+
+        async def no_flows(_: object) -> list[object]:
+            return []
+
+        self.kernel, self.published = MagicMock(), {}
+        links = {ip_address(VIP): survey.Link(device="eth0", mac="02:00:00:00:00:02")}
+        monkeypatch.setattr(drains, "KernelChanges", lambda: self.kernel)
+        monkeypatch.setattr(drains, "_in_child", no_flows)
+        monkeypatch.setattr(survey, "check_neighbor", lambda _: None)
+        monkeypatch.setattr(survey, "read_network", lambda *_: survey.Network(links=links, senders=()))
+        vip = VirtualAddress(interface=ip_interface(f"{VIP}/24"), dev="eth0")
+        instance = VrrpInstance(name="web", interface="eth0", virtual_router_id=1, virtual_ipaddress=(vip,))
+        link = SimpleNamespace(config=Config(vrrp_instances=(instance,)), publish=self.published.update)
+        self.drains = drains.Drains(link, SimpleNamespace(snapshot=lambda _: None), MagicMock(), MagicMock())
+        monkeypatch.setattr(self.drains, "_read_states", read_states)
+
+    def answers(self, peer: str, *messages: Message | str) -> list[tuple[str, str]]:
+        """The phase and the reason of each drain after these messages."""
+
+        async def receive() -> None:
+            for message in messages:
+                text = message if isinstance(message, str) else to_json_text(Heartbeat(number=1, messages=(message,)))
+                self.drains.receive(peer, text)
+            await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()})
+
+        asyncio.run(receive())
+        sent = json.loads(self.published["drains"])["messages"] if self.published else []
+        return [(message["phase"], message["reason"]) for message in sent]
+
+
+@pytest.fixture
+def backup(monkeypatch: pytest.MonkeyPatch) -> Backup:
+    return Backup(monkeypatch)
+
+
+def test_an_offer_of_the_master_is_accepted_once(backup: Backup) -> None:
+    assert backup.answers(MASTER, OFFER, OFFER) == [("ready", "")]
+    backup.kernel.create_table.assert_called_once()
+
+
+@pytest.mark.parametrize(
+    ("peer", "service", "cause"),
+    [
+        (STRANGER, SERVICE, f"it has not received advertisements of {STRANGER} for these addresses"),
+        (MASTER, replace(SERVICE, address="192.0.2.2"), "no instance there has the VIP 192.0.2.2"),
+        (MASTER, replace(SERVICE, mac="02:00:00:00:00:02"), "both directors have the MAC address 02:00:00:00:00:02"),
+    ],
+)
+def test_a_refused_offer_changes_nothing(backup: Backup, peer: str, service: Service, cause: str) -> None:
+    [(phase, reason)] = backup.answers(peer, replace(OFFER, services=(service,)))
+    assert (phase, reason.startswith(cause), backup.kernel.mock_calls) == ("ended", True, [])
+
+
+def test_a_stranger_cannot_replace_the_drain_of_the_master(backup: Backup) -> None:
+    backup.answers(MASTER, OFFER)
+    theirs = replace(OFFER, services=(replace(SERVICE, mac="02:00:00:00:00:66"),))
+    answers = backup.answers(STRANGER, theirs, replace(theirs, id="1" * 16), replace(OFFER, phase=Phase.ENDED))
+    assert [phase for phase, _ in answers] == ["ready", "ended"]
+    backup.kernel.create_table.assert_called_once()
+
+
+def test_a_kernel_without_forwarding_is_the_cause(backup: Backup) -> None:
+    backup.kernel.create_table.side_effect = kernel_error(errno.EOPNOTSUPP, "change the nftables rules")
+    [(phase, reason)] = backup.answers(MASTER, OFFER)
+    assert (phase, "nft_fwd_netdev" in reason) == ("ended", True)
+    backup.kernel.keep_tables.assert_called_once_with([])
+
+
+def test_damaged_messages_are_ignored(backup: Backup) -> None:
+    good = to_json_text(Heartbeat(number=1, messages=(OFFER,)))
+    changes = [
+        ('"offered"', '"later"'),
+        ("[80]", '["80"]'),
+        ("[80]", "null"),
+        ("02:00:00:00:00:01", "}"),
+        (f'"{VIP}"', "1"),
+    ]
+    damaged = [good.replace(*change) for change in changes]
+    assert good not in damaged
+    assert (
+        backup.answers(
+            MASTER,
+            "",
+            "[]",
+            "[" * 100_000,
+            '{"number": 1, "messages": [{}, 1]}',
+            '{"number": 1, "messages": [{}]}',
+            *damaged,
+        )
+        == []
+    )
+
+
+def test_the_number_of_drains_is_limited(backup: Backup) -> None:
+    assert len(backup.answers(STRANGER, *(replace(OFFER, id=f"{number:016x}") for number in range(100)))) == 32
