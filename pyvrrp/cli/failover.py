@@ -9,6 +9,7 @@ from shlex import quote
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.output import REFUSED, print_error, say
+from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
 from pyvrrp.daemon.commands import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import from_json
@@ -36,6 +37,12 @@ def _only_name(status: Status) -> str:
     raise CommandFailedError(print_error(text, WRONG_COMMAND_LINE if names else REFUSED))
 
 
+def _check_duration(drain: Micros | None) -> None:
+    """Raise UsageError if the value of --drain is out of range."""
+    if drain is not None and not 0 < drain <= MAX_DURATION:
+        raise UsageError(f"--drain must be {DURATIONS}")
+
+
 def check_successor(status: Status, name: str) -> None:
     """Raise RefusedError if the other director fails a check that succeeds here, or lacks a port."""
     failures = status.other_failures
@@ -58,6 +65,7 @@ def failover(
     netns: str | None = None,
 ) -> int:
     """Give up mastership of an instance or a sync group; None: of the only one. Returns the exit status."""
+    _check_duration(drain)
     if name is None or (name and not force):  # `call` refuses an empty name
         status = _status(socket, netns)
         name = _only_name(status) if name is None else name
@@ -116,6 +124,7 @@ def try_failover(
         raise UsageError(f"--timeout can be {seconds(MAX_TIMEOUT):g}s at most")
     if check is not None and not check.strip():
         raise UsageError("--check needs a command")
+    _check_duration(drain)
     named = _named_ports(ports)
     daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
@@ -134,12 +143,12 @@ def try_failover(
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:
-            print_report(last, name)
+            print_report(last, name, is_drained=drain is not None)
         raise
     except SilentError as error:
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
-    print_report(report, name)
+    print_report(report, name, is_drained=drain is not None)
     drain_status = _wait_for_drain(report.drain, daemon.path, None)
     return drain_status if report.ending is Ending.PASSED else REFUSED
 
@@ -162,10 +171,11 @@ def resume(
     name: str | None = None, *, drain: Micros | None = None, socket: str | None = None, netns: str | None = None
 ) -> int:
     """End a failover of an instance or a sync group; None: of the only one. Returns the exit status."""
+    _check_duration(drain)
     name = _only_name(_status(socket, netns)) if name is None else name
     result = call("resume", {"name": name, "drain": drain}, socket=socket, netns=netns)
     ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
     if ended and drain is not None and drain_id is None:
-        say("This director does not preempt, so the VIPs do not move, and there is nothing to drain")
+        say("There is nothing to drain: this director does not preempt, or it is master already")
     return _wait_for_drain(drain_id, socket, netns)

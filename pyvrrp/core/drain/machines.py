@@ -276,6 +276,20 @@ class NewMaster(Drain):
         self._peer_addresses, self._heard_at = {peer, *offer.senders}, at
         self._enter(at, Phase.OFFERED)
 
+    def obstacle(self, successors: Collection[str]) -> str:
+        """Say why this director cannot hand over to one of these now; empty if it can.
+
+        Only the master forwards, and backups are not connected to each other. So a third director would break the
+        connections of the old master.
+        """
+        if self.phase is not Phase.ACTIVE or not self.connections:
+            return ""
+        third = next((address for address in successors if address not in self._peer_addresses), None)
+        if third is None:
+            return ""
+        count = describe_count(self.connections)
+        return f"{self.peer} would lose {count} if {third} took over now: wait until its drain has ended"
+
     def rules_loaded(self, at: Micros) -> None:
         if self.phase is Phase.OFFERED:
             self._enter(at, Phase.READY)

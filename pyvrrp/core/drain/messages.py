@@ -11,6 +11,7 @@ from pyvrrp.net import is_address
 from pyvrrp.units import MINUTE, Micros
 
 MAX_DURATION: Final[Micros] = 24 * 60 * MINUTE
+DURATIONS: Final = "more than 0, and 24 hours at most"
 MAX_PORTS: Final = 50_000
 """Maximum number of ports of all VIPs in one drain."""
 MAX_SENDERS: Final = 32

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from ipaddress import IPv4Address
 from typing import Final
 
 from pyvrrp.core.drain.ports import Flow
@@ -20,6 +21,7 @@ from pyvrrp.net import Address
 
 MAX_CONNECTIONS: Final = 500_000
 """The size of the sets `new` and `old`."""
+REQUIREMENTS: Final = "nftables 1.0 and Linux 5.4 with the modules nft_fwd_netdev and nft_dup_netdev"
 _PRIORITY: Final = -450
 _ICMP_ERRORS: Final = {4: "icmp type destination-unreachable", 6: "icmpv6 type packet-too-big"}
 """The old master needs these for path MTU discovery."""
@@ -83,6 +85,13 @@ class ForwardingTable:
             f"set full{version} {{ type {address}; size 65535; flags dynamic; }}",
             f"set active{version} {{ type {address}; flags timeout; }}",
         ]
+
+
+def sample_table() -> ForwardingTable:
+    """Return a table for a dry run, which shows whether this machine has the `REQUIREMENTS`."""
+    mac, ports = "02:00:00:00:00:01", [80]
+    path = Path(device="lo", version=4, own_mac=mac, virtual_macs=(), peer_mac=mac, ports={IPv4Address(1): ports})
+    return ForwardingTable("sample", [path])
 
 
 def removal(name: str) -> str:

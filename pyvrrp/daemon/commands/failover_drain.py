@@ -6,16 +6,20 @@ Both return when the VIPs have moved. The drain continues in `daemon.drain`, and
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Coroutine, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from pyvrrp.core.drain.messages import MAX_DURATION, describe_count
+from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
+from pyvrrp.core.drain.rules import REQUIREMENTS, sample_table
 from pyvrrp.daemon.commands import failover
 from pyvrrp.daemon.drain.survey import check_instances
 from pyvrrp.daemon.processes.helper_process import shielded
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.units import Micros, format_age
+from pyvrrp.observe.others import describe_failures, fault
+from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.drain.machines import NewMaster, OldMaster
@@ -29,6 +33,9 @@ if TYPE_CHECKING:
 _POLL_SECONDS: Final = 0.1
 _CONNECT_SECONDS: Final = 4.0
 """How long a command waits for the other director. After a handover, the directors connect again."""
+_RECOVERY_SECONDS: Final = 10.0
+"""How long `resume` waits for trackers. The operator may have started a service a moment ago."""
+_RETRY_SECONDS: Final = 0.5
 
 
 class Daemon(Protocol):
@@ -41,7 +48,7 @@ class Daemon(Protocol):
 def read_duration(arguments: Mapping[str, JSON]) -> Micros:
     duration = arguments["drain"]
     if not isinstance(duration, int) or not 0 < duration <= MAX_DURATION:
-        raise BadRequestError(f"the time of a drain must be more than 0, and {format_age(MAX_DURATION)} at most")
+        raise BadRequestError(f"the duration of a drain must be {DURATIONS}")
     return duration
 
 
@@ -69,6 +76,15 @@ async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance]) ->
             raise BadRequestError("no other director is connected (keep_connections): see pyvrrp show there")
         await asyncio.sleep(_POLL_SECONDS)
     return link.drains
+
+
+def check_way_back() -> None:
+    """Raise BadRequestError if this director could not forward packets when it takes the VIPs back."""
+    try:
+        with closing(LinuxFirewall()) as firewall:
+            firewall.dry_run(sample_table().creation())
+    except KernelError as error:
+        raise BadRequestError(f"for the way back, this director needs {REQUIREMENTS}: {error}") from error
 
 
 class RoundTrip:
@@ -160,9 +176,16 @@ async def resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     running, duration = daemon.running, read_duration(arguments)
     instances, states = await _find(running, str(arguments["name"]))
-    if not any(state.preempt and state.gives_way and state.state != "MASTER" for state in states):
+    loop = asyncio.get_running_loop()
+    end = loop.time() + _RECOVERY_SECONDS
+    while (obstacle := find_obstacle(states)) and loop.time() < end:
+        await asyncio.sleep(_RETRY_SECONDS)
+        instances, states = await _find(running, str(arguments["name"]))
+    if not any(map(_may_preempt, states)):
         return {"resumed": await failover.resume(running, arguments), "drain": None}
     with refusing():
+        if obstacle:
+            raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
         drain = await drains.take_over(instances, duration)
     try:
@@ -177,6 +200,27 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
             return {"resumed": resumed, "drain": None}
         await asyncio.sleep(_POLL_SECONDS)
     return {"resumed": resumed, "drain": drain.id}
+
+
+def find_obstacle(states: Iterable[InstanceSnapshot]) -> str:
+    """Say why this director cannot preempt now; empty if nothing prevents it.
+
+    After `resume`, it would preempt as soon as the cause has gone, and without a drain.
+    """
+    for state in filter(_may_preempt, states):
+        if state.state == "FAULT":
+            return f"this director has a fault ({fault(state, trackers=True)})"
+        if state.master_address is None:
+            return f"{state.name} has no master"
+        weighted = [tracker for tracker in state.failed_trackers if tracker.weight]
+        if weighted and state.priority - sum(tracker.weight for tracker in weighted) <= (state.master_priority or 0):
+            return f"{describe_failures(weighted, 'here')}, so this director cannot take over yet"
+    return ""
+
+
+def _may_preempt(state: InstanceSnapshot) -> bool:
+    """Whether `resume` can move the VIPs to this director."""
+    return state.preempt and bool(state.gives_way) and state.state != "MASTER"
 
 
 def _takes_over(state: InstanceSnapshot) -> bool:

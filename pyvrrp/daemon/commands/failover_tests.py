@@ -87,6 +87,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         duration = failover_drain.read_duration(arguments)
         with failover_drain.refusing():
             drains = failover_drain.RoundTrip(await failover_drain.connected_drains(daemon, instances), duration)
+            failover_drain.check_way_back()
     _refuse(running, name, await failover.read_states(running, names))
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is still running")

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from pyvrrp.core.drain.machines import Drain, NewMaster, OldMaster, peer_timeout
 from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Result, Role
-from pyvrrp.core.drain.rules import ForwardingTable
+from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.daemon.connections.messages import DRAINS
@@ -201,6 +201,7 @@ class Drains:
     async def _offer(self, drain: OldMaster, backups: Sequence[str], successor: str | None) -> None:
         with self._aborting(drain):
             states = await self._read_states()
+            self._check_successors(drain, backups if successor is None else [successor])
             if drain.has_ended:
                 return
             for state in _states_with(states, drain.addresses):
@@ -238,13 +239,20 @@ class Drains:
             try:
                 self._kernel.create_table(table)
             except KernelError as error:
-                needs = "a drain needs nftables 1.0 and Linux 5.4 with the modules nft_fwd_netdev and nft_dup_netdev"
-                raise BadRequestError(f"{needs}: {error}") from error
+                raise BadRequestError(f"it needs {REQUIREMENTS}: {error}") from error
             vips = [vip for path in table.paths for vip in path.ports]
             flows = await _in_child(partial(survey.read_flows, vips))
             if not drain.has_ended:
                 self._kernel.run(table.additions(flows) + table.renewal(_lifetime(drain)))
         self._loading.discard(drain.id)
+
+    def _check_successors(self, drain: OldMaster, successors: Collection[str]) -> None:
+        """Raise BadRequestError if the handover would break an earlier drain of the same VIPs."""
+        for other in self._running():
+            if not isinstance(other, NewMaster) or other.addresses.isdisjoint(drain.addresses):
+                continue
+            if obstacle := other.obstacle(successors):
+                raise BadRequestError(obstacle)
 
     def _replace_others(self, drain: Drain) -> None:
         """A VIP has one drain in each direction at most. Raises BadRequestError if the present one must stay."""

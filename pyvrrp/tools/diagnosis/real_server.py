@@ -210,10 +210,19 @@ def arp(case: Case) -> Iterator[ConfigProblem]:
     virtual = [server.key.endpoint.address for server in servers if server.key.endpoint is not None]
     asked = (vip for instance in case.instances for vip in instance.addresses if vip.dev in devices)
     virtual += [vip.address for vip in asked if devices[vip.dev].is_asked]
+    drained = _drained(case)
     for address in dict.fromkeys(virtual):
         hidden = [device.name for device, _ in _holders(case.host, address) if not device.is_asked]
-        if not (hidden and isinstance(address, IPv4Address)):
+        if not (hidden and isinstance(address, IPv4Address)) or address in drained:
             continue
         for found in arp_settings(case.host, address):
             fix = "strictARP: true in the configuration of kube-proxy does the same" if KUBE_DEVICE in hidden else None
             yield replace(found, suggestion=fix)
+
+
+def _drained(case: Case) -> set[Address]:
+    """Return the VIPs of the running drains. The daemon keeps them on lo, and hides them from ARP by itself."""
+    drains = () if case.status is None else case.status.drains
+    names = {drain.name for drain in drains if drain.result is None}
+    instances = (state for state in case.snapshots if (state.sync_group or state.name) in names)
+    return {ip_interface(vip.address).ip for state in instances for vip in state.addresses}

@@ -244,3 +244,15 @@ def test_bad_messages_are_invalid(change: dict[str, object]) -> None:
     message = Pair().offer().old.message
     assert message.is_valid
     assert not replace(message, **change).is_valid
+
+
+def test_a_third_director_must_wait_for_the_end_of_a_drain() -> None:
+    pair, third = Pair().offer().accept(), "192.0.2.3"
+    assert pair.new.obstacle([third]) == ""
+    pair.hand_over()
+    assert pair.new.obstacle([OLD]) == ""
+    assert pair.new.obstacle([OLD, third]) == (
+        f"{OLD} would lose 3 open connections if {third} took over now: wait until its drain has ended"
+    )
+    pair.old.connections = 0
+    assert pair.run(SECOND).new.obstacle([third]) == ""

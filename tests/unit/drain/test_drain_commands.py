@@ -1,0 +1,84 @@
+"""What the commands decide and print before and during a drain."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import ip_interface
+from typing import Any
+
+import pytest
+
+from pyvrrp.cli.failover_report import print_report
+from pyvrrp.config import load
+from pyvrrp.core.drain.messages import Result, Role
+from pyvrrp.core.vrrp.snapshot import InstanceTracker
+from pyvrrp.daemon.commands.failover_drain import check_way_back, find_obstacle
+from pyvrrp.kernel import nftables
+from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.failover_report import Ending, Report
+from pyvrrp.observe.status import DrainSnapshot
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Device
+from pyvrrp.tools.diagnosis.real_server import arp
+from pyvrrp.units import MINUTE, SECOND
+from tests.unit.cli.commands import run
+from tests.unit.cli.hosts import HOST, web
+from tests.unit.config.files import source
+from tests.unit.observe.example_status import EXAMPLE_STATUS, MASTER
+
+RESTING = replace(
+    MASTER, state="BACKUP", preempt=True, gives_way="pyvrrp failover", priority=150, master_priority=100, trackers=()
+)
+SCRIPT = InstanceTracker(kind="track_script", name="proxy", weight=60, failure="fails")
+
+
+@pytest.mark.parametrize(
+    ("change", "obstacle"),
+    [
+        ({}, ""),
+        ({"trackers": (SCRIPT,)}, "track_script proxy fails here, so this director cannot take over yet"),
+        ({"trackers": (replace(SCRIPT, weight=10),)}, ""),
+        ({"trackers": (SCRIPT,), "preempt": False}, ""),
+        ({"trackers": (SCRIPT,), "state": "MASTER"}, ""),
+        ({"trackers": (SCRIPT,), "gives_way": ""}, ""),
+        ({"state": "FAULT", "faults": ("eth0 is down",)}, "this director has a fault (eth0 is down)"),
+        ({"master_address": None}, f"{MASTER.name} has no master"),
+    ],
+)
+def test_resume_must_not_preempt_later_without_a_drain(change: dict[str, Any], obstacle: str) -> None:
+    assert find_obstacle([replace(RESTING, **change)]) == obstacle
+
+
+def test_a_test_needs_nftables_for_the_way_back(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(nftables, "_LIBRARY", "libmissing.so")
+    with pytest.raises(BadRequestError, match=r"for the way back, this director needs nftables 1\.0"):
+        check_way_back()
+
+
+@pytest.mark.parametrize("command", ["failover", "failover --test", "resume"])
+@pytest.mark.parametrize("duration", ["0", "25h"])
+def test_a_duration_out_of_range_is_a_wrong_command_line(command: str, duration: str) -> None:
+    result = run(*command.split(), "web", "--drain", duration)
+    assert result.returncode == 2
+    assert "--drain must be more than 0, and 24 hours at most" in result.stderr
+
+
+def test_a_test_with_a_drain_reports_no_outage(capsys: pytest.CaptureFixture[str]) -> None:
+    print_report(Report(ending=Ending.PASSED, reason="", master="192.0.2.2", gap=SECOND), "web", is_drained=True)
+    output = capsys.readouterr().out
+    assert "192.0.2.2 was master after 1.00 s" in output
+    assert "Nobody" not in output
+
+
+@pytest.mark.parametrize(
+    ("name", "result", "problems"),
+    [(MASTER.sync_group, None, 0), (MASTER.sync_group, Result.FINISHED, 2), ("other", None, 2)],
+)
+def test_doctor_accepts_the_vip_of_a_drain_on_lo(name: str, result: Result | None, problems: int) -> None:
+    loopback = Device(name="lo", arp=False, addresses=(ip_interface("192.0.2.10/32"),))
+    drain = DrainSnapshot(
+        id="1", name=name, role=Role.OLD, peer="192.0.2.2", connections=1, began=0, duration=MINUTE, result=result
+    )
+    host = replace(HOST, devices={**HOST.devices, "lo": loopback})
+    case = Case("k.conf", load(source(web())), host, status=replace(EXAMPLE_STATUS, drains=(drain,)))
+    assert len(list(arp(case))) == problems
