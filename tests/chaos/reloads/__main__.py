@@ -13,8 +13,8 @@ import signal
 import sys
 import tempfile
 import time
-from concurrent.futures import ProcessPoolExecutor
 from functools import partial
+from multiprocessing import Pool
 from pathlib import Path
 
 from typer import echo
@@ -23,6 +23,7 @@ from tests.chaos.reloads.runs import edits_in, play, shortest
 
 LENGTH = 10
 """Number of edited files in a sequence. Each is reloaded, undone with --previous, and reloaded again."""
+_SIGNALS = (signal.SIGINT, signal.SIGTERM)
 
 
 def search(kind: str, directory: Path, patience: float, seed: int) -> tuple[int, bool]:
@@ -37,6 +38,18 @@ def search(kind: str, directory: Path, patience: float, seed: int) -> tuple[int,
     return count, False
 
 
+def exit_on_signals() -> None:
+    """Let the first signal raise SystemExit, so that the daemons and namespaces are removed."""
+
+    def leave(*_: object) -> None:
+        for number in _SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        sys.exit(1)
+
+    for number in _SIGNALS:
+        signal.signal(number, leave)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos.reloads", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
@@ -46,12 +59,12 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=2, help="sequences at the same time (%(default)s)")
     parser.add_argument("--shorten", type=float, default=5, metavar="MINUTES", help="for each failure (%(default)s)")
     options = parser.parse_args()
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # so that all systems are closed
+    exit_on_signals()
     directory = Path(tempfile.mkdtemp(prefix="chaos-"))
     os.environ.setdefault("STATE_DIRECTORY", str(directory / "state"))
     seeds = range(options.seed, options.seed + math.ceil(options.edits / LENGTH))
-    with ProcessPoolExecutor(options.jobs) as pool:
-        results = list(pool.map(partial(search, options.kind, directory, 60 * options.shorten), seeds))
+    with Pool(options.jobs, exit_on_signals) as pool:
+        results = list(pool.imap(partial(search, options.kind, directory, 60 * options.shorten), seeds))
     failures = sum(not is_right for _, is_right in results)
     echo(f"{sum(count for count, _ in results)} edits, {failures} failures")
     return 1 if failures else 0

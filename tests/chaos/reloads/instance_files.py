@@ -45,9 +45,9 @@ CHOICES = {
         host="1|2",
         length="wide|narrow",
         accept="yes|no",
-        option="none|nopreempt|unicast|promote|untracked|garp|interval|version",
+        option="none|nopreempt|unicast|promote|untracked|garp|interval|version|lifetime|source",
         group="none|none|none|g0|g0|g1",
-        track="none|none|none|s0|s1|file|eth1|eth2|weighted",
+        track="none|none|none|s0|s1|file|process|eth1|eth2|weighted",
     ),
     **choices_of(
         ADDRESSES,
@@ -55,7 +55,7 @@ CHOICES = {
         subnet="own|own|shared|lan",
         dev="usual|usual|eth1|eth3",
         length="wide|narrow|host",
-        option="none|label|scope|excluded|noprefixroute",
+        option="none|label|scope|excluded|noprefixroute|broadcast|deprecated|untracked",
         place="5|1",
     ),
     **choices_of(
@@ -63,13 +63,16 @@ CHOICES = {
         owner=_OWNERS,
         to="network|default",
         way="lan|device|address|address|source|blackhole|multipath",
-        option="none|mtu|smaller|metric|table|advmss",
+        option="none|mtu|smaller|metric|table|advmss|protocol|untracked",
     ),
-    **choices_of(RULES, owner=_OWNERS, match="none|http|https|mark|iif", table="7|8", priority="1000|2000|none"),
+    **choices_of(
+        RULES, owner=_OWNERS, match="none|http|https|mark|iif|user|suppress", table="7|8", priority="1000|2000|none"
+    ),
     **choices_of(GROUPS, name="a|b", track="none|none|s0|eth3|file"),
     **choices_of(SCRIPTS, name="a|b", command="true|true|other|false", weight="0|-20|10", interval="1|2"),
     **choices_of(["file"], name="a|b", number="0|0|1", weight="0|-10"),
-    **choices_of(["global"], table="usual|named", garp="usual|once"),
+    **choices_of(["process"], name="a|b", weight="0|-10|0_reverse"),
+    **choices_of(["global"], table="usual|named", garp="usual|once", prefix="vrrp|vrrp|own"),
 }
 FIXED = {
     **choices_of(INSTANCES, role="master|backup"),
@@ -221,6 +224,9 @@ class InstanceFile:
             "label": f"label {dev}:{number}" if family == 4 and not has_vmac else "",
             "scope": "scope link" if family == 4 and own["subnet"] == "own" else "",
             "noprefixroute": "noprefixroute" if own["subnet"] == "own" else "",
+            "broadcast": "brd +" if family == 4 and own["length"] != "host" else "",
+            "deprecated": "preferred_lft 0" if family == 6 else "",
+            "untracked": "" if instance is None else "no_track",
         }
         keyword = "virtual_ipaddress"
         if instance is None:
@@ -258,7 +264,9 @@ class InstanceFile:
         else:
             line = f"{to} {usual}" if way == "lan" else to
         options = {"mtu": "mtu 1400", "smaller": "mtu 1300", "metric": "metric 5", "table": "table 7"}
-        option = "advmss 1200" if own["option"] == "advmss" else options.get(own["option"], "")
+        options |= {"advmss": "advmss 1200", "protocol": "protocol 99 no_track"}
+        options["untracked"] = "" if own["owner"] == STATIC else "no_track"
+        option = options.get(own["option"], "")
         hops = f"nexthop {usual} nexthop via {lan('eth1', family, 7)} dev eth1" if way == "multipath" else ""
         keyword = "static_routes" if own["owner"] == STATIC else "virtual_routes"
         return Entry(keyword, _words(line, option, hops), own["owner"], pattern, needs)
@@ -266,6 +274,7 @@ class InstanceFile:
     def _rule(self, number: int, own: Settings) -> Entry:
         source = f"from fd50:{number}::/64" if number % 2 else f"from 10.50.{number}.0/24"
         match = {"none": "", "http": "dport 80", "https": "dport 443", "mark": "fwmark 5", "iif": "iif eth1"}
+        match |= {"user": "uidrange 100-200", "suppress": "suppress_prefixlength 0"}
         priority = "" if own["priority"] == "none" else f"priority {own['priority']}"
         line = _words(source, match[own["match"]], f"table {own['table']}", priority)
         keyword = "static_rules" if own["owner"] == STATIC else "virtual_rules"
@@ -282,6 +291,7 @@ class InstanceFile:
             "global_defs",
             "script_user root",
             "nftables named" if own["table"] == "named" else "",
+            "" if own["prefix"] == "vrrp" else f"vmac_prefix {own['prefix']}",
             "vrrp_garp_master_repeat 1" if own["garp"] == "once" else "",
         )
         yield from self._trackers()
@@ -309,14 +319,17 @@ class InstanceFile:
             own = block(self._settings, "file")
             path = self._directory / own["number"]
             yield braces(f"track_file {self._name('file')}", f"file {path}", f"weight {own['weight']}")
+        if "process" in used:
+            weight = f"weight {self._settings['process.weight'].replace('_', ' ')}"
+            yield braces(f"vrrp_track_process {self._name('process')}", "process never-runs", weight)
         if self._settings["machine.alarm"] != "none":
             yield braces("track_file alarm", f"file {self._directory / 'alarm'}", "weight 0")
 
     def _track(self, tracker: str) -> str:
         if tracker in SCRIPTS:
             return braces("track_script", self._name(tracker))
-        if tracker == "file":
-            return braces("track_file", self._name(tracker))
+        if tracker in ("file", "process"):
+            return braces(f"track_{tracker}", self._name(tracker))
         return listed("track_interface", [{"none": "", "weighted": "eth2 weight -30"}.get(tracker, tracker)])
 
     def _instance_lines(self, key: str) -> Iterator[str]:
@@ -330,8 +343,13 @@ class InstanceFile:
             yield f"advert_int {0.12 if own['option'] == 'interval' else 0.1}\ndown_timer_adverts 1"
         yield instance.device
         yield "accept" if own["accept"] == "yes" else "no_accept"
-        options = {"nopreempt": "nopreempt", "promote": "promote_secondaries", "untracked": "dont_track_primary"}
-        yield "garp_master_delay 9" if own["option"] == "garp" else options.get(own["option"], "")
+        options = {"nopreempt": "nopreempt", "promote": "promote_secondaries"}
+        options |= {"garp": "garp_master_delay 9", "lifetime": "vip_lifetime 3600"}
+        if not instance.is_backup:  # without a cable, a BACKUP would not hear its master
+            options["untracked"] = "dont_track_primary"
+        if instance.family == 4:
+            options["source"] = f"mcast_src_ip {lan(instance.interface, 4, 1)}"
+        yield options.get(own["option"], "")
         if instance.is_unicast:
             yield braces("unicast_peer", lan(instance.interface, instance.family, 9))
         tracked = "eth2" if own["track"] == "weighted" else own["track"]

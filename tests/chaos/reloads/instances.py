@@ -109,6 +109,7 @@ class Instances(Comparison[InstanceFile]):
             ("rule", "-6 rule"),
         ):
             lines = (_INCIDENTAL.sub("", line) for line in host.run("ip", *command.split()).splitlines())
+            lines = (re.sub(r"\b[1-9]\d*sec", "limited", line) for line in lines)
             found |= {f"{what} {line}" for line in lines if what != "route" or not _AUTOMATIC.search(line)}
         found.update(_firewall(json.loads(host.run("nft", "--json", "list", "ruleset"))["nftables"]))
         found.update(_settings(host, [*DEVICES, "all", "default", *names]))

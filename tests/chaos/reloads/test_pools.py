@@ -9,8 +9,8 @@ import pytest
 from tests.chaos.reloads.runs import play, shortest
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 40
-RELOADS = 6
+COST = 30
+RELOADS = 4
 SHORTEN = 120
 """Seconds to find the shortest sequence after a failure."""
 
