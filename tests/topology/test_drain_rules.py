@@ -14,12 +14,13 @@ from pyvrrp.core.drain.rules import ForwardingTable, Path
 from pyvrrp.daemon.drain.survey import Link, Network, read_flows, read_offer
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.config import Config
-from tests.topology.echo import PORT, Echo, works
+from tests.topology.echo import PORT, TIMEOUT, Echo, works
 from tests.topology.lab import VIP, Lab
 from tests.topology.listeners import Listeners
 from tests.topology.net import inside
 
 pytestmark = pytest.mark.root
+SOURCE_PORT = 20_000
 
 
 @pytest.fixture
@@ -38,7 +39,7 @@ def send_to(lab: Lab, echo: Echo, name: str) -> None:
 
 def forward(lab: Lab, name: str, to: str, *, size: int = 100, seconds: int = 600) -> None:
     path = Path(device="eth0", version=4, own_mac=lab.mac(name), virtual_macs=(), peer_mac=lab.mac(to), ports={})
-    table = ForwardingTable("0", [replace(path, ports={ip_address(VIP): [PORT]})], size)
+    table = ForwardingTable("0", [replace(path, ports={ip_address(VIP): [PORT, SOURCE_PORT]})], size)
     with inside(lab.hosts[name].namespace), closing(LinuxFirewall()) as firewall:
         firewall.apply(table.creation())
         firewall.apply(table.additions(read_flows([ip_address(VIP)])) + table.renewal(seconds))
@@ -59,6 +60,19 @@ def test_forwarding_expires(lab: Lab, echo: Echo) -> None:
     send_to(lab, echo, "d2")
     lab.until(lambda: not works(old, 1), what="d2 resets the connection")
     assert works(echo.connect("d2"))
+
+
+def test_a_connection_that_the_new_master_opens_is_not_forwarded(lab: Lab, echo: Echo) -> None:
+    """It has the same source port as one of the old master."""
+    forward(lab, "d2", "d1")
+    send_to(lab, echo, "d2")
+    with inside(echo.client.namespace):
+        server = socket.create_server(("", 5432))
+    with server, inside(lab.hosts["d2"].namespace):
+        own = socket.create_connection(("192.0.2.50", 5432), TIMEOUT, (VIP, SOURCE_PORT))
+        with own, server.accept()[0] as accepted:
+            accepted.send(b"x")
+            assert own.recv(1) == b"x"
 
 
 def test_a_frame_is_not_forwarded_back(lab: Lab, echo: Echo) -> None:
