@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import signal
 import socket
 import subprocess
@@ -167,12 +168,22 @@ def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tm
     lab.reload("d2", pair.conf("d2").replace(str(health), f"{health}2\n init_file 0"))
     until_reloaded(lab, "d2")
     before = {name: traces(host) for name, host in lab.hosts.items()}
+
+    def findings(name: str) -> set[tuple[str, str]]:
+        doctor = [str(BIN / "pyvrrp"), "doctor", "--json", "--listen", "2", str(lab.daemons[name].conf)]
+        found = json.loads(lab.hosts[name].run(*doctor, check=False))["findings"]
+        return {(finding["check"], finding["severity"]) for finding in found}
+
+    usual = findings("d1")
     connection = echo.connect("d1")
     command = pair.drain()
     assert command.stdout is not None
     assert any(" of this director, for up to 5m" in line for line in command.stdout)
     command.send_signal(signal.SIGINT)
     assert ended(command)[0] == 130
+
+    for name in lab.hosts:  # the VIP on lo is no problem
+        assert findings(name) - usual <= {("failover", "notice")}
 
     health.write_text("1")
     lab.until_logged("d1", "Entering FAULT STATE")

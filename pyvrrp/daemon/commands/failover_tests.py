@@ -297,7 +297,8 @@ class FailoverTest:
         states = await self._states()
         if outcome is failover.Outcome.TAKEN_OVER:
             gaps = (_gap(before[state.name], state) for state in states if state.name in before)
-            self._report = replace(self._report, master=master, gap=max(gaps, default=None))
+            gap = max(gaps, default=None) if self._drains is None else None  # with a drain, this director still serves
+            self._report = replace(self._report, master=master, gap=gap)
             return True
         if outcome is failover.Outcome.INACTIVE:
             self._end_with(Ending.INCONCLUSIVE, "this director left the state BACKUP during the handover")
