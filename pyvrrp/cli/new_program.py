@@ -7,6 +7,7 @@ import time
 from typing import Final
 
 from pyvrrp.cli.output import print_error
+from pyvrrp.core.drain.messages import describe_count
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,
@@ -74,7 +75,18 @@ def replace_program(daemon: FoundDaemon) -> str:
     version = f"pyvrrpd {new} runs again" if new == old else f"pyvrrpd {new} runs instead of {old}"
     # The changes were not printed, because the earlier release cannot list them.
     loaded = "" if daemon.status.daemon.own_program else f", with {after.daemon.config_file} as it is now"
-    return f"{version}, pid {after.daemon.pid}{loaded}. {compare_states(daemon.status, after)}"
+    text = f"{version}, pid {after.daemon.pid}{loaded}. {compare_states(daemon.status, after)}"
+    return "\n".join((text, *ended_drains(daemon.status)))
+
+
+def ended_drains(before: Status) -> list[str]:
+    """Return a sentence for each drain whose connections a restart has broken."""
+    running = (drain for drain in before.drains if drain.result is None and drain.began is not None)
+    return [
+        f"The restart has ended the drain of {drain.name}: {drain.old_master} lost {describe_count(drain.connections)}."
+        for drain in running
+        if drain.connections
+    ]
 
 
 def _wait_for_successor(path: str, before: Status) -> Status:

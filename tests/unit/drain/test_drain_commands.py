@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.cli.failover_report import print_report
+from pyvrrp.cli.new_program import ended_drains
 from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Result, Role
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
@@ -28,6 +29,9 @@ from tests.unit.observe.example_status import EXAMPLE_STATUS, MASTER
 
 RESTING = replace(
     MASTER, state="BACKUP", preempt=True, gives_way="pyvrrp failover", priority=150, master_priority=100, trackers=()
+)
+DRAIN = DrainSnapshot(
+    id="1", name="web", role=Role.OLD, peer="192.0.2.2", connections=1, began=0, duration=MINUTE, result=None
 )
 SCRIPT = InstanceTracker(kind="track_script", name="proxy", weight=60, failure="fails")
 
@@ -76,9 +80,13 @@ def test_a_test_with_a_drain_reports_no_outage(capsys: pytest.CaptureFixture[str
 )
 def test_doctor_accepts_the_vip_of_a_drain_on_lo(name: str, result: Result | None, problems: int) -> None:
     loopback = Device(name="lo", arp=False, addresses=(ip_interface("192.0.2.10/32"),))
-    drain = DrainSnapshot(
-        id="1", name=name, role=Role.OLD, peer="192.0.2.2", connections=1, began=0, duration=MINUTE, result=result
-    )
+    drain = replace(DRAIN, name=name, result=result)
     host = replace(HOST, devices={**HOST.devices, "lo": loopback})
     case = Case("k.conf", load(source(web())), host, status=replace(EXAMPLE_STATUS, drains=(drain,)))
     assert len(list(arp(case))) == problems
+
+
+def test_restart_names_the_connections_that_it_has_broken() -> None:
+    harmless = replace(DRAIN, result=Result.RETURNED), replace(DRAIN, began=None), replace(DRAIN, connections=0)
+    status = replace(EXAMPLE_STATUS, drains=(replace(DRAIN, role=Role.NEW), *harmless))
+    assert ended_drains(status) == ["The restart has ended the drain of web: 192.0.2.2 lost 1 open connection."]
