@@ -143,12 +143,12 @@ def try_failover(
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:
-            print_report(last, name, is_drained=drain is not None)
+            print_report(last, name)
         raise
     except SilentError as error:
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
-    print_report(report, name, is_drained=drain is not None)
+    print_report(report, name)
     drain_status = _wait_for_drain(report.drain, daemon.path, None)
     return drain_status if report.ending is Ending.PASSED else REFUSED
 

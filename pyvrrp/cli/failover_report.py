@@ -34,7 +34,7 @@ def print_answers(rows: Sequence[PortRow], master: object) -> None:
         say("This director connected to the ports, and sent no request of a client.")
 
 
-def print_report(report: Report, name: str, *, is_drained: bool = False) -> None:
+def print_report(report: Report, name: str) -> None:
     if report.rows and report.ending is not Ending.INTERRUPTED:
         _print_table(report.rows, with_before=True)
         if report.sources:
@@ -43,9 +43,7 @@ def print_report(report: Report, name: str, *, is_drained: bool = False) -> None
         say(f"Check {run.stage}: failed ({run.failure})" if run.failure else f"Check {run.stage}: succeeded")
         for line in run.output:
             say(f"    {line.expandtabs()}")
-    if report.gap is not None and is_drained:
-        say(f"{report.master} was master after {seconds(report.gap):.2f} s. This director served clients until then.")
-    elif report.gap is not None:
+    if report.gap is not None:
         say(f"Nobody had the addresses for {seconds(report.gap):.2f} s, until {report.master} was master.")
     if report.is_back:
         say(f"This director is master of {name} again." if report.master else f"This director is master of {name}.")

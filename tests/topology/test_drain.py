@@ -16,7 +16,7 @@ import pytest
 from pyvrrp import api
 from pyvrrp.cli.failover import failover, resume
 from pyvrrp.kernel.neighborhood import Neighborhood
-from pyvrrp.observe.control import DAEMON, read_status
+from pyvrrp.observe.control import DAEMON, RefusedError, read_status
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import MINUTE, SECOND
 from tests.releases import unpack
@@ -297,6 +297,21 @@ def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:
     status, output = ended(pair.command("failover", "--test", "--drain", "1s", "--check", request))
     assert (status, "inconclusive" in output) == (1, True), output
     assert works(first)  # the test has taken longer than the duration
+
+
+@pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
+def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> None:
+    connection = pair.start().connect("d1")
+    pair.drain()
+    lab.start("d3", OURS, pair.conf("d3").replace("priority 100", "priority 50"))
+
+    def is_next() -> bool:
+        return [found.address for found in read_status(pair.socket("d2")).successors.values()] == ["192.0.2.3"]
+
+    lab.until(is_next, within=60, what="d3 would take over")
+    with pytest.raises(RefusedError, match=r"192\.0\.2\.1 would lose 1 open connection if 192\.0\.2\.3 took over"):
+        api.failover("web", drain=MINUTE, socket=pair.socket("d2"))
+    assert works(connection)
 
 
 def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -8,7 +8,6 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.cli.failover_report import print_report
 from pyvrrp.cli.new_program import ended_drains
 from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Result, Role
@@ -16,12 +15,11 @@ from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.daemon.commands.failover_drain import check_way_back, find_obstacle
 from pyvrrp.kernel import nftables
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.failover_report import Ending, Report
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device
 from pyvrrp.tools.diagnosis.real_server import arp
-from pyvrrp.units import MINUTE, SECOND
+from pyvrrp.units import MINUTE
 from tests.unit.cli.commands import run
 from tests.unit.cli.hosts import HOST, web
 from tests.unit.config.files import source
@@ -65,13 +63,6 @@ def test_a_duration_out_of_range_is_a_wrong_command_line(command: str, duration:
     result = run(*command.split(), "web", "--drain", duration)
     assert result.returncode == 2
     assert "--drain must be more than 0, and 24 hours at most" in result.stderr
-
-
-def test_a_test_with_a_drain_reports_no_outage(capsys: pytest.CaptureFixture[str]) -> None:
-    print_report(Report(ending=Ending.PASSED, reason="", master="192.0.2.2", gap=SECOND), "web", is_drained=True)
-    output = capsys.readouterr().out
-    assert "192.0.2.2 was master after 1.00 s" in output
-    assert "Nobody" not in output
 
 
 @pytest.mark.parametrize(
