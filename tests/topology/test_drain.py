@@ -85,6 +85,8 @@ class Pair:
 
     def drain(self, duration: str = "5m") -> subprocess.Popen[str]:
         process = self.command("failover", "web", "--drain", duration)
+        assert process.stdout is not None
+        assert any(line.startswith("Draining") for line in process.stdout)  # the daemon has seen the takeover
         self.until_forwarding("d2")
         return process
 
@@ -177,8 +179,6 @@ def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tm
     usual = findings("d1")
     connection = echo.connect("d1")
     command = pair.drain()
-    assert command.stdout is not None
-    assert any(" of this director, for up to 5m" in line for line in command.stdout)
     command.send_signal(signal.SIGINT)
     assert ended(command)[0] == 130
 
@@ -254,6 +254,18 @@ def test_a_sync_group_with_both_ip_versions_and_a_second_cable(pair: Pair, lab: 
     for connection in connections:
         connection.close()
     assert ended(command)[0] == 0
+
+
+def test_connections_survive_if_nobody_takes_over(pair: Pair, lab: Lab) -> None:
+    unchanged = traces(lab.hosts["d1"])
+    connection = pair.start().connect("d1")
+    lab.hosts["d2"].run(
+        "nft", "table ip mute { chain last { type filter hook output priority 0; ip protocol 112 drop; }; }"
+    )
+    status, output = ended(pair.command("failover", "--drain", "5m"))
+    assert (status, "no other director took over" in output) == (1, True), output
+    pair.until_clean("d1", unchanged)
+    assert works(connection)
 
 
 def test_a_client_behind_a_virtual_route_is_refused(pair: Pair, lab: Lab) -> None:

@@ -163,7 +163,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         raise
     assert isinstance(result, dict)
     if result["outcome"] == failover.Outcome.RETURNED.value:
-        drains.abort(drain, "no other director took over")
+        drains.end_returned(drain)
         return {**result, "drain": None}
     return {**result, "drain": drain.id}
 

@@ -117,6 +117,11 @@ class Drains:
         drain.end(monotonic(), Result.ABORTED, reason)
         self.update()
 
+    def end_returned(self, drain: OldMaster) -> None:
+        """End a drain whose director is master again. Unlike `abort`, this never resets a connection."""
+        drain.end(monotonic(), Result.RETURNED)
+        self.update()
+
     def abort_all(self, reason: str) -> None:
         for drain in self._drains.values():
             drain.end(monotonic(), Result.ABORTED, reason)
