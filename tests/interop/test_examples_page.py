@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.test_notifications import MailServer
+from tests.interop.mail_server import MailServer
 from tests.interop.verdicts import theirs
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.lab import Lab
