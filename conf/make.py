@@ -1,9 +1,8 @@
-"""Write all generated files: man pages, shell completions, the pages of common keywords and of doctor's checks,
-and the state diagram.
+"""Write all generated files: man pages, shell completions, the page of common keywords, and the state diagram.
 
     .venv/bin/python conf/make.py                 write the files that are out of date
     .venv/bin/python conf/make.py --check         only list them; exit status 1 if there are any
-    .venv/bin/python conf/make.py --reference DIR write the pages with all keywords and all JSON keys to DIR
+    .venv/bin/python conf/make.py --reference DIR write the pages of all keywords, JSON keys and checks to DIR
 
 Tests compare the files in the checkout with the output of this program.
 """
@@ -312,7 +311,6 @@ def generate() -> dict[str, str]:
         "conf/completions/_pyvrrpd": daemon_zsh(),
         "conf/completions/pyvrrpd.fish": daemon_fish(),
         "docs/configuration.md": keywords["common_page"](),
-        "docs/doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
         "docs/show.md": show_page(),
         "docs/development/architecture.md": state_diagram["insert"](
             (ROOT / "docs/development/architecture.md").read_text()
@@ -324,6 +322,7 @@ def reference() -> dict[str, str]:
     """Return the pages that are too long for the checkout, by their names."""
     return {
         "all-keywords.md": runpy.run_path(str(ROOT / "conf/pages/keywords.py"))["document"](),
+        "doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
         "json.md": runpy.run_path(str(ROOT / "conf/pages/json_keys.py"))["document"](),
     }
 

@@ -14,7 +14,7 @@ from pyvrrp.tools.explain import LANGUAGE, Block, argument, block_names, opened,
 
 COMMON = {
     "vrrp_instance": "interface virtual_router_id priority virtual_ipaddress advert_int version nopreempt preempt_delay"
-    " auth_hmac authentication unicast_peer track_script track_interface notify_master notify",
+    " auth_hmac authentication unicast_peer track_script track_interface notify_master notify keep_connections",
     "vrrp_sync_group": "",
     "vrrp_script": "script interval timeout weight fall rise",
     "virtual_server": "protocol lb_algo lb_kind delay_loop retry persistence_timeout quorum sorry_server",
@@ -66,8 +66,9 @@ COMPLETE = """\
 | `pyvrrp explain KEYWORD` | explains any keyword. `pyvrrp explain vrrp_instance` lists those of a block by topic |
 | `/usr/share/doc/pyvrrp/docs/all-keywords.md` | all keywords on one page |
 | `/usr/share/doc/pyvrrp/docs/json.md` | all keys of [`pyvrrp show --json`](show.md#json) |
+| `/usr/share/doc/pyvrrp/docs/doctor-checks.md` | all checks of `pyvrrp doctor`, and what a finding means |
 
-The Debian package and the RPM have these two pages. Otherwise, write them to a directory, in a checkout:
+The Debian package and the RPM have these three pages. Otherwise, write them to a directory, in a checkout:
 
 ```sh
 /opt/pyvrrp/bin/python conf/make.py --reference /tmp

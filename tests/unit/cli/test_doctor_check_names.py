@@ -44,7 +44,7 @@ def checks_in(path: Path) -> Iterator[tuple[str, bool]]:
 def test_the_table_and_the_source_have_the_same_names() -> None:
     found = {pair for path in SOURCES for pair in checks_in(path)}
     created = {name for name, is_created in found if is_created}
-    assert sorted(created) == sorted(LISTED), "correct pyvrrp/tools/diagnosis/check_names.py, and run conf/make.py"
+    assert sorted(created) == sorted(LISTED), "correct pyvrrp/tools/diagnosis/check_names.py"
     assert {name for name, _ in found} == created, "the source compares with a name that no finding has"
 
 
