@@ -10,7 +10,7 @@ from typing import Final
 from pyvrrp.core.nft import removal
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.log import Log
-from pyvrrp.errors import KernelError
+from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.api import Firewall
 from pyvrrp.kernel.netns import visit
 from pyvrrp.kernel.nftables import LinuxFirewall
@@ -114,4 +114,10 @@ def remove_left(suffix: str) -> None:
     record.update(dict.fromkeys(left))
     for text in left.keys() - read_saved(suffix).keys():
         with visit(left[text] or None), closing(LinuxFirewall()) as firewall:
-            firewall.apply(text)
+            # `removal` creates a missing table first. A running worker would report that as a change by others.
+            deletion = text.splitlines()[-1]
+            try:
+                firewall.apply(deletion)
+            except KernelError as error:
+                if error.fault is not KernelFault.ABSENT:
+                    raise

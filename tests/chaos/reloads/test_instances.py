@@ -17,6 +17,9 @@ SHORTEN = 120
 FOUND = {
     "a VIP moves to a VMAC while the first script needs another worker": "judge v1.vmac=named v0.track=s1 judge",
     "an IPv6 VMAC gets vmac_xmit_base": "v1.vmac=plain judge v1.vmac=base judge",
+    "the last IPv6 VMAC goes while the first script needs another worker": (
+        "v1.present=no v0.vmac=addresses a3.owner=v0 a3.dev=eth1 judge v0.track=s0 a3.owner=none judge"
+    ),
 }
 """Corrected faults, by the edit."""
 
