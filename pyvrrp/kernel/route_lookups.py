@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 from contextlib import closing
-from ipaddress import ip_address
+from ipaddress import IPv4Network, IPv6Network, ip_address
 from typing import Final
 
 from pyvrrp.kernel.netlink import (
@@ -24,12 +24,15 @@ from pyvrrp.kernel.route_messages import (
     RTM_GETRULE,
     RTMSG,
 )
+from pyvrrp.model.routing import MAIN, RouteType
 from pyvrrp.net import AF_INET, AF_INET6, Address, family
 
 _LOOKUP_TABLE: Final = 0x1000
 """RTM_F_LOOKUP_TABLE. Without it, the kernel names the main table for each IPv4 route."""
 _FIB_MATCH: Final = 0x2000
 """RTM_F_FIB_MATCH: the kernel answers with the entry of the routing table."""
+_DOWN: Final = 0x11
+"""RTNH_F_DEAD and RTNH_F_LINKDOWN."""
 
 
 def find_route(address: Address) -> tuple[int, Address | None]:
@@ -62,6 +65,26 @@ def _ask(address: Address, source: Address | None, flags: int) -> bytes:
     request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         return netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")[0]
+
+
+def routes_to(network: IPv4Network | IPv6Network) -> list[tuple[int, Address | None]]:
+    """Return the metric and the gateway of each usable route to exactly this network in the main table.
+
+    Raises KernelError.
+    """
+    request = RTMSG.pack(family(network.network_address), 0, 0, 0, 0, 0, 0, 0, 0)
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        bodies = netlink.dump(RTM_GETROUTE, 0, request, "list routes")
+    routes = []
+    for body in bodies:
+        _, length, _, _, table, _, _, kind, flags = RTMSG.unpack_from(body)
+        if (length, table, kind) != (network.prefixlen, MAIN, RouteType.UNICAST) or flags & _DOWN:
+            continue
+        found = attributes(body, RTMSG.size)
+        if length == 0 or found.get(RTA_DST) == network.network_address.packed:
+            metric, gateway = int.from_bytes(found.get(RTA_PRIORITY, b""), sys.byteorder), found.get(RTA_GATEWAY)
+            routes.append((metric, None if gateway is None else ip_address(gateway)))
+    return routes
 
 
 def destinations() -> list[tuple[Address, int]]:

@@ -268,14 +268,19 @@ def test_connections_survive_if_nobody_takes_over(pair: Pair, lab: Lab) -> None:
     assert works(connection)
 
 
-def test_a_client_behind_a_virtual_route_is_refused(pair: Pair, lab: Lab) -> None:
+def test_a_client_behind_a_virtual_route_needs_a_static_one(pair: Pair, lab: Lab) -> None:
     echo = pair.start("nopreempt\nvirtual_routes {\n default via 192.0.2.50\n}")
     echo.connect("d1")  # the director has a route of its own to this client
     echo.client.run_ip("address add 203.0.113.5/32 dev lo", f"route add {VIP} dev eth0 src 203.0.113.5")
-    echo.connect("d1")
+    connection = echo.connect("d1")
     status, output = ended(pair.command("failover", "--drain", "5m"))
     assert (status, echo.server()) == (1, "d1")
     assert "the client 203.0.113.5 needs the route to 0.0.0.0/0, which only the master has" in " ".join(output.split())
+    assert "give each director a static route to 0.0.0.0/0 with a higher metric" in " ".join(output.split())
+
+    lab.hosts["d1"].run_ip("route add default via 192.0.2.50 metric 2000")
+    pair.drain()
+    assert works(connection)
 
 
 def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from ipaddress import IPv4Network, IPv6Network
 from typing import NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import Protocol
-from pyvrrp.model.routing import MAIN
+from pyvrrp.model.routing import IPV6_METRIC, MAIN
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Interface
 
@@ -21,6 +22,14 @@ class Flow(NamedTuple):
     port: int
 
 
+class LostRoute(NamedTuple):
+    """A route that a director has only as master."""
+
+    destination: IPv4Network | IPv6Network
+    metric: int | None
+    """None for the network of a VIP."""
+
+
 def balanced_ports(config: Config) -> dict[Address, set[int]]:
     """The TCP ports of virtual servers, by address. Port 0 stands for all."""
     found: dict[Address, set[int]] = {}
@@ -31,12 +40,34 @@ def balanced_ports(config: Config) -> dict[Address, set[int]]:
     return found
 
 
-def lost_routes(instances: Iterable[VrrpInstance], own: Iterable[Interface]) -> Iterator[Interface]:
-    """The destinations of the routes that a master loses with its VIPs. `own`: the machine's other addresses."""
+def lost_routes(instances: Iterable[VrrpInstance], own: Iterable[Interface]) -> Iterator[LostRoute]:
+    """The routes that a master loses with its VIPs. `own`: the machine's other addresses."""
     kept = {address.network for address in own}
     for instance in instances:
-        yield from (vip.interface for vip in instance.addresses if vip.interface.network not in kept)
-        yield from (route.destination for route in instance.virtual_routes if route.table == MAIN)
+        for vip in instance.addresses:
+            if vip.interface.network not in kept:
+                yield LostRoute(vip.interface.network, None)
+        for route in instance.virtual_routes:
+            if route.table == MAIN:
+                usual_metric = IPV6_METRIC if route.version == 6 else 0
+                yield LostRoute(route.destination.network, route.metric or usual_metric)
+
+
+def missing_route(
+    destination: IPv4Network | IPv6Network, present: Iterable[tuple[int, Address | None]], lost: Collection[LostRoute]
+) -> str:
+    """Say what a backup needs to reach the destination of a lost route; empty if another route to it stays.
+
+    `present` has the metric and the gateway of each route to the destination.
+    """
+    networks = [route.destination for route in lost if route.metric is None]
+    if destination in networks:
+        return "an own address in that network"
+    for metric, gateway in present:
+        loses_gateway = gateway is not None and any(gateway in network for network in networks)
+        if LostRoute(destination, metric) not in lost and not loses_gateway:
+            return ""
+    return f"a static route to {destination} with a higher metric"
 
 
 def local_ports(

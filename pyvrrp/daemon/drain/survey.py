@@ -13,7 +13,7 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SENDERS, Service
-from pyvrrp.core.drain.ports import Flow, balanced_ports, local_ports, lost_routes
+from pyvrrp.core.drain.ports import Flow, LostRoute, balanced_ports, local_ports, lost_routes, missing_route
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.daemon.connections.director_link import PORT
@@ -22,11 +22,11 @@ from pyvrrp.kernel import conntrack, ipvs_connections
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.listeners import read_sockets
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.route_lookups import find_route, precedence
+from pyvrrp.kernel.route_lookups import find_route, precedence, routes_to
 from pyvrrp.kernel.tcp_sockets import check_reset, read_tcp_sockets
 from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
-from pyvrrp.net import Address, Interface
+from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 
 if TYPE_CHECKING:
@@ -56,8 +56,7 @@ class Network:
     """By VIP."""
     senders: tuple[str, ...]
     """See `Message.senders`."""
-    lost_routes: tuple[Interface, ...] = ()
-    """The destinations of the routes that this director has only as master."""
+    lost_routes: tuple[LostRoute, ...] = ()
 
 
 def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
@@ -166,14 +165,21 @@ def read_offer(config: Config, network: Network) -> list[Service]:
     return services
 
 
-def _check_routes(flows: Iterable[Flow], lost: Collection[Interface]) -> None:
+def _check_routes(flows: Iterable[Flow], lost: Collection[LostRoute]) -> None:
     """BadRequestError if this director could no longer answer a client after the handover."""
-    destinations = {destination.network for destination in lost if destination.network.num_addresses > 1}
+    destinations = {route.destination for route in lost if route.destination.num_addresses > 1}
     clients = {flow.client: flow.vip for flow in flows} if destinations else {}
     for client, vip in islice(clients.items(), _MAX_ROUTE_LOOKUPS):
-        with suppress(KernelError):  # there is no route even now
-            if (used := ip_interface((client, precedence(client, vip)[0])).network) in destinations:
-                raise BadRequestError(f"the client {client} needs the route to {used}, which only the master has")
+        try:
+            used = ip_interface((client, precedence(client, vip)[0])).network
+        except KernelError:  # there is no route even now
+            continue
+        if used not in destinations:
+            continue
+        if missing := missing_route(used, routes_to(used), lost):
+            cause = f"the client {client} needs the route to {used}, which only the master has"
+            raise BadRequestError(f"{cause}: give each director {missing}")
+        destinations.remove(used)
 
 
 def _ports_by_vip(endpoints: Iterable[tuple[Address, int]]) -> dict[Address, set[int]]:

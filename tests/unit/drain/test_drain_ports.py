@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_address, ip_interface
+from ipaddress import ip_address, ip_interface, ip_network
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.api import read_config
-from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes
+from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes, missing_route
 from pyvrrp.daemon.drain import survey
 from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
 from pyvrrp.kernel import ipvs_connections
@@ -55,7 +55,27 @@ def test_routes_that_only_the_master_has(tmp_path: Path) -> None:
     routes = "virtual_routes {\ndefault via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 table 7\n}"
     instances = config(tmp_path, instance(routes, "192.0.2.10/24\n203.0.113.2/29")).vrrp_instances
     lost = lost_routes(instances, [ip_interface("192.0.2.1/24")])
-    assert [str(destination.network) for destination in lost] == ["203.0.113.0/29", "0.0.0.0/0"]
+    assert [str(route.destination) for route in lost] == ["203.0.113.0/29", "0.0.0.0/0"]
+
+
+@pytest.mark.parametrize(
+    ("destination", "present", "missing"),
+    [
+        ("0.0.0.0/0", {0: "203.0.113.1"}, "a static route to 0.0.0.0/0 with a higher metric"),
+        ("0.0.0.0/0", {0: "203.0.113.1", 100: "192.0.2.9"}, ""),
+        ("0.0.0.0/0", {0: "203.0.113.1", 100: "203.0.113.3"}, "a static route to 0.0.0.0/0 with a higher metric"),
+        ("10.0.0.0/8", {0: "192.0.2.8", 50: "192.0.2.9"}, ""),
+        ("::/0", {1024: "fe80::1"}, "a static route to ::/0 with a higher metric"),
+        ("::/0", {1024: "fe80::1", 2000: "fe80::2"}, ""),
+        ("203.0.113.0/29", {}, "an own address in that network"),
+    ],
+)
+def test_another_route_may_stay(tmp_path: Path, destination: str, present: dict[int, str], missing: str) -> None:
+    routes = "default via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 metric 50\n::/0 via fe80::1 dev eth0"
+    text = instance(f"virtual_routes {{\n{routes}\n}}", "192.0.2.10/24\n203.0.113.2/29")
+    lost = list(lost_routes(config(tmp_path, text).vrrp_instances, [ip_interface("192.0.2.1/24")]))
+    found = [(metric, ip_address(gateway)) for metric, gateway in present.items()]
+    assert missing_route(ip_network(destination), found, lost) == missing
 
 
 def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.MonkeyPatch) -> None:
