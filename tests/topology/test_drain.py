@@ -211,6 +211,23 @@ def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tm
         assert "drain began" in str(events(daemon))
 
 
+def test_a_vmac_that_is_added_during_a_drain_restores_the_arp_settings(pair: Pair, lab: Lab) -> None:
+    def arp_ignore() -> str:
+        return lab.hosts["d1"].run("sysctl", "-n", "net.ipv4.conf.eth0.arp_ignore").strip()
+
+    before = arp_ignore()
+    connection = pair.start().connect("d1")
+    command = pair.drain()
+    lab.reload("d1", pair.conf("d1").replace("nopreempt", "nopreempt\nuse_vmac"))
+    lab.until(lambda: arp_ignore() == "1", what="d1 has a VMAC")
+    connection.close()
+    ended(command)
+    assert arp_ignore() == "1"
+    lab.reload("d1", pair.conf("d1"))
+    lab.until(lambda: arp_ignore() != "1", what="d1 has removed the VMAC")
+    assert arp_ignore() == before
+
+
 def test_both_ends_get_a_reset_after_the_duration(pair: Pair, lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     echo = pair.start()
     connection = echo.connect("d1")
