@@ -291,7 +291,7 @@ def failover_test(
     if not force:
         check_successor(daemon.status, name)
     check_release(daemon, "test a failover")
-    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check, drain=drain)
+    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check, drain=drain, force=force)
 
 
 def resume(name: str, *, drain: Micros | None = None, socket: StrPath | None = None, netns: str | None = None) -> bool:

@@ -139,7 +139,7 @@ def try_failover(
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     try:
-        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check, drain=drain)
+        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check, drain=drain, force=force)
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:

@@ -40,10 +40,12 @@ def run_test(
     timeout: Micros | None = None,
     check: str | None = None,
     drain: Micros | None = None,
+    force: bool = False,
 ) -> Report:
     """Run a failover test in the daemon with the control socket `path`. Raises ControlError.
 
     `ports` replaces the ports that the daemon finds. `check` is a shell command; ValueError if it is empty.
+    With `force`, a drain begins even if a port is closed on the other director.
     """
     arguments: dict[str, JSON] = {"name": name}
     if ports is not None:
@@ -51,7 +53,7 @@ def run_test(
     if timeout is not None:
         arguments["timeout"] = timeout
     if drain is not None:
-        arguments["drain"] = drain
+        arguments |= {"drain": drain, "force": force}
     if check is None:
         return _read_report(run_command(path, COMMAND, arguments, _SILENCE_SECONDS))
     if not check.strip():

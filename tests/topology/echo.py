@@ -44,6 +44,10 @@ class Echo:
         self._selector.register(listener, selectors.EVENT_READ, host.name)
         return listener
 
+    def stop_listening(self, director: str) -> None:
+        self._selector.unregister(self._listeners[director])
+        self._listeners[director].close()
+
     def _serve(self) -> None:
         while not self._is_closed.is_set():
             for key, _ in self._selector.select(0.05):

@@ -300,6 +300,32 @@ def test_a_client_behind_a_virtual_route_needs_a_static_one(pair: Pair, lab: Lab
     assert works(connection)
 
 
+def test_a_backup_whose_service_is_down_is_refused(pair: Pair, lab: Lab) -> None:
+    unchanged = traces(lab.hosts["d1"])
+    echo = pair.start()
+    connection = echo.connect("d1")
+    echo.stop_listening("d2")
+    for more in ((), ("--test",)):
+        status, output = ended(pair.command("failover", "--drain", "5m", *more))
+        assert (status, echo.server()) == (1, "d1")
+        assert f"192.0.2.2 refuses: TCP port 80 of {VIP} has open connections" in " ".join(output.split())
+        assert "start its program, or add --force" in " ".join(output.split())
+        assert [traces(host) for host in lab.hosts.values()] == [unchanged, unchanged]
+    assert api.failover("web", drain=MINUTE, force=True, socket=pair.socket("d1")).drain is not None
+    assert works(connection)
+
+
+def test_resume_is_refused_while_the_service_is_down(pair: Pair) -> None:
+    echo = pair.start("")
+    assert ended(pair.command("failover"))[0] == 0
+    connection = echo.connect("d2")
+    echo.stop_listening("d1")
+    pair.until_connected("d2", "d1")
+    status, output = ended(pair.command("resume", "--drain", "5m"))
+    assert (status, echo.server(), works(connection)) == (1, "d2", True)
+    assert "on the backup: start its program, or resume without --drain" in " ".join(output.split())
+
+
 def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:
     unchanged = traces(lab.hosts["d1"])
     echo = pair.start()

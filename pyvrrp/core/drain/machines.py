@@ -64,6 +64,8 @@ class Drain:
         """See `Message.senders`."""
         self.is_requested = False
         """Whether this is the drain of an old master that another director has begun."""
+        self.is_forced = False
+        """Whether the VIPs move even if a port is closed on the new master."""
         self.connections = 0
         self.result: Result | None = None
         self.reason = ""
@@ -170,6 +172,8 @@ class OldMaster(Drain):
 
     def offer(self, at: Micros, services: Iterable[Service], backups: Collection[str], successor: str | None) -> None:
         """Wait for the answers of these backups. The successor must accept; if it is unknown, any one is enough."""
+        if self.is_forced:
+            services = [replace(service, required=()) for service in services]
         self.services, self._backups = tuple(services), frozenset(backups)
         self.peer, self.since = successor or "", at
 

@@ -59,6 +59,8 @@ class Service:
     """The old master's own MAC address in the network of the VIP."""
     ports: tuple[int, ...]
     """The TCP ports of its local programs."""
+    required: tuple[int, ...] = ()
+    """Those that the new master must serve too: see `ports.required_ports`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -91,6 +93,7 @@ class Message:
             and all(is_address(address) and "%" not in address for address in addresses)
             and all(_UNICAST_MAC.fullmatch(service.mac) for service in self.services)
             and len(ports) <= MAX_PORTS
+            and all(set(service.required) <= set(service.ports) for service in self.services)
             and all(0 < port <= 0xFFFF for port in ports)
             and 0 <= self.duration <= MAX_DURATION
             and 0 <= self.connections < 1 << 32

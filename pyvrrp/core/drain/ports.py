@@ -82,3 +82,11 @@ def local_ports(
     if 0 in balanced:
         return tuple(sorted(connected))
     return tuple(sorted(set(listening).difference(translated, balanced).union(connected)))
+
+
+def required_ports(*, on_wildcard: Iterable[int], in_use: Collection[int], ephemeral: int) -> tuple[int, ...]:
+    """The ports that listen on a wildcard address, and whose open connections show that they serve the VIP.
+
+    The directors compare sockets that are bound to a VIP anyway. From `ephemeral` on, each has other numbers.
+    """
+    return tuple(sorted({port for port in on_wildcard if port in in_use and port < ephemeral}))

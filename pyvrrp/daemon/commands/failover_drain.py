@@ -90,21 +90,21 @@ def check_way_back() -> None:
 class RoundTrip:
     """The two drains of `pyvrrp failover --test --drain`: to the other director, and back."""
 
-    def __init__(self, drains: Drains, duration: Micros) -> None:
-        self._drains, self._duration = drains, duration
+    def __init__(self, drains: Drains, duration: Micros, *, force: bool) -> None:
+        self._drains, self._duration, self._force = drains, duration, force
         self._there: OldMaster | None = None
         self._back: NewMaster | None = None
         self._problem = ""
 
     async def hand_over(self, instances: Sequence[VrrpInstance]) -> None:
         """Prepare the handover. Raises BadRequestError."""
-        self._there = await self._drains.hand_over(instances, self._duration)
+        self._there = await self._drains.hand_over(instances, self._duration, force=self._force)
         self._there.is_limited = False
 
     async def take_back(self, instances: Sequence[VrrpInstance]) -> None:
         """Prepare the way back. The test takes the VIPs back even if this fails."""
         try:
-            self._back = await self._drains.take_over(instances, self._duration)
+            self._back = await self._drains.take_over(instances, self._duration, force=True)
         except BadRequestError as error:
             self._problem = f"the connections of the other director were not drained: {error}"
 
@@ -155,7 +155,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
     with refusing():
         drains = await connected_drains(daemon, instances)
-        drain = await drains.hand_over(instances, duration)
+        drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
         result = await failover.run(daemon.running, arguments)
     except BaseException:
@@ -187,7 +187,7 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         if obstacle:
             raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
-        drain = await drains.take_over(instances, duration)
+        drain = await drains.take_over(instances, duration, force=False)
     try:
         resumed = await failover.resume(running, arguments)
     except BaseException:

@@ -13,7 +13,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from pyvrrp.core.drain.machines import Drain, NewMaster, OldMaster, peer_timeout
-from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Result, Role
+from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Result, Role, Service
 from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
@@ -90,19 +90,20 @@ class Drains:
 
     # Commands
 
-    async def hand_over(self, instances: Sequence[VrrpInstance], duration: Micros) -> OldMaster:
+    async def hand_over(self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool) -> OldMaster:
         """Prepare both directors before this master gives up mastership. Raises BadRequestError."""
         drain = self._add(OldMaster, token_hex(8), instances)
-        drain.duration = duration
+        drain.duration, drain.is_forced = duration, force
         await self._offer(drain, self._link.directors, self._link.successor(instances[0].name))
         await self._wait_until(drain, lambda: drain.phase is not Phase.OFFERED)
         return drain
 
-    async def take_over(self, instances: Sequence[VrrpInstance], duration: Micros) -> NewMaster:
+    async def take_over(self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool) -> NewMaster:
         """Prepare both directors before this backup preempts. Raises BadRequestError."""
         vips = survey.drained_addresses(instances)
         states = await self._read_states()
         drain = self._add(NewMaster, token_hex(8), instances)
+        drain.is_forced = force
         with self._aborting(drain):
             drain.request(monotonic(), self._masters(states, vips)[0], duration)
         self.update()
@@ -159,13 +160,14 @@ class Drains:
         is_offer = message.role is Role.OLD and message.phase is Phase.OFFERED and bool(message.services)
         vips = {service.address for service in message.services} if is_offer else set(message.addresses)
         if isinstance(drain, NewMaster) and is_offer and drain.claim_offer(peer):
-            self._start(self._accept(drain, peer, message))
+            self._start(self._accept(drain, peer, message, override="resume without --drain"))
         if drain is not None:
             drain.receive(now, peer, message)
         elif len(self._drains) >= _MAX_DRAINS:
             return
         elif is_offer:
-            self._start(self._accept(self._add_for_peer(NewMaster, message.id, vips), peer, message))
+            offered = self._add_for_peer(NewMaster, message.id, vips)
+            self._start(self._accept(offered, peer, message, override="add --force"))
         elif message.role is Role.NEW and message.phase is Phase.REQUESTED:
             requested = self._add_for_peer(OldMaster, message.id, vips)
             requested.is_requested, requested.duration = True, message.duration
@@ -219,15 +221,18 @@ class Drains:
             self._count_at = 0
         self.update()
 
-    async def _accept(self, drain: NewMaster, peer: str, offer: Message) -> None:
+    async def _accept(self, drain: NewMaster, peer: str, offer: Message, *, override: str) -> None:
+        """`override`: how the operator can hand over to a closed port."""
         with self._aborting(drain):
             states = await self._read_states()
             if not drain.has_ended:
                 drain.take_offer(monotonic(), peer, offer, self._masters(states, drain.addresses))
+            services = [service for service in offer.services if service.address in drain.addresses]
+            if not (drain.has_ended or drain.is_forced):
+                await self._check_ports(services, override)
             if not drain.has_ended:
                 survey.check_neighbor(peer)
                 links = self._read_network(drain, states).links
-                services = [service for service in offer.services if service.address in drain.addresses]
                 paths = survey.find_paths(links, services)
                 self._replace_others(drain)
                 if paths:
@@ -235,6 +240,14 @@ class Drains:
                     await self._load(drain)
                 drain.rules_loaded(monotonic())
         self.update()
+
+    async def _check_ports(self, services: Sequence[Service], override: str) -> None:
+        """Raise BadRequestError if this director would refuse new connections that the master accepts."""
+        if not any(service.required for service in services):
+            return
+        if closed := await _in_child(partial(survey.find_closed_port, self._link.config, services)):
+            cause = f"{closed} has open connections on the master, but nothing listens on it on the backup"
+            raise BadRequestError(f"{cause}: start its program, or {override}")
 
     async def _load(self, drain: Drain) -> None:
         """Create the table, add the connections of this director, and then let it forward."""

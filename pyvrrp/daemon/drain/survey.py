@@ -1,6 +1,6 @@
 """Reads what a drain must know of this machine: its devices, its ports and its connections.
 
-The supervisor calls `read_offer` and `read_flows` in a child process, because the kernel's tables can be long.
+The supervisor calls `read_offer`, `find_closed_port` and `read_flows` in a child process, because they can take long.
 """
 
 from __future__ import annotations
@@ -13,7 +13,15 @@ from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SENDERS, Service
-from pyvrrp.core.drain.ports import Flow, LostRoute, balanced_ports, local_ports, lost_routes, missing_route
+from pyvrrp.core.drain.ports import (
+    Flow,
+    LostRoute,
+    balanced_ports,
+    local_ports,
+    lost_routes,
+    missing_route,
+    required_ports,
+)
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.daemon.connections.director_link import PORT
@@ -28,6 +36,9 @@ from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.master_actions import master_actions
+from pyvrrp.observe.ports import EPHEMERAL
+from pyvrrp.observe.script_texts import read_script
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -148,21 +159,45 @@ def read_offer(config: Config, network: Network) -> list[Service]:
     check_reset()
     _check_routes((found.flow for found in sockets if found.is_open), network.lost_routes)
     connected = _ports_by_vip((found.address, found.port) for found in sockets)
+    in_use = _ports_by_vip((found.address, found.port) for found in sockets if found.is_open)
     listeners = [listener for listener in read_sockets().by_inode.values() if listener.protocol == "tcp"]
     translated = _ports_by_vip((flow.vip, flow.port) for flow in _translated_flows(links))
     balanced = balanced_ports(config)
     services = []
     for vip, link in links.items():
+        accepting = [listener for listener in listeners if listener.accepts(vip)]
         ports = local_ports(
-            listening=(listener.port for listener in listeners if listener.accepts(vip)),
+            listening=(listener.port for listener in accepting),
             connected=connected.get(vip, ()),
             translated=translated.get(vip, ()),
             balanced=balanced.get(vip, ()),
         )
-        services.append(Service(address=str(vip), mac=link.mac, ports=tuple(port for port in ports if port != PORT)))
+        ports = tuple(port for port in ports if port != PORT)
+        required = required_ports(
+            on_wildcard=(listener.port for listener in accepting if listener.address.is_unspecified),
+            in_use=in_use.get(vip, set()).intersection(ports),
+            ephemeral=EPHEMERAL,
+        )
+        services.append(Service(address=str(vip), mac=link.mac, ports=ports, required=required))
     if sum(len(service.ports) for service in services) > MAX_PORTS:
         raise BadRequestError(f"local programs use more than {MAX_PORTS:,} ports of the VIPs")
     return services
+
+
+def find_closed_port(config: Config, services: Iterable[Service]) -> str:
+    """Name a required port that this backup would not serve as master; empty if there is none."""
+    sockets = read_sockets()
+    if "tcp" in sockets.unread:
+        return ""
+    listeners = [listener for listener in sockets.by_inode.values() if listener.protocol == "tcp"]
+    actions, balanced = master_actions(config, read_script), balanced_ports(config)
+    starting = drained_addresses(instance for instance in config.vrrp_instances if actions[instance.name].may_start)
+    for service in (service for service in services if service.required and service.address not in starting):
+        vip = ip_address(service.address)
+        served = {listener.port for listener in listeners if listener.accepts(vip)}.union(balanced.get(vip, ()))
+        if 0 not in served and (closed := set(service.required) - served):
+            return f"TCP port {min(closed)} of {vip}"
+    return ""
 
 
 def _check_routes(flows: Iterable[Flow], lost: Collection[LostRoute]) -> None:

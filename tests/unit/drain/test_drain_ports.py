@@ -8,11 +8,13 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.api import read_config
-from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes, missing_route
+from pyvrrp.core.drain.messages import Service
+from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes, missing_route, required_ports
 from pyvrrp.daemon.drain import survey
 from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.conntrack import Conntrack
+from pyvrrp.kernel.listeners import Listener, Sockets
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError
 
@@ -40,6 +42,30 @@ def instance(more: str = "", vips: str = "192.0.2.10") -> str:
 )
 def test_only_ports_of_local_programs(facts: dict[str, list[int]], ports: tuple[int, ...]) -> None:
     assert local_ports(**{"listening": [], "connected": [], "translated": [], "balanced": [], **facts}) == ports
+
+
+def test_only_listening_ports_with_open_connections_are_required() -> None:
+    assert required_ports(on_wildcard=[22, 80, 80, 40000], in_use={80, 443, 40000}, ephemeral=32768) == (80,)
+
+
+@pytest.mark.parametrize(
+    ("address", "text", "closed"),
+    [
+        ("0.0.0.0", instance(), ""),
+        ("::", instance(), ""),
+        ("192.0.2.10", instance(), ""),
+        ("127.0.0.1", instance(), "TCP port 80 of 192.0.2.10"),
+        ("127.0.0.1", instance('notify_master "/usr/bin/logger master"'), "TCP port 80 of 192.0.2.10"),
+        ("127.0.0.1", instance('notify_master "/bin/systemctl start haproxy"'), ""),
+        ("127.0.0.1", instance("run_unit haproxy.service"), ""),
+        ("127.0.0.1", instance() + "virtual_server 192.0.2.10 80 {\nprotocol TCP\nreal_server 10.0.0.1 {\n}\n}", ""),
+    ],
+)
+def test_closed_ports(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, address: str, text: str, closed: str) -> None:
+    listener = Listener(protocol="tcp", address=ip_address(address), port=80)
+    monkeypatch.setattr(survey, "read_sockets", lambda: Sockets({1: listener}, ()))
+    service = Service(address="192.0.2.10", mac="02:00:00:00:00:01", ports=(22, 80), required=(80,))
+    assert survey.find_closed_port(config(tmp_path, text), [service]) == closed
 
 
 def test_balanced_ports_are_those_of_tcp(tmp_path: Path) -> None:
