@@ -172,7 +172,8 @@ class SavedSettings:
             if not is_complete:
                 os.ftruncate(self._fd, 0)
                 lines = [[name, value] for name, value in self._entries.items()]
-            data = b"".join(json.dumps(line).encode() + b"\n" for line in lines)
+            # A takeover waits for this, and json.dumps is faster for two strings than for a list of them.
+            data = "".join(f"[{', '.join(map(json.dumps, line))}]\n" for line in lines).encode()
             if os.write(self._fd, data) < len(data):
                 raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
             self._is_complete = True

@@ -40,6 +40,7 @@ from pyvrrp.kernel.config_files import Files
 from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, attributes
 from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE
+from pyvrrp.kernel.routing import LinuxRouting
 from pyvrrp.kernel.rtnetlink import RTM_DELADDR
 from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
 from pyvrrp.model.config import Config
@@ -364,15 +365,19 @@ async def test_resources_are_recorded_before_the_kernel_gets_them(
     director: Director, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Otherwise, nothing would remove them after a kill."""
-    add, recorded = LinuxAddresses.add, []
+    recorded = []
 
-    def add_and_read(self: LinuxAddresses, addresses: Any) -> Any:
-        recorded.extend(read_saved(resource_record.SUFFIX, str(tmp_path)).values())
-        return add(self, addresses)
+    def after_reading(add: Any) -> Any:
+        def read_and_add(self: object, resources: Any) -> Any:
+            recorded.append([text.split()[0] for text in read_saved(resource_record.SUFFIX, str(tmp_path)).values()])
+            return add(self, resources)
 
-    monkeypatch.setattr(LinuxAddresses, "add", add_and_read)
+        return read_and_add
+
+    for kernel in (LinuxAddresses, LinuxRouting):
+        monkeypatch.setattr(kernel, "add", after_reading(kernel.add))
     director.start(master(routes=("10.9.0.0/16 dev eth0",), rules=("table 7 preference 9",)))
-    assert [text.split()[0] for text in recorded] == ["192.0.2.101/32", "route", "rule"]
+    assert recorded == [["192.0.2.101/32"], ["192.0.2.101/32", "route", "rule"]], "no VIP waits for the routes"
 
 
 async def test_the_record_of_the_last_worker_does_not_remove_an_edited_route(director: Director) -> None:

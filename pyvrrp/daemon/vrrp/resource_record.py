@@ -7,6 +7,7 @@ does not have: after a crash, during `pyvrrp restart`, and at any later start.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from functools import lru_cache
 from ipaddress import ip_interface
 from typing import TYPE_CHECKING, Final
 
@@ -44,6 +45,12 @@ class ResourceRecord:
         self._has_failed = False
         self._removed: set[str] = set()
         """The entries that this worker has removed while the one before it still ran."""
+
+    def prepare(self, addresses: Iterable[VirtualAddress]) -> None:
+        """Fill the caches for these addresses, because a takeover must record them before it can add them."""
+        for address in addresses:
+            self._encode(address)
+            _describe(address)
 
     def note(self, changes: Iterable[Change], added: Iterable[Change] = ()) -> None:
         """Update the file. The caller notes additions before it performs them, and removals afterwards.
@@ -130,6 +137,7 @@ def _message(entry: str) -> Message:
     return int(kind), 0, bytes.fromhex(body)
 
 
+@lru_cache(maxsize=4096)
 def _describe(resource: Resource) -> str:
     return f"{resource.interface}{_FROM}{resource.dev}" if isinstance(resource, VirtualAddress) else resource.text
 
