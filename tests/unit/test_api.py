@@ -67,6 +67,7 @@ def test_pydoc_describes_each_field_of_a_result(result: Any) -> None:
     assert [field.name for field in fields(result) if f"|  {field.name}: " not in text] == []
 
 
+@pytest.mark.slow
 def test_pydoc_describes_the_classes_of_the_examples() -> None:
     text = pydoc.plain(pydoc.render_doc(api))
     assert "effective_priority: Priority after" in text

@@ -40,6 +40,7 @@ def find_circle(sources: dict[str, str]) -> list[str]:
     return []
 
 
+@pytest.mark.slow
 def test_no_modules_import_each_other() -> None:
     sources = {
         ".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts).removesuffix(".__init__"): path.read_text()
@@ -64,6 +65,7 @@ def test_a_circle_is_found(back: str) -> None:
     assert not find_circle({"a": "from b import c", "b.c": "", "b": "from a import x"})
 
 
+@pytest.mark.slow
 def test_no_test_imports_another_test() -> None:
     """Shared helpers belong in a module without the prefix `test_`."""
     paths = {".".join(path.relative_to(PACKAGE.parent).with_suffix("").parts): path for path in TESTS.rglob("*.py")}

@@ -30,6 +30,7 @@ def test_another_is_expected(daemon): pass
 """
 
 
+@pytest.mark.slow
 def test_only_an_expected_traceback_passes(tmp_path: Path) -> None:
     (tmp_path / "test_it.py").write_text(TESTS)
     options = ["-q", "-c", "pyproject.toml", "-p", "tests.conftest", "-p", "no:cacheprovider"]

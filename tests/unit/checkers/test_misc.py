@@ -48,6 +48,7 @@ async def test_a_missing_program_is_a_failure() -> None:
         await run_check(check("/nosuch/program"))
 
 
+@pytest.mark.slow
 async def test_a_script_that_times_out_is_ended_with_its_children(tmp_path: Path) -> None:
     child = tmp_path / "child"
     script = f"sleep 600 & echo $! > {child}.new; mv {child}.new {child}; wait"

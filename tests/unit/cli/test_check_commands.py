@@ -142,6 +142,7 @@ def test_a_script_file_that_cannot_fail(text: str, can_fail: bool) -> None:
     assert (examine(script, None, [useless_scripts], {"/check": text}.get) == ()) == can_fail
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("words", ["ip ", "ps xf ", "pgrep -f -f ", "systemctl -x ", "grep "])
 def test_a_very_long_command_takes_no_time(words: str) -> None:
     """Each search would begin again at each of its words."""

@@ -31,6 +31,7 @@ def run_with_closed_pipe(*command: str) -> tuple[int, str]:
     return ended.returncode, ended.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [
@@ -48,10 +49,12 @@ def test_a_closed_pipe_is_no_error(command: str) -> None:
     assert run_with_closed_pipe(*command.split()) == (0, "")
 
 
+@pytest.mark.slow
 def test_the_status_of_a_check_remains() -> None:
     assert run_with_closed_pipe("pyvrrp", "check", CONFIGURATION) == (5, "")  # it has no such interface
 
 
+@pytest.mark.slow
 def test_the_status_of_a_simulation_remains(tmp_path: Path) -> None:
     other = tmp_path / "other.conf"
     other.write_text(Path(CONFIGURATION).read_text().replace("auth_pass ", "auth_pass x"))
@@ -61,6 +64,7 @@ def test_the_status_of_a_simulation_remains(tmp_path: Path) -> None:
     assert run_with_closed_pipe("pyvrrp", "simulate", CONFIGURATION, str(other)) == (1, "")
 
 
+@pytest.mark.slow
 def test_a_recording(tmp_path: Path) -> None:
     recording = tmp_path / "master.vrrp"
     recording.write_bytes(lzma.decompress((ROOT / "tests/unit/released/recordings/master-pass.vrrp.xz").read_bytes()))
@@ -68,6 +72,7 @@ def test_a_recording(tmp_path: Path) -> None:
     assert run_with_closed_pipe("pyvrrp", "replay", str(recording), "--all") == (0, warning)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("argument", ["--version", "explain"])
 def test_a_full_disk_is_reported(argument: str) -> None:
     with open("/dev/full", "w") as full:

@@ -179,6 +179,7 @@ def config_test(*arguments: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run([*PYVRRPD, *arguments], capture_output=True, text=True, check=False, timeout=20)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("conf", "status", "said"),
     [
@@ -214,6 +215,7 @@ def test_config_test_reports_a_file_that_cannot_be_written(tmp_path: Path) -> No
     assert "no_such_word" in done.stderr
 
 
+@pytest.mark.slow
 def test_config_test_reads_a_pipe_and_fails_without_a_file(tmp_path: Path) -> None:
     command = [*PYVRRPD, "-t", "-f", "/dev/stdin"]
     for conf, status in (("global_defs {\n}\n", 0), ("vrrp_instance x { rubbish\n", 5)):

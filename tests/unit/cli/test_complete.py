@@ -62,6 +62,7 @@ def test_no_daemon_or_no_permission(tmp_path, capfd):
     assert capfd.readouterr() == ("", "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
 @pytest.mark.parametrize(
     ("command", "begun", "expected"),

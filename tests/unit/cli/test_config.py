@@ -3,6 +3,8 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
+import pytest
+
 from pyvrrp.config import load
 from pyvrrp.kernel.config_files import expand_pattern
 from tests.unit.cli.commands import PYVRRP, run
@@ -52,6 +54,7 @@ def test_problems_are_counted_and_a_missing_file_is_an_error(tmp_path: Path) -> 
     assert f"{tmp_path}/nosuch does not exist" in missing.stderr
 
 
+@pytest.mark.slow
 def test_the_output_reads_back(tmp_path: Path) -> None:
     """Also with characters that are escaped on a terminal."""
     letters = "\u00a0b\u200fb\u2028b\x1bb\x07b\x85b\udce4"

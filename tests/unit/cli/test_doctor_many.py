@@ -38,6 +38,7 @@ def examined(case: Case) -> list[str]:
     return [problem.message for problem in (*local_services(case), *stopped_services(case))]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("rules", [("-p tcp",), ("-p tcp --dport 2000",)], ids=["open", "closed"])
 def test_time_grows_with_the_vips_and_with_the_ports(rules: tuple[str, ...]) -> None:
     def life(count: int) -> Life:
@@ -53,6 +54,7 @@ def test_time_grows_with_the_vips_and_with_the_ports(rules: tuple[str, ...]) -> 
     assert_linear(life, few=30)
 
 
+@pytest.mark.slow
 def test_time_grows_with_the_instances() -> None:
     examinations = (firewall_of_vrrp, missing_interfaces, neighbor_routes, local_services, stopped_services)
 

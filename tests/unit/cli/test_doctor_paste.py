@@ -95,6 +95,7 @@ def all_messages() -> str:
     return render([*found, finding("a", "the last one", "", "meant")], width=40)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("shell", SHELLS)
 def test_no_message_runs_anything(all_messages: str, shell: str, tmp_path: Path) -> None:
     assert paste(all_messages, shell, tmp_path) == ["meant"]
@@ -138,6 +139,7 @@ def test_names_in_commands_are_quoted(tmp_path: Path) -> None:
     assert ran >= {"chmod", "ip", "nft", "systemctl", "vi"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [f"{WORD}.conf", f"missing\n{WORD}"])
 def test_the_command_with_a_hostile_file(name: str, tmp_path: Path) -> None:
     key = tmp_path / WORD

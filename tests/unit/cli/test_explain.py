@@ -149,6 +149,7 @@ def test_completion() -> None:
     assert complete("in", ["vrrp_script"]) == ["init_fail", "interval"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("line", "last", "offered"), [("advert_i", "2", ["advert_int"]), ("vrrp_script ini", "3", ["init_fail"])]
 )

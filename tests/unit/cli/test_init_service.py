@@ -50,6 +50,7 @@ def tracked(path: Path) -> list[str]:
     return names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "tracks", "enables"),
     [

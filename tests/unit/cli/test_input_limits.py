@@ -17,6 +17,7 @@ from tests.limited import limited
 PYVRRP = str(Path(sys.executable).parent / "pyvrrp")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
@@ -74,6 +75,7 @@ CHECKS = [
 ]
 
 
+@pytest.mark.slow
 def test_servers_that_never_stop_sending_fail_their_checks(tmp_path: Path) -> None:
     conf = tmp_path / "keepalived.conf"
     with ExitStack() as stack:

@@ -37,6 +37,7 @@ def service(mark: int, *servers: tuple[str, int, str]) -> str:
     return f"virtual_server fwmark {mark} {{\nlb_algo rr\nlb_kind NAT\n{pool}}}\n"
 
 
+@pytest.mark.slow
 def test_results_with_times_and_reasons(tmp_path: Path, ports: tuple[int, int]) -> None:
     well, dead = ports
     script = "MISC_CHECK {\nmisc_path \"/bin/sh -c 'exit 7'\"\nmisc_dynamic\n}"
@@ -61,6 +62,7 @@ def test_results_with_times_and_reasons(tmp_path: Path, ports: tuple[int, int]) 
     assert "cannot bind to 192.0.2.1" in found[3]["reason"]
 
 
+@pytest.mark.slow
 def test_one_server_only(tmp_path: Path, ports: tuple[int, int]) -> None:
     well, dead = ports
     text = service(1, ("127.0.0.1", well, "TCP_CHECK {\n}"), ("127.0.0.2", dead, "TCP_CHECK {\n}"))
@@ -89,6 +91,7 @@ def test_a_server_without_a_file(monkeypatch: pytest.MonkeyPatch, tmp_path: Path
             run_probe(argument, None, json_output=False, config_id=None)
 
 
+@pytest.mark.slow
 def test_a_configuration_that_cannot_be_used(tmp_path: Path) -> None:
     said = probe(tmp_path, "virtual_server\n")
     assert said.returncode == 3

@@ -252,6 +252,7 @@ def test_help_lists_the_exit_statuses() -> None:
         assert words in text
 
 
+@pytest.mark.slow
 def test_closed_pipe(sockets: Path) -> None:
     assert EXAMPLE_STATUS.lvs is not None
     service = EXAMPLE_STATUS.lvs.virtual_servers[0]

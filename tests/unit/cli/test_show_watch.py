@@ -141,6 +141,7 @@ def test_a_terminal_that_cannot_move_the_cursor(tmp_path: Path) -> None:
         assert "\x1b" not in watch.text
 
 
+@pytest.mark.slow
 def test_watch_continues_when_the_daemon_stops(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with ExitStack() as stack:
@@ -156,6 +157,7 @@ def test_watch_continues_when_the_daemon_stops(tmp_path: Path) -> None:
         assert watch.end(signal.SIGINT) == 0
 
 
+@pytest.mark.slow
 def test_json_lines(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with ExitStack() as stack:
@@ -177,6 +179,7 @@ def test_json_lines(tmp_path: Path) -> None:
     assert watch.text.count("pyvrrp: ") <= 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGINT, 0), (signal.SIGTERM, 128 + signal.SIGTERM)])
 def test_the_terminal_is_restored(tmp_path: Path, number: int, status: int) -> None:
     path = tmp_path / "1.sock"
@@ -190,6 +193,7 @@ def test_the_terminal_is_restored(tmp_path: Path, number: int, status: int) -> N
         assert "Traceback" not in watch.text
 
 
+@pytest.mark.slow
 def test_q_ends_a_watch(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("--watch", "60", "--socket", str(path), terminal=True) as watch:
@@ -202,6 +206,7 @@ def test_q_ends_a_watch(tmp_path: Path) -> None:
         assert termios.tcgetattr(watch.output) == watch.settings
 
 
+@pytest.mark.slow
 def test_output_is_cut_to_the_screen(tmp_path: Path) -> None:
     assert EXAMPLE_STATUS.lvs is not None
     service = EXAMPLE_STATUS.lvs.virtual_servers[0]
@@ -215,12 +220,14 @@ def test_output_is_cut_to_the_screen(tmp_path: Path) -> None:
         assert watch.end(signal.SIGINT) == 0
 
 
+@pytest.mark.slow
 def test_a_terminal_has_colours_without_watch(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("--socket", str(path), terminal=True) as watch:
         assert "\x1b[32mMASTER\x1b[0m" in watch.until("BYTES", "timed")
 
 
+@pytest.mark.slow
 def test_an_unknown_name_at_the_start_is_an_error(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("VI_99", "--watch", "--socket", str(path)) as watch:

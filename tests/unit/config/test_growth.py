@@ -92,6 +92,7 @@ def test_four_times_the_lines_need_four_times_the_work(kind: str) -> None:
     assert work(make(MANY)) - fixed < 1.2 * MANY / FEW * (work(make(FEW)) - fixed)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "lines",
     [

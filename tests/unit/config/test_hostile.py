@@ -50,6 +50,7 @@ CASES: dict[str, str | bytes] = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", CASES)
 def test_hostile_files_are_read_quickly(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(EXPAND, "REPEATED_MAX", REPEATED_MAX)
@@ -95,6 +96,7 @@ def test_parameters_that_refer_to_themselves_twice() -> None:
     assert [line.text for line in expanded.lines] == ["foo"]
 
 
+@pytest.mark.slow
 def test_the_number_of_problems_is_limited() -> None:
     text = "foo\n" * (SHOWN_MAX + 100) + 'bar "\ninclude nothing\nincluder bad.conf\nvrrp_instance\n'
     problems = load(source(text, bad=None)).problems

@@ -17,6 +17,7 @@ def test_each_keyword_changes_the_configuration(path: str, word: str) -> None:
     assert changed == ((path, word) not in WITHOUT_EFFECT), written
 
 
+@pytest.mark.slow
 def test_a_configuration_has_no_reference_cycles() -> None:
     """The daemon excludes it from garbage collection."""
     keywords = known()

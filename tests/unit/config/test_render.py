@@ -39,6 +39,7 @@ def test_the_examples(path: Path) -> None:
     same_again(path.read_text())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(10))
 def test_all_samples(part: int) -> None:
     texts = list(samples())[part::10]

@@ -41,6 +41,7 @@ async def test_a_file_has_the_state_of_its_signal(tmp_path: Path, monkeypatch: p
     assert len(lines) == 1, lines
 
 
+@pytest.mark.slow
 async def test_a_master_does_not_wait_for_the_disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("TMPDIR", str(tmp_path))
     d, lines = director(instance()), list[str]()

@@ -5,6 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
+
 from pyvrrp.config import load
 from pyvrrp.core.lvs.messages import ReportRealServer, ReportVirtualServer
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
@@ -23,6 +25,7 @@ V = VrrpInstance(name="V", interface="eth0", virtual_router_id=1)
 FALSE = Command(("/bin/false",))
 
 
+@pytest.mark.slow
 async def test_each_state_has_its_own_result(tmp_path: Path) -> None:
     repaired, worker = tmp_path / "repaired", FakeWorker()
     script = Command(("/bin/sh", "-c", f'[ "$3" = BACKUP ] || [ -e {repaired} ] || exit 5', "script"))

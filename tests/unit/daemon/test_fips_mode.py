@@ -48,6 +48,7 @@ vrrp_instance plain {
 """
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(ssl.OPENSSL_VERSION_INFO < (3,), reason="the imitation needs OpenSSL 3")
 def test_check_names_the_line_and_tools_still_work(tmp_path: Path) -> None:
     (tmp_path / "openssl.cnf").write_text(OPENSSL)

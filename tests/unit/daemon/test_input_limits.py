@@ -9,6 +9,7 @@ import pytest
 from tests.limited import limited
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "memory", "message"),
     [

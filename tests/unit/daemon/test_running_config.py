@@ -61,6 +61,7 @@ def test_a_command_does_not_wait_for_a_disk_that_does_not_answer(tmp_path, monke
     assert Overrides(str(tmp_path)).values == overrides.values
 
 
+@pytest.mark.slow
 def test_the_disk_does_not_answer_at_the_start(tmp_path):
     """Settings made with commands follow later, and a command that comes meanwhile does not delete them."""
     path = tmp_path / "overrides.json"
@@ -219,6 +220,7 @@ def test_a_file_exists_while_the_configuration_is_read(tmp_path: Path) -> None:
         assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 async def test_a_reload_is_refused_if_a_worker_could_not_import_its_modules(monkeypatch):
     """Their disk does not answer. The VRRP worker would wait for it, and send no advertisements."""
 

@@ -29,6 +29,7 @@ def written(part: str) -> bool:
     return any(part[:cut].strip() in texts() and part[cut:].strip() in texts() for cut in cuts)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("line", [line for line in LINES if not OPTION.match(line)])
 def test_the_program_writes_the_line(line: str) -> None:
     """Words in capitals stand for names, addresses and numbers."""

@@ -28,6 +28,7 @@ def view(monkeypatch):
     del sys.modules["view"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "shown"),
     [
@@ -114,6 +115,7 @@ def test_the_example_with_many_directors_has_no_problems():
     assert compare_all([director, director]) == ()
 
 
+@pytest.mark.slow
 def test_every_act_has_a_method():
     """In a process of its own, because the lab's modules have common names."""
     program = """
@@ -125,6 +127,7 @@ for each in scenario.Scenario, remote.RemoteScenario, ecmp_scenario.EcmpScenario
     subprocess.run([sys.executable, "-c", program], env=environment, check=True)
 
 
+@pytest.mark.slow
 def test_a_traceback_fails_the_lab_although_all_acts_succeed(tmp_path):
     """A program that prints the events of a lab stands in for run_local.py."""
     events = [

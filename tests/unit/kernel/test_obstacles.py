@@ -32,6 +32,7 @@ def problem_of(script: Path) -> str | None:
     return process.problem
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
@@ -53,6 +54,7 @@ def test_a_script_that_cannot_start(script: Path, text: str, reason: str) -> Non
     assert not found.starts
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "text",
     [

@@ -19,6 +19,7 @@ def status(*words: str) -> int:
     return process.status()
 
 
+@pytest.mark.slow
 def test_a_redirection_is_run_by_a_shell(tmp_path: Path) -> None:
     (tmp_path / "there").touch()
     assert status(f"<{tmp_path}/there") == 0

@@ -98,6 +98,7 @@ async def test_scripts_start_in_order_and_checks_do_not_wait_for_them(client: Cl
     assert 0 < (check.began or 0) <= began[1]
 
 
+@pytest.mark.slow
 async def test_a_burst_of_notifications_leaves_the_cpu_to_a_busy_client(client: Client, tmp_path: Path) -> None:
     pid = await client.starter_pid()
     os.kill(pid, signal.SIGSTOP)
@@ -120,6 +121,7 @@ async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch:
     assert [process and process.status() for process in started] == [0] * 40
 
 
+@pytest.mark.slow
 async def test_time_in_the_queue_is_no_timeout(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(processes, "_PING_INTERVAL_SECONDS", 60)
     pid = await client.starter_pid()
@@ -168,6 +170,7 @@ async def test_a_user_database_that_hangs(client: Client, monkeypatch: pytest.Mo
     assert (await ended(waiting)).status() == -signal.SIGTERM
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("number", "why"), [(signal.SIGKILL, "has ended"), (signal.SIGSTOP, "does not answer")])
 async def test_a_starter_that_dies_or_hangs_is_replaced(
     client: Client, monkeypatch: pytest.MonkeyPatch, number: int, why: str
@@ -233,6 +236,7 @@ async def test_a_cancelled_script_does_not_start_in_the_next_starter(client: Cli
     assert not (tmp_path / "cancelled").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["MISC_CHECK", "vrrp_script", "startup_script"])
 async def test_the_children_of_a_script_do_not_survive_its_timeout(
     client: Client, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str
@@ -315,6 +319,7 @@ async def test_a_check_that_ends_with_its_parent(client: Client) -> None:
     assert [(await ended(check)).status() for check in checks] == [0] * 20
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("locale", [None, "C", "POSIX", "C.UTF-8"])
 @pytest.mark.parametrize("starter", ["None", "Starter()"], ids=["single", "shared"])
 def test_the_environment_of_a_script(locale: str | None, starter: str, tmp_path: Path) -> None:

@@ -38,6 +38,7 @@ def test_a_pause_has_both_limits(cpu_seconds: float, pause: float) -> None:
     assert Throttle(factor=10, minimum=1, maximum=15).pause(cpu_seconds) == pause
 
 
+@pytest.mark.slow
 def test_the_work_of_another_process_counts_until_it_has_ended() -> None:
     with subprocess.Popen([sys.executable, "-uISc", BUSY], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as child:
         timer = CpuTimer([child.pid])

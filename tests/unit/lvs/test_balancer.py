@@ -502,6 +502,7 @@ def test_the_snapshot_has_states_and_counters() -> None:
     assert driver.balancer.snapshot(None).virtual_servers[0].in_kernel is None
 
 
+@pytest.mark.slow
 def test_checks_and_failures_of_a_large_pool_take_linear_time() -> None:
     assert_linear(checks_of_a_pool, few=200)
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
+import pytest
+
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.in_order import ScriptQueues
 from pyvrrp.units import MINUTE, SECOND
@@ -32,6 +34,7 @@ class Queues:
         await eventually(lambda: self.bed.notes.exists() and self.bed.notes.read_text().splitlines() == list(notes))
 
 
+@pytest.mark.slow
 async def test_one_after_the_other(tmp_path: Path) -> None:
     play = Queues(tmp_path)
     for name in ("master", "any", "later"):
@@ -45,6 +48,7 @@ async def test_one_after_the_other(tmp_path: Path) -> None:
     assert play.bed.lines == []
 
 
+@pytest.mark.slow
 async def test_outdated_states_are_skipped(tmp_path: Path) -> None:
     play = Queues(tmp_path)
     for state in ("master", "backup", "fault"):
@@ -60,6 +64,7 @@ async def test_outdated_states_are_skipped(tmp_path: Path) -> None:
     assert play.bed.lines == ["(V) notify_backup is skipped: the state changed again before it could start"]
 
 
+@pytest.mark.slow
 async def test_a_script_that_hangs_is_stopped_when_another_one_waits(tmp_path: Path) -> None:
     play = Queues(tmp_path)
     play.queues.limit = SECOND // 2

@@ -152,6 +152,7 @@ def test_hints_without_a_json_form_are_refused(value: object) -> None:
         from_json(type(value), {"value": 1})
 
 
+@pytest.mark.slow
 def test_a_large_status_is_converted_quickly() -> None:
     assert EXAMPLE_STATUS.lvs is not None
     service = EXAMPLE_STATUS.lvs.virtual_servers[0]

@@ -7,6 +7,8 @@ import subprocess
 import sys
 from dataclasses import replace
 
+import pytest
+
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.page.page import Html, status_page, tag
 from pyvrrp.observe.timeline import HERE, make_timeline
@@ -122,6 +124,7 @@ def test_without_a_daemon() -> None:
     assert "<title>pyvrrp: no answer</title>" in text
 
 
+@pytest.mark.slow
 def test_the_page_loads_nothing_when_it_is_made() -> None:
     """The process has no rights then, and Python's library may be readable by root only."""
     program = """

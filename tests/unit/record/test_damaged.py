@@ -38,6 +38,7 @@ def places(value: Any) -> list[tuple[Any, Any]]:
     return [(value, key) for key in keys] + [place for key in keys for place in places(value[key])]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.name)
 def test_a_wrong_value_is_reported_with_the_file(
     path: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]

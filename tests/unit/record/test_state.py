@@ -91,6 +91,7 @@ def check(role: str, machine: Any) -> None:
     assert role != "checkers" or restored.wanted() == machine.wanted()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
 def test_any_moment_of_a_recording(path: Path) -> None:
     with lzma.open(path) as lines:
@@ -103,6 +104,7 @@ def test_any_moment_of_a_recording(path: Path) -> None:
         handle(machine, entry.event)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_any_moment_of_an_election(kind: str) -> None:
     make, secret, _ = KINDS[kind]

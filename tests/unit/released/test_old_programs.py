@@ -148,6 +148,7 @@ def test_a_link_with_say_gets_the_messages():
     assert said["weather"] == "fine"
 
 
+@pytest.mark.slow
 def test_old_subclasses_also_work_in_the_daemon(tmp_path):
     """CONTRIBUTING.md told to add such classes to the package."""
     (tmp_path / "pyvrrpd").write_text("""
@@ -169,6 +170,7 @@ print(Lamp(None, None, None).desired(None), Own().dry_run(None, None))
 # ---- Who loads the old names
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "command",
     [

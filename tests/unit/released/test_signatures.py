@@ -49,6 +49,7 @@ def breaks(commit):
     return {line.split()[0]: f"{how}: {line}" for line, how in found if how}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("commit", ORDER)
 def test_no_released_name_is_broken(commit):
     known = {name for release, name in (*KNOWN, *CONTRADICTED) if release == commit}

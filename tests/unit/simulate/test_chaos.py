@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+import pytest
+
 from pyvrrp.model.tracked import Tracked
 from pyvrrp.tools.simulate.chaos import default_scenario, random_faults, settle_time
 from pyvrrp.tools.simulate.steps import Crash, Heal, Start
@@ -39,6 +41,7 @@ def test_all_faults_are_repaired_at_the_end() -> None:
     assert {str(timed.step) for timed in steps if timed.at == last} >= {str(Heal()), str(Start("a")), str(Start("b"))}
 
 
+@pytest.mark.slow
 def test_hours_of_random_faults_without_violations() -> None:
     configs = pair()
     for seed in range(4):

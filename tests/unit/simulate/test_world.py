@@ -206,6 +206,7 @@ def test_a_sync_group_may_wait_for_its_other_member() -> None:
     assert {line.split()[1] for line in states(story) if "MASTER" in line} == {"a"}
 
 
+@pytest.mark.slow
 def test_many_instances_spread_their_advertisements() -> None:
     many = {
         name: config(

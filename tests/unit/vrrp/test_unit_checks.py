@@ -110,6 +110,7 @@ def test_the_best_director_is_master_and_runs_the_unit() -> None:
     assert (pair.priority("a"), pair.priority("b")) == (150, 100)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", ["", "nopreempt"])
 @pytest.mark.parametrize("starts", [True, False])
 def test_a_unit_that_does_not_work_moves_the_address_once(starts: bool, more: str) -> None:

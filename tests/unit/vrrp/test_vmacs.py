@@ -118,6 +118,7 @@ SAME_ID = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("blocks", SAME_ID.values(), ids=list(SAME_ID))
 def test_running_devices_keep_their_names_whatever_is_added_removed_or_reordered(blocks: tuple[str, ...]) -> None:
     files = [file for length in (1, 2, 3) for file in permutations(blocks, length)]
@@ -133,6 +134,7 @@ def test_running_devices_keep_their_names_whatever_is_added_removed_or_reordered
         assert choose_names(after, kernel(running), purposes(running)) == after, "the worker agrees"
 
 
+@pytest.mark.slow
 def test_many_devices_with_one_id_get_their_names_in_linear_time() -> None:
     def life(count: int) -> Life:
         blocks = [block(f"I{n}", f"eth{n}", f"10.{n // 250}.{n % 250}.1") for n in range(2 * count)]

@@ -103,6 +103,7 @@ def run(driver: Driver, seconds: int = 60) -> list[Action]:
     return actions
 
 
+@pytest.mark.slow
 async def test_scripts_and_fifo_lines_of_a_failure_and_of_the_quorum(world: World) -> None:
     driver = world.begin(world.config(pool(world, quorum=2)))
     assert world.lines() == [f"VS {VS} UP"]
@@ -137,6 +138,7 @@ async def test_notify_down_after_the_first_failure_of_an_alpha_server(world: Wor
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 async def test_mails_are_those_of_keepalived(world: World) -> None:
     driver = world.begin(world.config(pool(world, smtp_alert=True), mail=MAIL))
     world.handle(fail(driver, RS1, RS2))
@@ -149,6 +151,7 @@ async def test_mails_are_those_of_keepalived(world: World) -> None:
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("mail", "wish", "subjects"),
     [
@@ -178,6 +181,7 @@ async def test_mails_of_checkers_and_no_checker_emails(world: World) -> None:
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 async def test_servers_that_a_reload_removes(world: World) -> None:
     driver = world.begin(world.config(pool(world), mail=MAIL))
     world.lines()
@@ -192,6 +196,7 @@ async def test_servers_that_a_reload_removes(world: World) -> None:
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("wanted", [False, True])
 async def test_rs_init_notifies(world: World, wanted: bool) -> None:
     driver = world.begin(world.config(pool(world), scripts=ScriptRules(rs_init_notifies=wanted)))
@@ -201,6 +206,7 @@ async def test_rs_init_notifies(world: World, wanted: bool) -> None:
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("omega", [False, True])
 async def test_omega_sends_notifications_at_a_stop(world: World, omega: bool) -> None:
     driver = world.begin(world.config(pool(world, omega=omega, smtp_alert=True), mail=MAIL))
@@ -213,6 +219,7 @@ async def test_omega_sends_notifications_at_a_stop(world: World, omega: bool) ->
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 async def test_a_stop_does_not_report_a_virtual_server_that_a_reload_has_removed(world: World) -> None:
     driver = world.begin(world.config(pool(world, omega=True)))
     world.notifications.configure(world.config())
@@ -223,6 +230,7 @@ async def test_a_stop_does_not_report_a_virtual_server_that_a_reload_has_removed
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 async def test_scripts_in_order_for_both_families_of_a_firewall_mark(world: World) -> None:
     """The script for IPv6 waits for no other one, and a later change for IPv4 does not replace it."""
     ipv4, ipv6 = (ServiceKey(family, None, None, 7) for family in (AF_INET, AF_INET6))

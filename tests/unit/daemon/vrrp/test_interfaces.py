@@ -6,6 +6,8 @@ import asyncio
 from collections.abc import Callable
 from dataclasses import replace
 
+import pytest
+
 from tests.conformance.play import instance, vip
 from tests.fakes.kernel import Segment
 from tests.linear import Life, assert_linear
@@ -55,5 +57,6 @@ def life(number: int) -> Life:
     loop.close()
 
 
+@pytest.mark.slow
 def test_many_interfaces() -> None:
     assert_linear(life, few=40)

@@ -88,6 +88,7 @@ async def test_scripts_in_order(world: World) -> None:
     world.said.clear()
 
 
+@pytest.mark.slow
 async def test_notifications_about_a_removed_instance(world: World) -> None:
     notify = Notify(notify_fault=world.command("fault"), notify=world.command("all"))
     asked = Notify(notify=world.command("all"), notify_deleted=world.command("deleted"), reports_deleted=True)
