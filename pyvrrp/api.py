@@ -4,7 +4,7 @@ Later releases keep these names and their signatures. docs/api.md has examples.
 
 `socket` and `netns` choose one of several daemons, as the options of the commands do. Times are microseconds.
 
-The functions that change the daemon need root. Each does what it is told, or raises a ControlError. An unknown argument
+The functions that change the daemon need root. Each one runs its command, or raises a ControlError. An unknown argument
 or one of a wrong type changes nothing. If a command succeeds only in part, for example because a change cannot be
 saved, it issues a RuntimeWarning.
 

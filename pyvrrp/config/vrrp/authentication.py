@@ -89,7 +89,7 @@ class AuthenticationDraft:
 
 def ah_places(root: Statement, instances: Iterable[VrrpInstance], source: Source) -> tuple[tuple[str, Span], ...]:
     """Return the names of the instances with `auth_type AH`, each with the place of that line."""
-    names = {one.name for one in instances if one.authentication and one.authentication.type is AuthType.AH}
+    names = {i.name for i in instances if i.authentication and i.authentication.type is AuthType.AH}
     places: dict[str, Span] = {}
     for block in root.children:
         name = "".join(block.words[1:2])

@@ -391,7 +391,7 @@ def _find_ports(
 
 def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]) -> set[Place]:
     """Find the ports on a wildcard address, and those that a program such as named binds on loopback too."""
-    local = {(one.port, one.protocol, ports.program_of(one)) for one in listeners if one.address.is_loopback}
+    local = {(found.port, found.protocol, ports.program_of(found)) for found in listeners if found.address.is_loopback}
     return {
         place_of(port)
         for port in found

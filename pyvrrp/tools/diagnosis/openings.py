@@ -63,7 +63,9 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
         return _networks((*host.devices[device].addresses, *virtual), family) if device in host.devices else ()
 
     # All instances on an interface need the same packets.
-    different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in openings(case.config)}
+    different = {
+        (rule.what, rule.direction, rule.neighbors_on, *rule.packet.items()): rule for rule in openings(case.config)
+    }
     for opening in different.values():
         packet = of_directors = opening.packet
         if near := neighbors(opening.neighbors_on, str(packet["family"])):
