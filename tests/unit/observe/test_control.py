@@ -143,6 +143,11 @@ def test_no_daemon_listens(tmp_path: Path) -> None:
         read_status(str(tmp_path / "file" / "3.sock"))
 
 
+def test_a_path_that_is_too_long_for_a_socket() -> None:
+    with pytest.raises(NoDaemonError, match=r"no daemon can listen at .*: AF_UNIX path too long"):
+        read_status(f"/run/{'x' * 108}.sock")
+
+
 def test_a_daemon_that_ends_before_it_answers(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as listener:
