@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import Netlink, attributes
-from pyvrrp.kernel.processlist import process_command, process_ids
+from pyvrrp.kernel.processlist import process_command, process_ids, read_stat
 from pyvrrp.net import Address
 
 NETLINK_SOCK_DIAG: Final = 4
@@ -154,13 +154,6 @@ def read_programs() -> Iterator[Process]:
             command = os.fsdecode(process_command(pid) or b"")
             if command and pid != os.getpid():  # zombies and kernel threads have none
                 yield Process(name=name, pid=pid, unit=service_of(pid), command=command, is_stopped=state == "T")
-
-
-def read_stat(pid: int) -> tuple[str, list[str]]:
-    """Return the name in /proc/PID/stat, and the fields after it. Raises OSError if the process has exited."""
-    text = Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape")
-    name, _, rest = text.partition("(")[2].rpartition(")")
-    return name, rest.split()
 
 
 def service_of(pid: int) -> str:

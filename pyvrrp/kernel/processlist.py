@@ -14,6 +14,7 @@ import struct
 import time
 from dataclasses import dataclass
 from enum import Enum
+from pathlib import Path
 from typing import Final
 
 from pyvrrp.errors import KernelError
@@ -185,6 +186,13 @@ def process_name(pid: int) -> bytes | None:
 def process_command(pid: int) -> bytes | None:
     """The command line of a process, with a NUL byte after each word. Empty for kernel threads; None if ended."""
     return _read(pid, "cmdline")
+
+
+def read_stat(pid: int) -> tuple[str, list[str]]:
+    """Return the name in /proc/PID/stat, and the fields after it. Raises OSError if the process has exited."""
+    text = Path(f"/proc/{pid}/stat").read_text(errors="surrogateescape")
+    name, _, rest = text.partition("(")[2].rpartition(")")
+    return name, rest.split()
 
 
 def is_zombie(pid: int) -> bool:

@@ -12,6 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from pyvrrp.kernel.processlist import process_ids, read_stat
+
 if TYPE_CHECKING:
     from pyvrrp.model.globals import Fifos
 
@@ -20,10 +22,10 @@ def find_scripts() -> dict[int, set[str]]:
     """The process groups of this daemon's scripts, each with the paths that it may read. Call it before the new
     workers start scripts."""
     children: dict[int, list[int]] = {}
-    for name in filter(str.isdecimal, os.listdir("/proc")):
+    for pid in process_ids():
         with suppress(OSError):  # it has ended
-            parent = Path(f"/proc/{name}/stat").read_bytes().rpartition(b") ")[2].split()[1]
-            children.setdefault(int(parent), []).append(int(name))
+            _, (_, parent, *_) = read_stat(pid)
+            children.setdefault(int(parent), []).append(pid)
     found: dict[int, set[str]] = {}
     descendants = children.pop(os.getpid(), [])
     for pid in descendants:

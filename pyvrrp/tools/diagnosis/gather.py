@@ -20,7 +20,8 @@ from pyroute2 import IPRoute
 
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel import selinux
-from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, read_stat, service_of
+from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
+from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,
@@ -311,13 +312,13 @@ def _listeners(programs: Collection[Process]) -> tuple[Listener, ...]:
 def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
     """The programs with these names in this network namespace: process id, that of the parent, and name."""
     here = own_namespace()
-    for entry in filter(str.isdecimal, os.listdir("/proc")):
+    for pid in process_ids():
         with suppress(OSError):  # it has exited
-            name, (state, parent, *_) = read_stat(int(entry))
+            name, (state, parent, *_) = read_stat(pid)
             if name not in names or state == "Z":
                 continue
-            if os.geteuid() != 0 or os.stat(f"/proc/{entry}/ns/net").st_ino == here:
-                yield int(entry), int(parent), name
+            if os.geteuid() != 0 or os.stat(f"/proc/{pid}/ns/net").st_ino == here:
+                yield pid, int(parent), name
 
 
 def _dhcp_clients(devices: Collection[str]) -> Iterator[DhcpClient]:
