@@ -14,6 +14,7 @@ Neither one changes the state of a VRRP instance. Each ends by itself if the oth
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from typing import ClassVar, Final
@@ -40,7 +41,7 @@ def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:
     return max([_MIN_PEER_TIMEOUT, *(instance.longest_takeover + _RECONNECT_TIME for instance in instances)])
 
 
-class Drain:
+class Drain(ABC):
     """What both state machines have."""
 
     role: ClassVar[Role]
@@ -95,13 +96,13 @@ class Drain:
             reason=self.reason,
         )
 
+    @abstractmethod
     def receive(self, at: Micros, peer: str, message: Message) -> None:
         """Handle a message with the id of this drain."""
-        raise NotImplementedError
 
+    @abstractmethod
     def update(self, at: Micros, *, is_master: bool) -> None:
         """Act on the time, and on whether this director is the master of the VIPs."""
-        raise NotImplementedError
 
     def end(self, at: Micros, result: Result, reason: str = "") -> None:
         if self.has_ended:

@@ -77,7 +77,7 @@ class Instances(Comparison[InstanceFile]):
             return False
         (self.directory / "next").write_text("1\n" if now["machine.alarm"] == "on" else "0\n")
         (self.directory / "next").replace(self.directory / "alarm")
-        old, new = (f"ipv4/conf/all/promote_secondaries {one['machine.promote']}" for one in (before, now))
+        old, new = (f"ipv4/conf/all/promote_secondaries {values['machine.promote']}" for values in (before, now))
         for host in (self.host, self.fresh_host):
             self._set_cables(host, up=now["machine.cables"] == "in")
             host.set_sysctls(f"net.ipv4.conf.all.promote_secondaries={now['machine.promote']}")
@@ -117,7 +117,7 @@ class Instances(Comparison[InstanceFile]):
 
     def facts(self, host: Host, file: InstanceFile, status: Status) -> set[str]:
         found = self.kernel(host, re.findall(r"use_vmac (\w+)", file.text))
-        found |= {f"instance {one.name} {one.state}, priority {one.effective_priority}" for one in status.instances}
+        found |= {f"instance {seen.name} {seen.state}, priority {seen.effective_priority}" for seen in status.instances}
         if status.vrrp is not None:
             found |= {f"group {group.name} {group.state}" for group in status.vrrp.sync_groups}
             found |= {f"tracker {tracker.name} {tracker.state}" for tracker in status.vrrp.trackers}
@@ -130,8 +130,9 @@ class Instances(Comparison[InstanceFile]):
             wanted = "BACKUP" if any(member.is_backup for member in file.group_of(instance)) else "MASTER"
             if state is None or state.state not in ("FAULT", wanted):
                 yield f"{instance.name} is {state and state.state}, not {wanted}"
-            elif state.state == "MASTER" and not all(entry.present for entry in (*state.addresses, *state.routing)):
-                yield f"{instance.name} lacks {[one for one in (*state.addresses, *state.routing) if not one.present]}"
+            elif state.state == "MASTER":
+                if absent := [entry for entry in (*state.addresses, *state.routing) if not entry.present]:
+                    yield f"{instance.name} lacks {absent}"
             elif state.state == "BACKUP" and instance.is_backup and state.master_address is None:
                 yield f"{instance.name} knows no master"
             if instance.is_backup and state is not None and state.state != "FAULT":
@@ -256,8 +257,8 @@ def _unplanned_state(
 def _meets_master(instance: InstanceSnapshot, reload: Reload[InstanceFile]) -> bool:
     """Whether it is BACKUP because a member of its sync group has found a master that was unknown before."""
     known = {after.name for before, after in _continued(reload) if before.master_address is not None}
-    members = [one for one in reload.after.status.instances if one.sync_group == instance.sync_group]
-    is_news = all(one.name not in known for one in members if one.master_address is not None)
+    members = [member for member in reload.after.status.instances if member.sync_group == instance.sync_group]
+    is_news = all(member.name not in known for member in members if member.master_address is not None)
     return instance.state == "BACKUP" and instance.sync_group is not None and is_news
 
 
@@ -279,8 +280,8 @@ def _continued(reload: Reload[InstanceFile]) -> list[tuple[InstanceSnapshot, Ins
 
 def _transitions(instance: InstanceSnapshot, reload: Reload[InstanceFile]) -> str:
     """Its changes of state since the reload began."""
-    recent = (one for one in instance.transitions if one.at > reload.before.status.taken)
-    return ", ".join(f"{one.old} to {one.new} ({one.reason})" for one in recent)
+    recent = (change for change in instance.transitions if change.at > reload.before.status.taken)
+    return ", ".join(f"{change.old} to {change.new} ({change.reason})" for change in recent)
 
 
 def _mac(device: str) -> bytes:

@@ -68,8 +68,8 @@ def test_the_end_of_a_probe(is_balanced: bool, flags: list[int]) -> None:
     probe = make_probe()
     probe.received(segment(SYN | ACK, sequence=0xFFFFFFFE))
     sent: list[Any] = [probes.decode(frame) for frame in probe.last_frames(OURS, is_balanced=is_balanced)]
-    assert [(one.flags, one.sequence) for one in sent] == [(one, 8) for one in flags]
-    assert {one.acknowledged for one in sent if one.flags == ACK} <= {0xFFFFFFFF}
+    assert [(packet.flags, packet.sequence) for packet in sent] == [(bits, 8) for bits in flags]
+    assert {packet.acknowledged for packet in sent if packet.flags == ACK} <= {0xFFFFFFFF}
 
 
 def test_datagrams() -> None:
@@ -84,7 +84,7 @@ def test_datagrams() -> None:
 
 
 YES, REFUSED, SILENT = (PortAnswer(WEB, result) for result in (Result.ANSWERED, Result.REFUSED, Result.SILENT))
-NORMAL, CLOSES, HANGS = (replace(YES, reaction=one) for one in (Reaction.NORMAL, Reaction.CLOSES, Reaction.NONE))
+NORMAL, CLOSES, HANGS = (replace(YES, reaction=kind) for kind in (Reaction.NORMAL, Reaction.CLOSES, Reaction.NONE))
 NO_SERVER = replace(REFUSED, port=BALANCED)
 RESOLVES, DENIES = (PortAnswer(DNS, Result.ANSWERED, rcode=code) for code in (0, 5))
 WRONG_SOURCE = PortAnswer(DNS, Result.OTHER_ADDRESS, sender=OTHER)

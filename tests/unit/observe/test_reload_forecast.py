@@ -56,8 +56,8 @@ def effects(old: str, new: str, *, backups: str = "") -> dict[str, str]:
     router.handle(Started(0))
     router.handle(TimePassed(4 * SECOND))
     instances = tuple(
-        replace(one, state="BACKUP", master_address="192.0.2.2", master_priority=120) if one.name in backups else one
-        for one in router.instances()
+        replace(seen, state="BACKUP", master_address="192.0.2.2", master_priority=120) if seen.name in backups else seen
+        for seen in router.instances()
     )
     snapshot = replace(router.summary(), instances=instances, trackers=tuple(trackers))
     now = Situation(at=5 * SECOND, config=before, snapshot=snapshot, interfaces=DEVICES, numbers={"/number": 3})
