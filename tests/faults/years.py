@@ -68,7 +68,7 @@ class Calendar(World):
 
     def skip(self, duration: Micros) -> None:
         """Move the clock. The directors and everything that is planned stay as they are."""
-        self._queue = [(at + duration, *rest) for at, *rest in self._queue]  # type: ignore[misc]
+        self.queue[:] = [(at + duration, *rest) for at, *rest in self.queue]
         self.now += duration
         for director in self.directors.values():
             director.clock._since += duration
