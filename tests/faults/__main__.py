@@ -2,8 +2,8 @@
 
     sudo .venv/bin/python -m tests.faults [--write] [NAME...]
 
-NAME is the name of a fault, or the beginning of names; default: all. --write updates the tables in README.md and
-docs/reliability.md. Several faults run at the same time, because they mostly wait.
+NAME is the name of a fault, or the beginning of names; default: all. --write updates the table in README.md.
+Several faults run at the same time, because they mostly wait.
 """
 
 from __future__ import annotations
@@ -26,12 +26,8 @@ from tests.faults.stage import EXTRA_LINES
 from tests.topology.daemons import KEEPALIVED, OURS
 
 ROOT = Path(__file__).resolve().parents[2]
-GUEST_LIMIT = 500
-"""Seconds."""
-IN_THE_MANUAL = (
-    *("power", "carrier", "kill-vrrp", "stop-vrrp", "vip", "ipvs", "half-file", "full", "cut-off", "dump-disk"),
-)
-"""Faults that operators ask about."""
+GUEST_SECONDS = 150
+"""The time limit of a guest kernel for each fault."""
 
 Job = tuple[str, str]
 """Fault and program."""
@@ -60,7 +56,7 @@ def run_in_guest(jobs: Sequence[Job]) -> Iterator[tuple[Job, Outcome | None, str
     guests = []
     for program in dict.fromkeys(program for _, program in jobs):
         names = [name for name, each in jobs if each == program]
-        kernel = [str(ROOT / "tests/uml/run"), "--timeout", str(GUEST_LIMIT), "--rw", "none", "--"]
+        kernel = [str(ROOT / "tests/uml/run"), "--timeout", str(len(names) * GUEST_SECONDS), "--rw", "none", "--"]
         command = [sys.executable, "-m", "tests.faults", "--json", "--at-once", "1", "--only", program]
         command += [*(f"--line={line}" for line in EXTRA_LINES), *names]
         guests.append(subprocess.Popen([*kernel, *command], stdout=subprocess.PIPE, text=True, cwd=ROOT))
@@ -92,7 +88,7 @@ def chosen(names: Sequence[str]) -> list[Fault]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="NAME")
-    parser.add_argument("--write", action="store_true", help="update the tables in the manual")
+    parser.add_argument("--write", action="store_true", help="update the table in README.md")
     parser.add_argument("--only", choices=(OURS, KEEPALIVED), help="one program alone")
     parser.add_argument("--at-once", type=int, default=8, metavar="N", help="number of faults at the same time (8)")
     parser.add_argument("--pairs", type=int, metavar="N", help="instead of NAME: N random pairs of faults at once")
@@ -130,9 +126,10 @@ def main() -> None:
                 if options.write:
                     measured = table.rows(FAULTS, outcomes, complete=True)
                     table.write(ROOT / "tests/faults/README.md", FAULTS, measured)
-                    table.write(ROOT / "docs/reliability.md", [BY_NAME[name] for name in IN_THE_MANUAL], measured)
     if not options.json:
         print("\n".join([*table.HEAD, *table.rows(faults, outcomes).values()]))
+        if missing := [f"{name} ({program})" for name, program in jobs if (name, program) not in outcomes]:
+            sys.exit(f"not measured: {', '.join(missing)}")
 
 
 if __name__ == "__main__":
