@@ -2,7 +2,7 @@
 
     sudo .venv/bin/python -m tests.bench.cloud aws|google [EVENT...]
 
-Its figures are in docs/reliability.md. Advertisements are sent every second. The script of keepalived uses the client
+Its figures are in docs/cloud.md. Advertisements are sent every second. The script of keepalived uses the client
 of the provider, which tries each request up to five times, and is called by notify_master. Google needs 2 s a change.
 """
 

@@ -1,6 +1,6 @@
 """CPU time of `-t` with large configurations, pyvrrpd beside keepalived. Not a test: no result makes it fail.
 
-    sudo .venv/bin/python -m tests.bench.config [--runs 5] [NAME...]
+    sudo .venv/bin/python -m tests.bench.config [--runs N] [NAME...]
 
 It counts whole processes, from exec to exit, user and system time, so that other programs do not matter much. One row
 has all real servers behind one virtual server: keepalived compares each of them with each other one.

@@ -1,6 +1,6 @@
 """Large IPVS tables: load, reload, memory, and CPU time at rest, pyvrrpd beside keepalived.
 
-    sudo .venv/bin/python -m tests.bench.lvs [--runs 5] [NAME...]
+    sudo .venv/bin/python -m tests.bench.lvs [--runs N] [NAME...]
 
 Not a test: no result makes it fail. It needs a kernel with IPVS. On another one it runs in user-mode-linux, where all
 times are those of a slow machine with one processor. All real servers are addresses of the director itself, where one

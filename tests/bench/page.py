@@ -1,10 +1,10 @@
 """Run the benchmarks and write their results to docs/reliability.md.
 
-    sudo tests/bench/run                  all rows
-    sudo tests/bench/run NAME...          some rows, or all rows of a module; the others stay as they are
+    sudo tests/bench/run                  measure the rows of the page, and replace its table
+    sudo tests/bench/run NAME...          print some rows, or all rows of a module; the page stays as it is
 
-Each row is printed; the page has those in SHOWN. Use a quiet machine. Each module runs keepalived and pyvrrpd in turn,
-and the results are medians.
+Use an idle machine. Each module runs keepalived and pyvrrpd in turn, and the results are medians. The page gets only
+the results of one complete run, so that it never mixes versions or machines.
 """
 
 from __future__ import annotations
@@ -17,10 +17,11 @@ import platform
 import re
 import subprocess
 import sys
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from tests.bench.results import ROOT, Result, Row
+from pyvrrp import __version__
+from tests.bench.results import ROOT, RUNS, Result, Row
 from tests.topology.daemons import keepalived_version
 
 PAGE = ROOT / "docs/reliability.md"
@@ -61,29 +62,28 @@ def modules() -> dict[str, Sequence[Row]]:
     return found
 
 
-def machine() -> str:
-    """One line about this machine and the versions."""
+def conditions(runs: int) -> str:
+    """One sentence about the versions, this machine and the method."""
     model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     kernel = ".".join(platform.release().split(".")[:2])
     python = ".".join(platform.python_version_tuple()[:2])
     keepalived = ".".join(map(str, keepalived_version()))
     return (
-        f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, Linux {kernel}, Python {python}, "
-        f"keepalived {keepalived}"
+        f"pyvrrp {__version__} and keepalived {keepalived}, medians of {runs} runs on {os.cpu_count()} cores of "
+        f"{model[1] if model else platform.machine()}, Linux {kernel}, Python {python}."
     )
 
 
-def rewritten(page: str, order: Iterable[str], machine: str, new: Mapping[str, str]) -> str:
-    """The page with `new` lines, by what they measure. The other lines stay if they are of this machine."""
+def rewritten(page: str, conditions: str, results: Mapping[str, Result]) -> str:
+    """Return the page with a new table. Raises ValueError unless `results` has each of its rows, by name."""
     before, begin, rest = page.partition(BEGIN)
-    block, end, after = rest.partition(END)
+    _, end, after = rest.partition(END)
     if not begin or not end:
-        raise ValueError(f"{PAGE.name} has no lines '{BEGIN.strip()}' and '{END}'")
-    lines = {line.split("|")[1].strip(): line for line in block.partition("|---|")[2].splitlines()[1:]}
-    if not block.startswith(f"{machine}.\n"):
-        lines = {}
-    table = "".join(f"{(lines | new)[what]}\n" for what in order if what in lines or what in new)
-    return f"{before}{BEGIN}{machine}.\n\n{HEAD}{table}{END}{after}"
+        raise ValueError(f"it has no lines '{BEGIN.strip()}' and '{END}'")
+    if missing := [name for name in SHOWN if name not in results]:
+        raise ValueError(f"these rows were not measured: {' '.join(missing)}")
+    table = "".join(f"{line(results[name])}\n" for name in SHOWN)
+    return f"{before}{BEGIN}{conditions}\n\n{HEAD}{table}{END}{after}"
 
 
 def line(result: Result) -> str:
@@ -94,38 +94,32 @@ def line(result: Result) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     rows = modules()
-    texts = {row.name: row.what for module in rows.values() for row in module}
-    parser.add_argument("names", nargs="*", metavar="NAME", help=f"modules: {' '.join(rows)}; rows: {' '.join(texts)}")
-    parser.add_argument("--runs", type=int, help="of each program")
+    names = [row.name for module in rows.values() for row in module]
+    parser.add_argument("names", nargs="*", metavar="NAME", help=f"modules: {' '.join(rows)}; rows: {' '.join(names)}")
+    parser.add_argument("--runs", type=int, default=RUNS, help=f"of each program ({RUNS})")
     parser.add_argument("--json", action="store_true", help="print JSON objects with the values of all runs")
-    parser.add_argument("--keep-page", action="store_true", help="print the results only")
     options = parser.parse_args()
-    if unknown := set(options.names) - set(texts) - set(rows):
+    if unknown := set(options.names) - set(names) - set(rows):
         parser.error(f"no such row or module: {' '.join(sorted(unknown))}")
-    wanted = {
-        module: [row.name for row in its if {module, row.name} & set(options.names or rows)]
-        for module, its in rows.items()
-    }
-    here = machine()
-    missing = set(SHOWN) - {name for chosen in wanted.values() for name in chosen}
-    options.keep_page |= missing == set(SHOWN)
-    if missing and not options.keep_page and f"\n{here}.\n" not in PAGE.read_text():
-        sys.exit(f"the page has rows of another machine: measure these too, or use --keep-page: {' '.join(missing)}")
+    wanted = options.names or SHOWN
+    results: dict[str, Result] = {}
     failed = False
-    for module, chosen in wanted.items():
+    for module, its_rows in rows.items():
+        chosen = [row.name for row in its_rows if row.name in wanted or module in options.names]
         if not chosen:
             continue
-        more = [] if options.runs is None else ["--runs", str(options.runs)]
-        command = [sys.executable, "-m", f"tests.bench.{module}", "--json", *more, *chosen]
+        command = [sys.executable, "-m", f"tests.bench.{module}", "--json", "--runs", str(options.runs), *chosen]
         done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, text=True, check=False)
         failed |= bool(done.returncode)
-        new = {}
         for text in done.stdout.splitlines():
             result = Result(**json.loads(text))
-            new[result.what] = line(result)
-            print(text if options.json else f"{result.name:<18}{new[result.what]} {result.goal}", flush=True)
-        if not options.keep_page:  # after each module, so that a later failure loses nothing
-            PAGE.write_text(rewritten(PAGE.read_text(), [texts[name] for name in SHOWN], here, new))
+            results[result.name] = result
+            print(text if options.json else f"{result.name:<18}{line(result)} {result.goal}", flush=True)
+    if not options.names:
+        try:
+            PAGE.write_text(rewritten(PAGE.read_text(), conditions(options.runs), results))
+        except ValueError as error:
+            sys.exit(f"{PAGE.name} is unchanged: {error}")
     sys.exit(failed)
 
 

@@ -26,6 +26,9 @@ from tests.topology.daemons import KEEPALIVED, OURS
 
 PROGRAMS = (KEEPALIVED, OURS)
 ROOT = Path(__file__).resolve().parents[2]
+RUNS = 3
+GUEST_SECONDS = 900
+"""The time limit of a guest kernel for one run of both programs."""
 
 Measure = Callable[[str, Collection[str]], Mapping[str, float]]
 
@@ -77,7 +80,7 @@ class Result:
         if value is None:
             return ""
         places = 0 if abs(value) >= 100 else 1 if abs(value) >= 10 else 2
-        return f"{value:,.{places}f} {self.unit}"
+        return f"{value:z,.{places}f} {self.unit}"
 
 
 def result(row: Row, runs: Mapping[str, Sequence[float]]) -> Result:
@@ -114,7 +117,7 @@ def main(description: str | None, rows: Sequence[Row], measure: Measure, *, ipvs
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"only these rows: {' '.join(row.name for row in rows)}"
     )
-    parser.add_argument("--runs", type=int, default=5, help="of each program; the medians count (5)")
+    parser.add_argument("--runs", type=int, default=RUNS, help=f"of each program; the medians count ({RUNS})")
     parser.add_argument("--only", choices=PROGRAMS, help="one program alone")
     parser.add_argument("--json", action="store_true", help="a JSON object for each row, with the values of all runs")
     options = parser.parse_args()
@@ -125,17 +128,8 @@ def main(description: str | None, rows: Sequence[Row], measure: Measure, *, ipvs
     if ipvs and not Path("/proc/net/ip_vs").exists():
         if os.environ.get("UML"):
             sys.exit("the kernel of the guest has no IPVS")
-        guest = [
-            str(ROOT / "tests/uml/run"),
-            "--mem",
-            "2G",
-            "--timeout",
-            "1800",
-            "--",
-            sys.executable,
-            *sys.orig_argv[1:],
-        ]
-        sys.exit(subprocess.run(guest, cwd=ROOT, check=False).returncode)
+        guest = [str(ROOT / "tests/uml/run"), "--mem", "2G", "--timeout", str(options.runs * GUEST_SECONDS)]
+        sys.exit(subprocess.run([*guest, "--", sys.executable, *sys.orig_argv[1:]], cwd=ROOT, check=False).returncode)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # as an installed package, whose modules are compiled
     wanted = [row for row in rows if not options.names or row.name in options.names]
     for found in measured(wanted, measure, options.runs, [options.only] if options.only else PROGRAMS):

@@ -1,6 +1,6 @@
 """Duration and CPU time of a start, CPU time of `pyvrrp show`, and memory of a daemon at rest.
 
-    sudo .venv/bin/python -m tests.bench.start [--runs 5] [NAME...]
+    sudo .venv/bin/python -m tests.bench.start [--runs N] [NAME...]
 
 Not a test: no result makes it fail. The CPU time of a start is that of all processes of the daemon until a second
 after the log says that the instance is BACKUP. So work that the daemon puts off counts too.

@@ -1,1 +1,1 @@
-"""Faults of real directors, compared with keepalived (docs/reliability.md). Commands, not tests: see `__main__`."""
+"""Faults of real directors, compared with keepalived (README.md). Commands, not tests: see `__main__`."""

@@ -4,7 +4,7 @@
 
 For ten seconds, a client has 30 keep-alive connections and a download, and opens 1,000 new connections a second. The
 handover begins after the first second. The client needs half a CPU: on a busy machine, it loses connections by itself.
---write updates the tables in README.md and docs/reliability.md.
+--write updates the table in README.md.
 """
 
 from __future__ import annotations
@@ -207,7 +207,7 @@ def write(page: Path, lines: list[str]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("proxy", nargs="?", choices=list(PROXIES), help="one proxy alone")
-    parser.add_argument("--write", action="store_true", help="update the tables in the manual")
+    parser.add_argument("--write", action="store_true", help="update the table in README.md")
     parser.add_argument("--rate", type=int, default=1000, metavar="N", help="new connections in a second (1000)")
     options = parser.parse_args()
     if os.geteuid() != 0:
@@ -223,8 +223,7 @@ def main() -> None:
         lines.append(f"| {NAMES[proxy]}, {options.rate:,} new connections a second | {cells} |")
     print("\n".join(lines))
     if options.write:
-        for page in ("tests/faults/README.md", "docs/reliability.md"):
-            write(ROOT / page, lines)
+        write(ROOT / "tests/faults/README.md", lines)
 
 
 if __name__ == "__main__":

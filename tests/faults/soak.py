@@ -1,6 +1,6 @@
 """A long run under load, to find growing memory or delays.
 
-    sudo .venv/bin/python -m tests.faults.soak --minutes 30 [--write]
+    sudo .venv/bin/python -m tests.faults.soak --minutes 20 [--write]
 
 A pair of directors has 255 instances, some of them on an interface that loses its carrier again and again. The master
 also checks 1,000 real servers, and is reloaded 500 times with changing configurations. --write updates the plot and the
@@ -253,7 +253,7 @@ def write(samples: list[Sample]) -> None:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=float, default=30)
+    parser.add_argument("--minutes", type=float, default=20)
     parser.add_argument("--write", action="store_true", help="update README.md")
     parser.add_argument("--plot", type=Path, metavar="FILE", help="write the SVG image to this file")
     options = parser.parse_args()

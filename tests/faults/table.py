@@ -1,4 +1,4 @@
-"""The tables of outcomes in README.md and docs/reliability.md."""
+"""The table of outcomes in README.md."""
 
 from __future__ import annotations
 

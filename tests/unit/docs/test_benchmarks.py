@@ -1,16 +1,18 @@
-"""The table of benchmarks: its form, and that a run of some rows keeps the others."""
+"""The table of benchmarks: its form, and that it is from one run of this version."""
 
 from __future__ import annotations
 
-from tests.bench.page import BEGIN, END, line, modules, rewritten
-from tests.bench.results import Row, measured
+import pytest
+
+from pyvrrp import __version__
+from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
+from tests.bench.results import Result, Row, measured
 from tests.topology.daemons import OURS
 
 ROWS = (
     Row(name="stop", what="time of a stop", unit="ms", ratio=1.5),
     Row(name="memory", what="memory", unit="MiB", limit=20),
 )
-EMPTY = f"# Benchmarks\n\n{BEGIN}{END}\n\nMore.\n"
 
 
 def lines(factor: float) -> dict[str, str]:
@@ -26,19 +28,32 @@ def test_a_line_has_medians_and_ratio() -> None:
     }
 
 
-def test_rows_that_were_not_measured_stay() -> None:
-    order = [row.what for row in ROWS]
-    first, second = lines(2), lines(3)
-    page = rewritten(EMPTY, order, "2 cores", first)
-    assert all(text in page for text in first.values())
-    assert page.startswith("# Benchmarks\n")
-    assert page.endswith("\n\nMore.\n")
-    page = rewritten(page, order, "2 cores", {"time of a stop": second["time of a stop"]})
-    assert second["time of a stop"] in page
-    assert first["memory"] in page
-    page = rewritten(page, order, "64 cores", {"time of a stop": first["time of a stop"]})
-    assert second["time of a stop"] not in page
-    assert first["memory"] not in page, "it was measured on another machine"
+def results() -> dict[str, Result]:
+    """A result for each row of each module."""
+    rows = [row for its_rows in modules().values() for row in its_rows]
+    found = measured(rows, lambda program, names: {name: 1.0 + number for number, name in enumerate(names)}, 1)
+    return {result.name: result for result in found}
+
+
+def test_a_run_replaces_the_whole_table() -> None:
+    found = results()
+    page = rewritten(f"# Benchmarks\n\n{BEGIN}Old.\n\n| old row |\n{END}\n\nMore.\n", "New.", found)
+    table = "".join(f"{line(found[name])}\n" for name in SHOWN)
+    assert page == f"# Benchmarks\n\n{BEGIN}New.\n\n{HEAD}{table}{END}\n\nMore.\n"
+
+
+def test_an_incomplete_run_gives_no_table() -> None:
+    found = results()
+    del found["slow-garp"]  # another row has the same text
+    with pytest.raises(ValueError, match="not measured: slow-garp"):
+        rewritten(PAGE.read_text(), "New.", found)
+
+
+def test_the_page_has_one_table_of_this_version() -> None:
+    page, found = PAGE.read_text(), results()
+    assert f"{BEGIN}pyvrrp {__version__} and keepalived" in page, "measure this version: sudo tests/bench/run"
+    rows = [text.split("|")[1].strip() for text in page.splitlines() if text.startswith("|")]
+    assert rows == ["what", "---", *(found[name].what for name in SHOWN)]
 
 
 def test_each_module_has_rows_with_names_of_their_own() -> None:
