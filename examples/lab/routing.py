@@ -9,9 +9,15 @@ from pathlib import Path
 from ecmp_topology import DIRECTORS, FILES
 from topology import private_files
 
+_AFTER_ZEBRA = ("sh", "-c", 'until [ -S /run/frr/zserv.api ]; do sleep 0.1; done; exec "$@"', "sh")
+"""If bgpd starts before zebra, it connects 10 s later, and the neighbours that it has by then get no BFD session."""
 DAEMONS = {
     "bird": (("bird", "-f", "-c", "/run/bird/bird.conf"),),
-    "frr": tuple((f"/usr/lib/frr/{name}", "-A", "127.0.0.1") for name in ("zebra", "bgpd", "bfdd")),
+    "frr": (
+        ("/usr/lib/frr/zebra", "-A", "127.0.0.1"),
+        (*_AFTER_ZEBRA, "/usr/lib/frr/bgpd", "-A", "127.0.0.1"),
+        (*_AFTER_ZEBRA, "/usr/lib/frr/bfdd", "-A", "127.0.0.1"),
+    ),
 }
 AFTER = {
     "bird": (),

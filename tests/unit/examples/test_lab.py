@@ -128,6 +128,23 @@ for each in scenario.Scenario, remote.RemoteScenario, ecmp_scenario.EcmpScenario
 
 
 @pytest.mark.slow
+def test_the_daemons_of_frr_wait_for_zebra(tmp_path):
+    """Otherwise the router may have no BFD sessions. Scripts stand in for the daemons; that of zebra is slow."""
+    listen = "import socket; socket.socket(socket.AF_UNIX).bind('zserv.api')"
+    needs_zebra = "test -S zserv.api"
+    for name, line in ("zebra", f'{sys.executable} -c "{listen}"'), ("bgpd", needs_zebra), ("bfdd", needs_zebra):
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    program = """
+import re, routing, subprocess
+commands = [[re.sub("/usr/lib/frr|/run/frr", ".", word) for word in words] for words in routing.DAEMONS["frr"]]
+assert [process.wait() for process in list(map(subprocess.Popen, commands))] == [0, 0, 0]
+"""
+    environment = {**os.environ, "PYTHONPATH": f"{LAB}:{LAB.parents[1]}"}
+    subprocess.run([sys.executable, "-c", program], env=environment, cwd=tmp_path, check=True)
+
+
+@pytest.mark.slow
 def test_a_traceback_fails_the_lab_although_all_acts_succeed(tmp_path):
     """A program that prints the events of a lab stands in for run_local.py."""
     events = [
