@@ -11,10 +11,12 @@ import re
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
+from pyvrrp.kernel.processlist import process_command, process_ids, process_name
 from pyvrrp.observe.selection import is_elsewhere
 from pyvrrp.observe.status import Status
 
@@ -67,17 +69,12 @@ def with_routes(status: Status) -> Status:
 def find_routing_daemon(namespace: int) -> RoutingDaemon | None:
     """The routing daemon in this network namespace."""
     found: dict[str, list[str]] = {}
-    for entry in os.listdir("/proc"):
-        if not entry.isdecimal():
-            continue
-        try:
-            with open(f"/proc/{entry}/comm") as file:
-                name = file.read().strip()
-            if _DAEMONS.fullmatch(name) and not is_elsewhere(entry, namespace):
-                with open(f"/proc/{entry}/cmdline", "rb") as binary:
-                    found[name] = binary.read().decode(errors="surrogateescape").split("\0")[1:]
-        except OSError:  # it has exited
-            continue
+    for pid in process_ids():
+        name = os.fsdecode(process_name(pid) or b"")
+        with suppress(OSError):  # it has exited
+            is_here = _DAEMONS.fullmatch(name) and not is_elsewhere(str(pid), namespace)
+            if is_here and (command := process_command(pid)) is not None:
+                found[name] = os.fsdecode(command).split("\0")[1:]
     if not found:
         return None
     if "bird" in found:
