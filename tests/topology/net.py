@@ -10,6 +10,7 @@ import contextlib
 import fcntl
 import functools
 import os
+import re
 import secrets
 import signal
 import socket
@@ -34,6 +35,8 @@ IFCONF = struct.Struct("@iP")
 SIOCGIFINDEX, SIOCGIFFLAGS, SIOCSIFFLAGS = 0x8933, 0x8913, 0x8914
 IFREQ = struct.Struct("@16si20x")
 IFF_UP = 1
+IFA_F_NODAD, RTF_LOCAL = 0x02, 0x80000000
+ADDED_WITHOUT_DAD = re.compile(r"(?:add|replace) ([0-9a-f]*:[0-9a-f:]+)[^;\n]* nodad")
 
 
 @contextlib.contextmanager
@@ -127,7 +130,27 @@ class Host:
             raise AssertionError(
                 f"{self.name}: {' '.join(argv)}: status {done.returncode}: {done.stderr or done.stdout}"
             )
+        if added := ADDED_WITHOUT_DAD.findall(" ".join((*argv, given or ""))):
+            until(lambda: self._accepts_packets(added), f"{self.name} has local routes for {added}")
         return done.stdout
+
+    def _accepts_packets(self, addresses: Sequence[str]) -> bool:
+        """Whether those of the IPv6 addresses that the host has are ready.
+
+        Even with `nodad`, the kernel adds the local route and joins the multicast group only after `ip` has ended.
+        """
+        wanted = {socket.inet_pton(socket.AF_INET6, address).hex() for address in addresses}
+        with inside(self.namespace):
+            held, routes = (
+                [line.split() for line in Path("/proc/thread-self/net", name).read_text().splitlines()]
+                for name in ("if_inet6", "ipv6_route")
+            )
+        local = {(address, device) for address, *_, flags, device in routes if int(flags, 16) & RTF_LOCAL}
+        return all(
+            (address, device) in local
+            for address, *_, flags, device in held
+            if address in wanted and int(flags, 16) & IFA_F_NODAD
+        )
 
     def command(self, *argv: str) -> list[str]:
         return ["ip", "netns", "exec", self.namespace, *argv]
