@@ -122,6 +122,16 @@ def test_the_pid_file_of_an_old_keepalived_is_respected(tmp_path: Path) -> None:
         keepalived.stdin.close()
 
 
+def test_a_stale_pid_file_names_a_process_whose_name_is_not_utf_8(tmp_path: Path) -> None:
+    path = tmp_path / "a.pid"
+    script = r"import sys; open('/proc/self/comm', 'wb', 0).write(b'caf\xe9'); print(flush=True); sys.stdin.read()"
+    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        other.stdout.readline()
+        path.write_text(f"{other.pid}\n")
+        PidFile(str(path)).remove()
+    assert not path.exists()
+
+
 def test_the_file_of_another_daemon_is_not_removed(tmp_path: Path) -> None:
     path = tmp_path / "a.pid"
     file = PidFile(str(path))
