@@ -27,6 +27,7 @@ from pyroute2 import IPRoute, netns
 
 from pyvrrp.kernel import saved_settings
 from pyvrrp.kernel.child import is_runnable
+from pyvrrp.kernel.rtnetlink import IFA_F_NODAD
 from tests.waiting import until
 
 SIOCGIFCONF = 0x8912
@@ -35,7 +36,7 @@ IFCONF = struct.Struct("@iP")
 SIOCGIFINDEX, SIOCGIFFLAGS, SIOCSIFFLAGS = 0x8933, 0x8913, 0x8914
 IFREQ = struct.Struct("@16si20x")
 IFF_UP = 1
-IFA_F_NODAD, RTF_LOCAL = 0x02, 0x80000000
+RTF_LOCAL = 0x80000000
 ADDED_WITHOUT_DAD = re.compile(r"(?:add|replace) ([0-9a-f]*:[0-9a-f:]+)[^;\n]* nodad")
 
 

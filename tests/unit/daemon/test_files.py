@@ -20,6 +20,7 @@ from pyvrrp.daemon.files import (
 )
 from pyvrrp.daemon.options import Options
 from pyvrrp.model.config import GlobalDefs
+from tests.named import named_process
 
 
 @pytest.mark.parametrize(
@@ -110,24 +111,17 @@ def test_the_lock_continues_after_a_fork(tmp_path: Path) -> None:
 
 def test_the_pid_file_of_an_old_keepalived_is_respected(tmp_path: Path) -> None:
     path = tmp_path / "a.pid"
-    script = "import sys; open('/proc/self/comm', 'w').write('keepalived'); print(flush=True); sys.stdin.read()"
-    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as keepalived:
-        assert keepalived.stdin is not None
-        assert keepalived.stdout is not None
-        keepalived.stdout.readline()
-        path.write_text(f"{keepalived.pid}\n")
+    with named_process(b"keepalived") as pid:
+        path.write_text(f"{pid}\n")
         with pytest.raises(InUseError) as refused:
             PidFile(str(path))
-        assert refused.value.pid == keepalived.pid
-        keepalived.stdin.close()
+        assert refused.value.pid == pid
 
 
 def test_a_stale_pid_file_names_a_process_whose_name_is_not_utf_8(tmp_path: Path) -> None:
     path = tmp_path / "a.pid"
-    script = r"import sys; open('/proc/self/comm', 'wb', 0).write(b'caf\xe9'); print(flush=True); sys.stdin.read()"
-    with subprocess.Popen([sys.executable, "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
-        other.stdout.readline()
-        path.write_text(f"{other.pid}\n")
+    with named_process(b"caf\xe9") as pid:
+        path.write_text(f"{pid}\n")
         PidFile(str(path)).remove()
     assert not path.exists()
 
