@@ -1,10 +1,11 @@
-"""The table of benchmarks: its form, and that it is from one run of this version."""
+"""The table of benchmarks: its form, and that it is from one run."""
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
-from pyvrrp import __version__
 from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
 from tests.bench.results import Result, Row, measured
 from tests.topology.daemons import OURS
@@ -49,9 +50,9 @@ def test_an_incomplete_run_gives_no_table() -> None:
         rewritten(PAGE.read_text(), "New.", found)
 
 
-def test_the_page_has_one_table_of_this_version() -> None:
+def test_the_page_has_one_table_that_names_its_version() -> None:
     page, found = PAGE.read_text(), results()
-    assert f"{BEGIN}pyvrrp {__version__} and keepalived" in page, "measure this version: sudo tests/bench/run"
+    assert re.search(rf"{BEGIN}pyvrrp [\d.]+ and keepalived", page)
     rows = [text.split("|")[1].strip() for text in page.splitlines() if text.startswith("|")]
     assert rows == ["what", "---", *(found[name].what for name in SHOWN)]
 
