@@ -28,8 +28,9 @@ from pyvrrp.cli.new_program import check_release, replace_program
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
-from pyvrrp.daemon.commands.arguments import ARGUMENTS, check_arguments
+from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.daemon.commands.failover import Outcome
+from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.configuration import format_problem
 from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
@@ -451,7 +452,7 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
 
 def _check(name: str, arguments: Mapping[str, Any]) -> None:
     """Check the arguments as the daemon does, because daemons of earlier releases do not. Raises RefusedError."""
-    if name not in ARGUMENTS:
+    if name not in COMMANDS:
         raise RefusedError(f"there is no command {name!r}. Nothing was changed")
     try:
         check_arguments(name, arguments)

@@ -10,7 +10,7 @@ from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, c
 from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
-from pyvrrp.daemon.commands import describe_known
+from pyvrrp.daemon.commands.names import describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError

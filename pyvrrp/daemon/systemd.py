@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import socket
 import time
@@ -108,9 +107,11 @@ class ServiceManager:
 
 def status_line(vrrp: bytes | None, lvs: bytes | None) -> str:
     """``2 MASTER, 41/42 servers up``, from the snapshots of the workers."""
+    from pyvrrp.daemon.takeover_time import instances_in  # not before the workers are forked
+
     parts = []
     if vrrp is not None:
-        states = Counter(instance["state"] for instance in json.loads(vrrp)["instances"])
+        states = Counter(instance.state for instance in instances_in(vrrp))
         parts += [f"{number} {state}" for state, number in sorted(states.items(), reverse=True)]
     if lvs is not None:
         # Not decoded, because the snapshot can have 16 MB. Quotation marks within texts have a backslash before them.

@@ -87,3 +87,9 @@ def read_snapshot(text: bytes | None) -> VrrpSnapshot | None:
         return None if text is None else from_json(VrrpSnapshot, json.loads(text), lenient=True)
     except ValueError:
         return None
+
+
+def instances_in(text: bytes | None) -> tuple[InstanceSnapshot, ...]:
+    """The instances in the snapshot of a VRRP worker. Empty if there is none, or if it is damaged."""
+    snapshot = read_snapshot(text)
+    return () if snapshot is None else snapshot.instances

@@ -1,6 +1,6 @@
-"""The arguments of each command. The daemon checks them before it runs one, and `pyvrrp.api` before it sends one.
+"""Checks the arguments of a command: the daemon does before it runs one, and `pyvrrp.api` before it sends one.
 
-An argument with the value None counts as missing. Never remove an argument: released clients send all of them.
+An argument with the value None counts as missing.
 """
 
 from __future__ import annotations
@@ -8,28 +8,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
+from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.observe.control import BadRequestError
 
-ARGUMENTS: Final[Mapping[str, Mapping[str, type]]] = {
-    "drain": {"server": str, "from": str, "director": bool},
-    "failover": {"name": str, "force": bool, "drain": int},
-    "failover-check": {"token": str, "failure": str},
-    "failover-test": {
-        "name": str,
-        "ports": list,
-        "timeout": int,
-        "check": str,
-        "drain": int,
-        "force": bool,
-        "end": bool,
-    },
-    "reload": {"plan": bool, "previous": bool},
-    "restart": {"plan": bool},
-    "resume": {"name": str, "drain": int},
-    "server": {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool},
-    "undrain": {"server": str, "from": str, "director": bool},
-}
-"""The type of each argument of each command. A list contains strings. Times are microseconds."""
 _TYPE_NAMES: Final = {bool: "true or false", int: "an integer", str: "a string", list: "a list of strings"}
 _EXCLUSIVE: Final = ("director", "end")
 """If one of these is true, the command takes no other argument."""
@@ -41,7 +22,7 @@ _REQUIRED_BY_ACTION: Final = {"add": ("virtual_server", "weight"), "remove": (),
 
 def check_arguments(command: str, arguments: Mapping[str, object]) -> None:
     """Raise BadRequestError if an argument is unknown, missing, of a wrong type, or would have no effect."""
-    types = ARGUMENTS[command]
+    types = COMMANDS[command].arguments
     for name, value in arguments.items():
         if name not in types:
             raise _refusal(f"{command} has no argument {name!r}; its arguments are {', '.join(types)}")

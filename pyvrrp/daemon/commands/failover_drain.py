@@ -212,9 +212,8 @@ def find_obstacle(states: Iterable[InstanceSnapshot]) -> str:
             return f"this director has a fault ({fault(state, trackers=True)})"
         if state.master_address is None:
             return f"{state.name} has no master"
-        weighted = [tracker for tracker in state.failed_trackers if tracker.weight]
-        if weighted and state.priority - sum(tracker.weight for tracker in weighted) <= (state.master_priority or 0):
-            return f"{describe_failures(weighted, 'here')}, so this director cannot take over yet"
+        if state.failed_trackers and (state.resumed_priority or 0) <= (state.master_priority or 0):
+            return f"{describe_failures(state.failed_trackers, 'here')}, so this director cannot take over yet"
     return ""
 
 

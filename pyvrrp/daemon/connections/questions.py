@@ -11,7 +11,7 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from ipaddress import ip_address
@@ -20,9 +20,9 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.failover_ports import ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
-from pyvrrp.daemon.takeover_time import read_snapshot
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
@@ -135,7 +135,7 @@ class Questions:
         try:
             self._publish({ANSWERS: to_json_text(_Reply(token))})
             maker, found = VipMaker(self._config()), {}
-            vips = self._allowed(maker, peer, places, await self._workers.read_snapshot("vrrp"))
+            vips = self._allowed(maker, peer, places, await self._workers.read_instances())
             if vips:
                 self._log(Level.INFO, f"pyvrrp failover --test on {peer}: testing the ports of the virtual addresses")
                 with suppress(OSError, KernelError):
@@ -148,10 +148,9 @@ class Questions:
         finally:
             self._task = None
 
-    def _allowed(self, maker: VipMaker, peer: str, places: set[Place], snapshot: bytes | None) -> list[Vip]:
+    def _allowed(self, maker: VipMaker, peer: str, places: set[Place], known: Iterable[InstanceSnapshot]) -> list[Vip]:
         """The ports that this director asks for that peer."""
-        known = read_snapshot(snapshot)
-        states = {state.name: state for state in known.instances} if known else {}
+        states = {state.name: state for state in known}
         instances = [
             (instance, states[instance.name]) for instance in self._config().vrrp_instances if instance.name in states
         ]

@@ -22,7 +22,7 @@ from pyvrrp.daemon.files import write_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.processes.restart import TEST_TIMEOUT_SECONDS, own_command, test_command
 from pyvrrp.daemon.service_unit import RELEASE, is_restart, is_watched, unit_name
-from pyvrrp.daemon.takeover_time import has_decided, takeover_time
+from pyvrrp.daemon.takeover_time import has_decided, instances_in, takeover_time
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -51,7 +51,7 @@ async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Se
             return "systemd does not start the daemon again"
         if not await in_child(partial(is_watched, unit_name()), 2 * _TIMEOUT_SECONDS):
             return _UNWATCHED.format(shlex.join(own_command()))
-        masters = _masters(snapshot)
+        masters = {instance.name for instance in instances_in(snapshot) if instance.is_master}
         for instance in config.vrrp_instances:
             rest = takeover_time(instance, 0)
             if instance.name in masters and rest < START:
@@ -61,11 +61,6 @@ async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Se
     except OSError as error:
         reason = str(error)
     return None if reason is None else f"the daemon could not start again: {reason}"
-
-
-def _masters(snapshot: bytes | None) -> set[str]:
-    instances = [] if snapshot is None else json.loads(snapshot)["instances"]
-    return {instance["name"] for instance in instances if instance["state"] == "MASTER"}
 
 
 async def warn_if_unwatched(log: Log) -> None:

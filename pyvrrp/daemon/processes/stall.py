@@ -7,25 +7,26 @@ those that the worker would have accepted: both call `core.vrrp.receiver.validat
 
 from __future__ import annotations
 
-import json
 import socket
 import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
-from typing import Any, Final, TypeAlias
+from typing import Final
 
 from pyvrrp.core.vrrp.messages import DatagramReceived
 from pyvrrp.core.vrrp.needed_authenticator import authenticator_for
 from pyvrrp.core.vrrp.receiver import Authenticator, Clock, ReceivedAdvert, validate, virtual_router_id
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.processes.snapshot_text import plain
+from pyvrrp.daemon.takeover_time import instances_in, undecided
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.child import cpu_usage
 from pyvrrp.kernel.raw_sockets import ANCILLARY_BYTES, FAMILIES
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
-from pyvrrp.model.vrrp import State, VrrpInstance
+from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import IPPROTO_VRRP
 from pyvrrp.units import MILLISECOND, Micros
 
@@ -37,9 +38,6 @@ _BUSY_POLLS: Final = 50
 """It also hangs if it is busy for this many polls, unless it reloads: it is in an endless loop, or gets no CPU."""
 _PACKETS_PER_POLL: Final = 1000
 _MAX_PACKET_BYTES: Final = 1 << 13
-
-_Snapshot: TypeAlias = Mapping[str, Any]
-"""An `InstanceSnapshot` as JSON."""
 
 
 class Stall:
@@ -54,7 +52,7 @@ class Stall:
         self._listener: AdvertListener | None = None
         """None when another director has taken over. Without a socket or memory, this must be assumed."""
         with suppress(OSError, KernelError, MemoryError):
-            holding: dict[str, _Snapshot] = {}
+            holding: dict[str, InstanceSnapshot] = {}
             if text := plain(snapshot):
                 holding = _holding_instances(text)
                 self._masters = [instance for instance in self._masters if instance.name in holding]
@@ -88,13 +86,9 @@ def prepare_listener(config: Config) -> None:
         authenticator_for(instance, Clock())
 
 
-def _holding_instances(snapshot: bytes) -> dict[str, _Snapshot]:
+def _holding_instances(snapshot: bytes) -> dict[str, InstanceSnapshot]:
     """The instances that are MASTER, or that keep the addresses of a crashed worker, by name."""
-    return {
-        instance["name"]: instance
-        for instance in json.loads(snapshot)["instances"]
-        if instance["state"] == State.MASTER.name or any(address["present"] for address in instance["addresses"])
-    }
+    return {instance.name: instance for instance in instances_in(snapshot) if instance.is_master or undecided(instance)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,21 +112,21 @@ class _Watched:
         return isinstance(advert, ReceivedAdvert) and advert.priority > 0
 
 
-def _watched(config: VrrpInstance, snapshot: _Snapshot, clock: Clock) -> _Watched:
-    """The snapshot of an earlier release may lack some keys."""
-    authenticator = authenticator_for(config, clock)
+def _watched(config: VrrpInstance, snapshot: InstanceSnapshot | None, clock: Clock) -> _Watched:
+    authenticator, device = authenticator_for(config, clock), config.advert_dev
+    if snapshot is None:
+        return _Watched(config, authenticator, device, None)
     if authenticator is not None:  # so that old advertisements cannot be replayed
-        authenticator.restore(snapshot.get("auth_number", 0), tuple(map(tuple, snapshot.get("auth_marks", ()))))
-    device = config.advert_dev
-    if device != config.interface and "vmac" in snapshot:  # the worker may have renamed it, or does without it
-        device = snapshot["vmac"] or config.interface
-    return _Watched(config, authenticator, device, snapshot.get("source_address"))
+        authenticator.restore(snapshot.auth_number, snapshot.auth_marks)
+    if device != config.interface:  # the worker may have renamed it, or does without it
+        device = snapshot.vmac or config.interface
+    return _Watched(config, authenticator, device, snapshot.source_address)
 
 
 class AdvertListener:
     """Receives advertisements for some instances. The sockets of the worker have joined the multicast groups."""
 
-    def __init__(self, instances: Collection[VrrpInstance], snapshots: Mapping[str, _Snapshot] = {}) -> None:
+    def __init__(self, instances: Collection[VrrpInstance], snapshots: Mapping[str, InstanceSnapshot] = {}) -> None:
         """`snapshots` has the last snapshot of each instance, by name.
 
         Raises OSError or KernelError if a socket cannot be opened.
@@ -141,7 +135,7 @@ class AdvertListener:
         self._watched: dict[tuple[int, int], dict[int, list[_Watched]]] = {}
         """By IP version and protocol, and then by VRID."""
         for instance in instances:
-            watched = _watched(instance, snapshots.get(instance.name, {}), self._clock)
+            watched = _watched(instance, snapshots.get(instance.name), self._clock)
             protocol = IPPROTO_VRRP if watched.authenticator is None else watched.authenticator.protocol
             by_id = self._watched.setdefault((instance.family, protocol), {})
             by_id.setdefault(instance.virtual_router_id, []).append(watched)

@@ -11,7 +11,7 @@ import os
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind, Level, Note
@@ -31,6 +31,7 @@ from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import Death, State
 from pyvrrp.daemon.reload.jobs import Jobs
 from pyvrrp.daemon.role import ROLES, config_for, is_needed, stop_limit
+from pyvrrp.daemon.takeover_time import instances_in, without_masters
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import reap
 from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
@@ -41,6 +42,7 @@ from pyvrrp.observe.control import BadRequestError, RecordRequest
 from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.daemon.processes.announced_addresses import AnnouncedAddresses
     from pyvrrp.daemon.processes.former_workers import FormerWorkers
     from pyvrrp.daemon.processes.kept_state import KeptState
@@ -114,6 +116,7 @@ class Workers:
         """What must be done because helpers were killed: it removes what they have left outside."""
         self._record = SavedSettings(suffix=".tasks")
         """The same for the next daemon, in case that all processes are killed."""
+        self._instances_in = lru_cache(maxsize=1)(instances_in)
 
     def __contains__(self, role: object) -> bool:
         return role in self._workers
@@ -410,8 +413,6 @@ class Workers:
 
     def _addresses_removed(self, names: Collection[str]) -> None:
         """Another director can have these instances now. All that follow their states read the last snapshot."""
-        from pyvrrp.daemon.takeover_time import without_masters
-
         if (snapshot := self.snapshot("vrrp")) is not None:
             self._workers["vrrp"].state.snapshot, notes = without_masters(snapshot, set(names))
             self._history.add(notes)
@@ -521,6 +522,14 @@ class Workers:
     async def read_snapshot(self, role: str, part: str = "") -> bytes | None:
         """The present snapshot of a worker, or a part of it, as JSON; None if it does not run or does not answer."""
         return (await ask(self._workers[role], part))[1] if role in self._workers else None
+
+    def instances(self) -> tuple[InstanceSnapshot, ...]:
+        """The instances in the last snapshot of the VRRP worker. It sends one after each change of a state."""
+        return self._instances_in(self.snapshot("vrrp"))
+
+    async def read_instances(self) -> tuple[InstanceSnapshot, ...]:
+        """The present state of the instances. Empty if the VRRP worker does not run or does not answer."""
+        return instances_in(await self.read_snapshot("vrrp"))
 
     def send(self, order: Order, role: str | None = None) -> None:
         """Without a role, all processes get the order. It is lost for one that does not run."""

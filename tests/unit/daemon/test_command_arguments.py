@@ -3,22 +3,40 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from types import SimpleNamespace
 from typing import Any
 
 import pytest
 
 from pyvrrp.core.notes import Kind
-from pyvrrp.daemon.commands import COMMANDS, run_command
-from pyvrrp.daemon.commands.arguments import ARGUMENTS, check_arguments
+from pyvrrp.daemon.commands import check_restart, run_command
+from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.observe.control import BadRequestError, CommandRequest
 
 SERVER = "192.0.2.21:80"
 VIP = "192.0.2.10:80"
 
 
-def test_each_command_has_its_arguments() -> None:
-    assert ARGUMENTS.keys() == COMMANDS.keys()
+@pytest.mark.parametrize(
+    ("command", "arguments", "is_refused"),
+    [
+        ("drain", {"server": SERVER}, False),
+        ("failover", {"name": "web"}, True),
+        ("failover-test", {"name": "web"}, True),
+        ("resume", {"name": "web", "drain": None}, False),
+        ("resume", {"name": "web", "drain": 5_000_000}, True),
+        ("reload", {}, False),
+        ("reload", {"previous": True}, True),
+        ("reload", {"previous": True, "plan": True}, False),
+        ("server", {"save": False}, True),
+        ("server", {"save": True}, False),
+        ("unknown", {}, False),
+    ],
+)
+def test_a_restart_refuses_what_it_would_forget(command: str, arguments: Any, is_refused: bool) -> None:
+    with pytest.raises(BadRequestError, match="pyvrrp restart") if is_refused else nullcontext():
+        check_restart(CommandRequest(name=command, arguments=arguments))
 
 
 @pytest.mark.parametrize(

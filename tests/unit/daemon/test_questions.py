@@ -12,11 +12,9 @@ from typing import Any
 import pytest
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
-from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.connections import questions
 from pyvrrp.daemon.connections.messages import ANSWERS, QUESTIONS
 from pyvrrp.model.config import Config
-from pyvrrp.observe.codec import to_json_text
 from tests.conformance.play import instance
 from tests.unit.observe import example_status
 
@@ -32,8 +30,8 @@ class Director:
         workers: Any = self
         self.questions = questions.Questions(workers, lambda level, text: None, lambda: config, self.sent.append)  # type: ignore[arg-type]
 
-    async def read_snapshot(self, role: str) -> bytes:
-        return to_json_text(VrrpSnapshot(instances=(self.state,))).encode()
+    async def read_instances(self) -> tuple[object, ...]:
+        return (self.state,)
 
     async def ask(self, vips: list[Vip], virtual: object, *, thorough: bool) -> list[VipAnswer]:
         self.asked += ((str(vip.address.ip), str(port), vip.is_here) for vip in vips for port in vip.ports)

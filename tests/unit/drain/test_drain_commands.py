@@ -26,11 +26,18 @@ from tests.unit.config.files import source
 from tests.unit.observe.example_status import EXAMPLE_STATUS, MASTER
 
 RESTING = replace(
-    MASTER, state="BACKUP", preempt=True, gives_way="pyvrrp failover", priority=150, master_priority=100, trackers=()
+    MASTER,
+    state="BACKUP",
+    preempt=True,
+    gives_way="pyvrrp failover",
+    resumed_priority=90,
+    master_priority=100,
+    trackers=(),
 )
 DRAIN = DrainSnapshot(
     id="1", name="web", role=Role.OLD, peer="192.0.2.2", connections=1, began=0, duration=MINUTE, result=None
 )
+FILE = InstanceTracker(kind="track_file", name="load", failure="is 50")
 SCRIPT = InstanceTracker(kind="track_script", name="proxy", weight=60, failure="fails")
 
 
@@ -39,7 +46,12 @@ SCRIPT = InstanceTracker(kind="track_script", name="proxy", weight=60, failure="
     [
         ({}, ""),
         ({"trackers": (SCRIPT,)}, "track_script proxy fails here, so this director cannot take over yet"),
-        ({"trackers": (replace(SCRIPT, weight=10),)}, ""),
+        ({"trackers": (replace(SCRIPT, weight=10),), "resumed_priority": 140}, ""),
+        (
+            {"trackers": (FILE,), "resumed_priority": 100},
+            "track_file load is 50 here, so this director cannot take over yet",
+        ),
+        ({"trackers": (FILE,), "resumed_priority": 101}, ""),
         ({"trackers": (SCRIPT,), "preempt": False}, ""),
         ({"trackers": (SCRIPT,), "state": "MASTER"}, ""),
         ({"trackers": (SCRIPT,), "gives_way": ""}, ""),

@@ -1,0 +1,191 @@
+"""The table of the socket's commands. A row is a function with `@_command`.
+
+It imports the module that does the work, so that the daemon loads only the commands that it runs, and calls it, so that
+mypy checks the call. Never remove an argument: released clients send all of them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias
+
+from pyvrrp.units import format_seconds
+
+if TYPE_CHECKING:
+    from pyvrrp.daemon.events.history import History
+    from pyvrrp.daemon.log import Log
+    from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.daemon.services import Services
+    from pyvrrp.daemon.systemd import ServiceManager
+    from pyvrrp.observe.codec import JSON
+
+Arguments: TypeAlias = "Mapping[str, JSON]"
+
+
+class Daemon(Protocol):
+    """What the commands need of the supervisor."""
+
+    running: RunningConfig
+    history: History
+    services: Services
+    service_manager: ServiceManager
+    log: Log
+    sockets: str
+    """The directory of the control sockets."""
+
+    def run_later(self, work: Coroutine[Any, Any, None]) -> object: ...
+    def replace_program(self, command: Sequence[str]) -> None: ...
+
+
+_Run: TypeAlias = "Callable[[Daemon, Arguments], Awaitable[JSON]]"
+_Condition: TypeAlias = Callable[[Arguments], bool]
+
+
+class Command(NamedTuple):
+    run: _Run
+    """Returns the result, or raises BadRequestError with the reason."""
+    arguments: Mapping[str, type]
+    """The type of each argument. A list contains strings. Times are microseconds."""
+    is_volatile: _Condition
+    """Whether a part of its effect is only in memory. Then it is refused during `pyvrrp restart`."""
+    is_event: _Condition
+    """Whether `pyvrrp events` shows it. Some commands have events of their own."""
+    describe: Callable[[str, Arguments], str]
+    """Returns the command line for its name and arguments."""
+
+
+COMMANDS: Final[dict[str, Command]] = {}
+
+
+def command_line(name: str, arguments: Arguments) -> str:
+    """The usual form: an option for each argument."""
+    adds = arguments.get("action") == "add"
+    options = {"action": "", "name": "", "server": "", "virtual_server": "--to" if adds else "--from"}
+    if not adds:
+        options["weight"] = ""
+    words = ["pyvrrp", name]
+    for argument, value in arguments.items():
+        if value is not None and value is not False and argument != "drain":
+            words += [options.get(argument, f"--{argument}"), "" if value is True else str(value)]
+    return " ".join(filter(None, words)) + _drain_option(arguments)
+
+
+def _drain_option(arguments: Arguments) -> str:
+    duration = arguments.get("drain")
+    return f" --drain {format_seconds(duration)}s" if isinstance(duration, int) else ""
+
+
+def _test_line(name: str, arguments: Arguments) -> str:
+    ports = arguments.get("ports")
+    options = (f" --port {port}" for port in ports or ["none"]) if isinstance(ports, list) else ()
+    check = " --check COMMAND" if arguments.get("check") else ""  # only the caller knows the command
+    return f"pyvrrp failover {arguments.get('name')} --test{''.join(options)}{check}{_drain_option(arguments)}"
+
+
+def _always(arguments: Arguments) -> bool:
+    return True
+
+
+def _never(arguments: Arguments) -> bool:
+    return False
+
+
+def _command(
+    name: str,
+    arguments: Mapping[str, type],
+    *,
+    is_volatile: _Condition = _never,
+    is_event: _Condition = _always,
+    describe: Callable[[str, Arguments], str] = command_line,
+) -> Callable[[_Run], _Run]:
+    def add(run: _Run) -> _Run:
+        COMMANDS[name] = Command(run, arguments, is_volatile, is_event, describe)
+        return run
+
+    return add
+
+
+@_command("drain", {"server": str, "from": str, "director": bool})
+async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import drain
+
+    return await drain.run(daemon.running, arguments)
+
+
+@_command("undrain", {"server": str, "from": str, "director": bool})
+async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import drain
+
+    return await drain.undrain(daemon.running, arguments)
+
+
+@_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always)
+async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
+    if "drain" in arguments:
+        from pyvrrp.daemon.commands import failover_drain
+
+        return await failover_drain.run(daemon, arguments)
+    from pyvrrp.daemon.commands import failover
+
+    return await failover.run(daemon.running, arguments)
+
+
+@_command("resume", {"name": str, "drain": int}, is_volatile=lambda given: given.get("drain") is not None)
+async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
+    if "drain" in arguments:
+        from pyvrrp.daemon.commands import failover_drain
+
+        return await failover_drain.resume(daemon, arguments)
+    from pyvrrp.daemon.commands import failover
+
+    return await failover.resume(daemon.running, arguments)
+
+
+@_command(
+    "failover-test",
+    {"name": str, "ports": list, "timeout": int, "check": str, "drain": int, "force": bool, "end": bool},
+    is_volatile=_always,
+    is_event=lambda given: not given.get("end"),
+    describe=_test_line,
+)
+async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import failover_tests
+
+    return await failover_tests.run(daemon, arguments)
+
+
+@_command("failover-check", {"token": str, "failure": str}, is_volatile=_always, is_event=_never)
+async def _failover_check(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import failover_tests
+
+    return await failover_tests.next_check(daemon.running, arguments)
+
+
+@_command(
+    "reload",
+    {"plan": bool, "previous": bool},
+    is_volatile=lambda given: given.get("previous") is True and given.get("plan") is not True,
+    is_event=_never,
+)
+async def _reload(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import reload
+
+    return await reload.run(daemon.running, arguments)
+
+
+@_command("restart", {"plan": bool})
+async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import restart
+
+    return await restart.run(daemon, arguments)
+
+
+@_command(
+    "server",
+    {"action": str, "server": str, "virtual_server": str, "weight": int, "save": bool},
+    is_volatile=lambda given: given.get("save") is not True,
+)
+async def _server(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import server
+
+    return await server.run(daemon.running, arguments)
