@@ -12,8 +12,8 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Sequence
-from contextlib import suppress
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from secrets import token_hex
 from typing import IO, Final
@@ -78,6 +78,19 @@ def _read_report(result: JSON) -> Report:
     return from_json(Report, result, lenient=True)
 
 
+@contextmanager
+def _guard() -> Iterator[IO[bytes]]:
+    """Yield a pipe for the number of a process group. A shell kills that group if this process dies in the context.
+
+    A signal handler would miss SIGKILL, and `pyvrrp.api` must not change the handlers of its caller.
+    """
+    command = ["/bin/sh", "-c", 'read group; [ "$group" ] && kill -s KILL -- "-$group" 2>/dev/null']
+    with subprocess.Popen(command, stdin=subprocess.PIPE, bufsize=0, start_new_session=True) as shell:
+        assert shell.stdin is not None
+        yield shell.stdin
+        shell.kill()
+
+
 class CheckRunner:
     def __init__(self, command: str, limit: float) -> None:
         """`limit` is the time limit of one run, in seconds."""
@@ -111,21 +124,24 @@ class CheckRunner:
     def run(self, stage: Stage) -> CheckRun:
         """Run the command once. It has no terminal, so it fails instead of waiting for a password."""
         try:
-            process = subprocess.Popen(
-                ["/bin/sh", "-c", self._command],
-                stdin=subprocess.DEVNULL,
-                stdout=subprocess.PIPE,
-                stderr=subprocess.STDOUT,
-                start_new_session=True,
-            )
+            with (
+                _guard() as guard,
+                subprocess.Popen(
+                    ["/bin/sh", "-c", self._command],
+                    stdin=subprocess.DEVNULL,
+                    stdout=subprocess.PIPE,
+                    stderr=subprocess.STDOUT,
+                    start_new_session=True,
+                ) as process,
+            ):
+                assert process.stdout is not None
+                guard.write(b"%d" % process.pid)
+                output = self._read_until_end(process, process.stdout)
+                status = process.poll()
+                if status is None:
+                    os.killpg(process.pid, signal.SIGKILL)
         except (OSError, ValueError) as error:
             return CheckRun(stage=stage, failure=f"cannot be started: {reason_of(error)}")
-        with process:
-            assert process.stdout is not None
-            output = self._read_until_end(process, process.stdout)
-            status = process.poll()
-            if status is None:
-                os.killpg(process.pid, signal.SIGKILL)
         lines = [line for line in output.decode(errors="replace").splitlines() if line.strip()]
         return CheckRun(stage=stage, failure=self._describe(status), output=tuple(lines[-_LAST_LINES:]))
 

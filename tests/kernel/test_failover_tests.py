@@ -2,16 +2,24 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
+import socket
 from collections.abc import Iterator
+from functools import partial
+from ipaddress import ip_address
+from itertools import product
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.cli.failover import try_failover
+from pyvrrp.config import load
 from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, virtual
 from tests.topology.lab import CALM, instance
 from tests.topology.net import inside
+from tests.unit.config.files import source
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 30
@@ -78,3 +86,21 @@ def test_nat_with_the_gateway_of_the_real_servers(bed: TrafficBed, capsys: pytes
     set_gateway(f"10.71.12.{DIRECTORS['d1']}")  # this works only while d1 is master
     status, output = run(bed, capsys)
     assert (status, "the answer comes from 10.71.12.1" in output) == (1, True), output
+
+
+def test_a_check_counts_only_connections_to_its_vips(bed: TrafficBed) -> None:
+    bed.answer_through("DR")
+    text = virtual(pool(method="DR"), method="DR")
+    text += virtual(f"real_server fd77::{DIRECTORS['d1']} {PORT} {{\n}}\n", method="DR", family="inet6")
+    start(bed, text)
+    servers = load(source(text)).config.virtual_servers
+
+    async def connect(address: str) -> str:
+        with contextlib.suppress(OSError):
+            socket.create_connection((address, PORT), timeout=0.5).close()
+        return ""
+
+    with inside(bed.directors["d2"].namespace):
+        for tested, used in product((VIP, VIP6), repeat=2):
+            _, seen = asyncio.run(watch_check(partial(connect, used), {ip_address(tested)}, servers))
+            assert ("IPVS" in seen) == (tested == used), (tested, used)

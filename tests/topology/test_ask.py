@@ -145,7 +145,7 @@ def test_requests_that_stay_on_this_machine(lab: Lab, listeners: Listeners, vip:
             client.sendto(b"", (address, 9))
 
     address, vips = give(lab, vip), [ip_address(VIP_6), ip_address("2001:db8:9::1"), ip_address(VIP)]
-    with inside(lab.hosts["d1"].namespace), contextlib.closing(LocalRequests(vips, is_balanced=True)) as requests:
+    with inside(lab.hosts["d1"].namespace), contextlib.closing(LocalRequests(vips)) as requests:
         for other in (address, "127.0.0.1", "::1"):
             send(other)
         assert requests.describe() == ""

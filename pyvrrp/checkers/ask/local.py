@@ -5,26 +5,59 @@ A backup answers its own requests if it has the VIP on lo. Its IPVS table sends 
 
 from __future__ import annotations
 
+import asyncio
 import socket
-from collections.abc import Collection, Iterable
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Collection, Iterable
+from contextlib import closing, suppress
+from functools import partial
 from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
+from pyvrrp.kernel.child import in_child
+from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.net import Address
 
 _ETH_P_ALL: Final = 3
 _DESTINATION_OFFSET: Final = {4: 16, 6: 24}
 """The offset in the IP header, by IP version."""
+_POLL_SECONDS: Final = 5.0
+"""IPVS keeps a closed connection in its table for 10 s."""
+_READ_TIMEOUT_SECONDS: Final = 20.0
+_BALANCED: Final = "the IPVS table of this machine has taken a connection"
+
+
+async def watch_check(
+    check: Callable[[], Awaitable[str]], vips: Collection[Address], virtual_servers: Iterable[VirtualServer]
+) -> tuple[str, str]:
+    """Run a check. Return its result, and what has stayed on this machine; empty if nothing has. Raises OSError."""
+    balancers = [
+        virtual
+        for virtual in virtual_servers
+        if any(key.endpoint is None or key.endpoint.address in vips for key in virtual.services())
+    ]
+    read = partial(in_child, partial(_connections_to, vips), _READ_TIMEOUT_SECONDS)  # the table can be large
+    before, total = (await read(), _ipvs_connections()) if balancers else (set(), 0)
+    is_unlisted = any(virtual.flags & ServiceFlag.ONE_PACKET for virtual in balancers)  # `ops` adds no entry
+    is_balanced = has_ended = False
+    with closing(LocalRequests(vips)) as requests:
+        run = asyncio.ensure_future(check())
+        try:
+            while not has_ended:
+                await asyncio.wait([run], timeout=_POLL_SECONDS)
+                has_ended = run.done()
+                if balancers and not is_balanced and _ipvs_connections() != total:
+                    is_balanced = is_unlisted or bool(await read() - before)
+        finally:
+            run.cancel()
+        return run.result(), requests.describe() or (_BALANCED if is_balanced else "")
 
 
 class LocalRequests:
-    """Watches from its creation until `close`. It only counts packets, and reads none."""
+    """Watches lo from its creation until `close`. It only counts packets, and reads none."""
 
-    def __init__(self, vips: Collection[Address], *, is_balanced: bool) -> None:
-        """`is_balanced`: a virtual server may have one of the VIPs. Raises OSError."""
-        self._connections = _ipvs_connections() if is_balanced else None
+    def __init__(self, vips: Collection[Address]) -> None:
+        """Raises OSError."""
         self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
         try:
             with suppress(KernelError):  # the filter is too long: then each packet on lo counts
@@ -39,8 +72,6 @@ class LocalRequests:
         with suppress(OSError):  # there is no packet, or lo is down
             self._socket.recv(1)
             return "this machine has answered a request to the VIP itself"
-        if self._connections is not None and _ipvs_connections() != self._connections:
-            return "the IPVS table of this machine has taken a connection"
         return ""
 
     def close(self) -> None:
@@ -68,3 +99,12 @@ def _ipvs_connections() -> int:
     except FileNotFoundError:
         return 0
     return sum(int(row[1], 16) for row in rows[2:] if len(row) == 6 and row[0] != "~")
+
+
+def _connections_to(vips: Iterable[Address]) -> set[tuple[str, ...]]:
+    """The connections to these addresses that IPVS has scheduled here, without the copies from another director."""
+    spelled = {f"{int(vip):08X}" if vip.version == 4 else vip.exploded for vip in vips}
+    with suppress(FileNotFoundError), open("/proc/thread-self/net/ip_vs_conn_sync") as table:
+        rows = (line.split() for line in table if " LOCAL " in line)
+        return {tuple(row[:5]) for row in rows if row[3] in spelled}
+    return set()

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.checkers.ask.answers import Result
-from pyvrrp.checkers.ask.local import LocalRequests
+from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -40,7 +41,6 @@ from pyvrrp.observe.failover_report import (
     check_limit,
     parse_named,
 )
-from pyvrrp.observe.ports import virtual_server_ports
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
@@ -356,12 +356,9 @@ class FailoverTest:
     async def _check_master(self, survey: Survey, deadline: float) -> CheckOutcome:
         """Run the check until it succeeds, or until the deadline."""
         vips = {vip.address.ip for vip in survey.vips}
-        is_balanced = survey.has_marks or any(
-            port.address in vips for port in virtual_server_ports(self._running.config)
-        )
+        check = partial(self._run_check, Stage.OTHER)
         while True:
-            with closing(LocalRequests(vips, is_balanced=is_balanced)) as requests:
-                outcome = CheckOutcome(await self._run_check(Stage.OTHER), requests.describe())
+            outcome = CheckOutcome(*await watch_check(check, vips, self._running.config.virtual_servers))
             if not outcome.failure or self._loop.time() >= deadline or await self._was_master_again():
                 return outcome
             await asyncio.sleep(_RETRY_SECONDS)

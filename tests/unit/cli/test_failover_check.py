@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import asyncio
+import signal
+import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 
 from pyvrrp.daemon.commands import failover_checks
 from pyvrrp.observe.failover_report import CheckRun, Stage
 from pyvrrp.tools.failover_client import CheckRunner, run_test
+from tests.waiting import lives, until
 
 
 @pytest.mark.parametrize(
@@ -31,6 +36,22 @@ def test_a_run(command: str, failure: str, output: tuple[str, ...]) -> None:
 @pytest.mark.parametrize("command", ["sleep 300", "yes", "trap '' TERM; sleep 300 | cat"])
 def test_the_time_limit(command: str) -> None:
     assert CheckRunner(command, 0.05).run(Stage.OTHER).failure == "no result in 0.05 s"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
+def test_a_check_ends_with_its_caller(number: int, tmp_path: Path) -> None:
+    file = tmp_path / "pid"
+    # The output fills the pipe, so the check continues only when its caller reads.
+    check = f"seq 100000; sleep 300 & echo $! > {file}; wait"
+    code = (
+        "import signal; signal.signal(signal.SIGHUP, signal.SIG_DFL)\n"
+        f"from pyvrrp.tools.failover_client import CheckRunner; CheckRunner({check!r}, 300).run(None)"
+    )
+    with subprocess.Popen([sys.executable, "-c", code]) as caller:
+        until(lambda: file.exists() and file.read_text(), "the check runs")
+        caller.send_signal(number)
+    until(lambda: not lives(int(file.read_text())), "the child of the check has ended")
 
 
 def test_an_empty_check_would_always_succeed() -> None:
