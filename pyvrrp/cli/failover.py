@@ -84,6 +84,8 @@ def failover(
                 "Check the other director with pyvrrp show there. To hand over anyway, add --force.",
             )
         case "taken over":
+            if result.get("was_backup"):
+                say("This director was a backup already, so no VIP has moved.")
             say(f"{result['master']} is master of {name}. This director stays backup {until}")
             print_answers(from_json(tuple[PortRow, ...], result.get("answers", []), lenient=True), result["master"])
         case "no master" if refused:

@@ -7,7 +7,6 @@ import time
 from typing import Final
 
 from pyvrrp.cli.output import print_error
-from pyvrrp.core.drain.messages import describe_count
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
     SOCKET_DIRECTORY,
@@ -17,6 +16,7 @@ from pyvrrp.observe.control import (
     read_status,
     run_command,
 )
+from pyvrrp.observe.restart_obstacle import restart_obstacle
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.version import describe
@@ -46,6 +46,12 @@ def check_release(daemon: FoundDaemon, task: str) -> None:
         )
 
 
+def check_drains(status: Status) -> None:
+    """Raise RefusedError if a restart would end a drain."""
+    if obstacle := restart_obstacle(status.drains, status.taken):
+        raise RefusedError(obstacle)
+
+
 def present_daemon(
     *, socket: str | None, netns: str | None, directory: str = SOCKET_DIRECTORY, part: str = ""
 ) -> FoundDaemon:
@@ -64,6 +70,7 @@ def present_daemon(
 
 def replace_program(daemon: FoundDaemon) -> str:
     """Restart the daemon. Returns the message for the user. Raises ControlError."""
+    check_drains(daemon.status)
     try:
         run_command(daemon.path, "restart", {}, TEST_TIMEOUT_SECONDS)
     except RefusedError as error:
@@ -75,18 +82,7 @@ def replace_program(daemon: FoundDaemon) -> str:
     version = f"pyvrrpd {new} runs again" if new == old else f"pyvrrpd {new} runs instead of {old}"
     # The changes were not printed, because the earlier release cannot list them.
     loaded = "" if daemon.status.daemon.own_program else f", with {after.daemon.config_file} as it is now"
-    text = f"{version}, pid {after.daemon.pid}{loaded}. {compare_states(daemon.status, after)}"
-    return "\n".join((text, *ended_drains(daemon.status)))
-
-
-def ended_drains(before: Status) -> list[str]:
-    """Return a sentence for each drain whose connections a restart has broken."""
-    running = (drain for drain in before.drains if drain.result is None and drain.began is not None)
-    return [
-        f"The restart has ended the drain of {drain.name}: {drain.old_master} lost {describe_count(drain.connections)}."
-        for drain in running
-        if drain.connections
-    ]
+    return f"{version}, pid {after.daemon.pid}{loaded}. {compare_states(daemon.status, after)}"
 
 
 def _wait_for_successor(path: str, before: Status) -> Status:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from pyvrrp.cli.new_program import TEST_TIMEOUT_SECONDS, check_release, replace_program
+from pyvrrp.cli.new_program import TEST_TIMEOUT_SECONDS, check_drains, check_release, replace_program
 from pyvrrp.cli.output import REFUSED, fail, print_error, say
 from pyvrrp.cli.reload import ask_for_reload, print_plan
 from pyvrrp.observe.control import (
@@ -19,6 +19,7 @@ def restart(
     """Restart the daemon without a change of state, or only show what that changes. Returns the exit status."""
     try:
         daemon = find_daemon(path=socket, netns=netns, directory=directory)
+        check_drains(daemon.status)
         if plan:
             check_release(daemon, "show what a restart changes")
         if daemon.status.daemon.own_program:

@@ -16,7 +16,7 @@ import pytest
 from pyvrrp import api
 from pyvrrp.cli.failover import failover, resume
 from pyvrrp.kernel.neighborhood import Neighborhood
-from pyvrrp.observe.control import DAEMON, RefusedError, read_status
+from pyvrrp.observe.control import DAEMON, RefusedError, read_status, run_command
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import MINUTE, SECOND
 from tests.releases import unpack
@@ -391,8 +391,20 @@ def kill_daemon(lab: Lab, name: str) -> None:
     lab.kill(name)
 
 
-def restart_program(lab: Lab, name: str) -> None:
-    restart(lab, name=name)
+def test_a_restart_is_refused_until_the_drain_has_ended(pair: Pair, lab: Lab) -> None:
+    connection = pair.start().connect("d1")
+    command = pair.drain()
+    for name in ("d1", "d2"):
+        for options in ((), ("--plan",)):
+            assert "a restart would end the drain" in restart(lab, *options, name=name, status=1)
+    with pytest.raises(RefusedError, match="would end the drain"):  # the daemon itself
+        run_command(pair.socket("d2"), "restart", {}, 100)
+    assert works(connection)
+    connection.close()
+    assert ended(command)[0] == 0
+    lab.until(lambda: all(drain.result for drain in pair.drains("d2")), what="d2 knows that")
+    assert "runs again" in restart(lab, name="d2")
+    assert "was a backup already" in ended(pair.command("failover"))[1]
 
 
 @pytest.mark.parametrize("end", [Lab.stop, kill_daemon])
@@ -414,7 +426,7 @@ def test_the_old_master_keeps_its_connections_if_the_new_one_ends(
     pair.until_clean("d2", unchanged)
 
 
-@pytest.mark.parametrize("end", [Lab.stop, kill_daemon, restart_program])
+@pytest.mark.parametrize("end", [Lab.stop, kill_daemon])
 def test_nothing_is_left_if_the_old_master_ends(pair: Pair, lab: Lab, end: Callable[[Lab, str], object]) -> None:
     unchanged = traces(lab.hosts["d1"])
     echo = pair.start()

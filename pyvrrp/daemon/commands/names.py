@@ -1,8 +1,8 @@
-"""Lists the known names in a message about an unknown one."""
+"""Messages about wrong names in commands."""
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from typing import Final
 
 _LISTED: Final = 20
@@ -15,3 +15,13 @@ def describe_known(names: Collection[str]) -> str:
         return "the configuration has none"
     more = f" and {len(names) - _LISTED} more" if len(names) > _LISTED else ""
     return f"the configuration has {', '.join(list(names)[:_LISTED])}{more}"
+
+
+def name_problem(name: str, groups: Mapping[str, str | None]) -> str:
+    """Say why a name cannot be handed over; empty if it can. `groups` has the sync group of each instance."""
+    known = dict.fromkeys([*filter(None, groups.values()), *(alone for alone, group in groups.items() if not group)])
+    if name in known:
+        return ""
+    if name in groups:
+        return f"{name} changes its state together with its sync group: use the name {groups[name]}"
+    return f"there is no instance or sync group {name}; {describe_known(known)}"

@@ -8,13 +8,14 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.cli.new_program import ended_drains
 from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Result, Role
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
+from pyvrrp.daemon.commands import drain as drain_command
 from pyvrrp.daemon.commands.failover_drain import check_way_back, find_obstacle
 from pyvrrp.kernel import nftables
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.restart_obstacle import restart_obstacle
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device
@@ -89,7 +90,16 @@ def test_doctor_accepts_the_vip_of_a_drain_on_lo(name: str, result: Result | Non
     assert len(list(arp(case))) == problems
 
 
-def test_restart_names_the_connections_that_it_has_broken() -> None:
-    harmless = replace(DRAIN, result=Result.RETURNED), replace(DRAIN, began=None), replace(DRAIN, connections=0)
-    status = replace(EXAMPLE_STATUS, drains=(replace(DRAIN, role=Role.NEW), *harmless))
-    assert ended_drains(status) == ["The restart has ended the drain of web: 192.0.2.2 lost 1 open connection."]
+def test_a_restart_must_not_end_a_drain() -> None:
+    harmless = replace(DRAIN, result=Result.RETURNED), replace(DRAIN, connections=0)
+    assert restart_obstacle(harmless, 0) == ""
+    assert restart_obstacle((*harmless, replace(DRAIN, role=Role.NEW)), MINUTE // 4) == (
+        "a restart would end the drain of web, and break 1 open connection of 192.0.2.2."
+        " Try again after the drain, which ends within 45s"
+    )
+    assert "drain of web. Try" in restart_obstacle([replace(DRAIN, began=None, connections=0)], 0)
+
+
+async def test_the_drain_of_an_instance_is_another_command() -> None:
+    with pytest.raises(BadRequestError, match=r"web is not a real server.*: pyvrrp failover web --drain 5m$"):
+        await drain_command.run(load(source(web())), {"server": "web"})
