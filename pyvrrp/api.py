@@ -2,7 +2,8 @@
 
 Later releases keep these names and their signatures. docs/api.md has examples.
 
-`socket` and `netns` choose one of several daemons, as the options of the commands do. Times are microseconds.
+`socket` and `netns` choose one of several daemons, as the options of the commands do. A time is a `timedelta`, or a
+number of microseconds, such as ``300 * SECOND``. Results have microseconds.
 
 The functions that change the daemon need root. Each one runs its command, or raises a ControlError. An unknown argument
 or one of a wrong type changes nothing. If a command succeeds only in part, for example because a change cannot be
@@ -16,20 +17,23 @@ set_weight, reload, restart, command.
 from __future__ import annotations
 
 import os
+import time
 import warnings
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
+from datetime import timedelta
 from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
-from pyvrrp.cli.new_program import check_release, replace_program
+from pyvrrp.cli.new_program import check_drains, check_release, replace_program
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.daemon.commands.failover import Outcome
+from pyvrrp.daemon.commands.names import name_problem
 from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.configuration import format_problem
 from pyvrrp.daemon.options import DEFAULT_CONFIG
@@ -68,6 +72,7 @@ from pyvrrp.tools.replay.replay import replay as replay_recording
 from pyvrrp.units import SECOND, Micros
 
 __all__ = [
+    "SECOND",
     "AmbiguousError",
     "Change",
     "CheckRun",
@@ -169,13 +174,21 @@ def status(*, socket: StrPath | None = None, netns: str | None = None) -> Status
 
 
 def events(
-    *, since: int | None = None, follow: bool = False, socket: StrPath | None = None, netns: str | None = None
+    *,
+    since: int | timedelta | None = None,
+    follow: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
 ) -> Iterator[Event]:
     """Yield the stored events, oldest first. No daemon needs to run. Raises ControlError.
 
-    `since`: skip events before this time (microseconds since 1970). With `follow`, wait for new events without end,
-    also across restarts of the daemon.
+    `since`: skip events before this time (microseconds since 1970), or those older than a `timedelta`. With `follow`,
+    wait for new events without end, also across restarts of the daemon.
     """
+    if isinstance(since, timedelta):
+        since = time.time_ns() // 1000 - since // timedelta.resolution
+    elif since is not None and time.time() / 2 < since < time.time() * 2:
+        raise RefusedError(f"since={since} looks like seconds, but must be microseconds: multiply it by api.SECOND")
     with closing(read_batches(find_events(socket=_text(socket), netns=netns), follow=follow)) as batches:
         yield from (event for batch in batches for event in batch if since is None or event.at >= since)
 
@@ -204,6 +217,8 @@ class FailoverResult:
     """How the VIPs and their ports answer on the new master."""
     drain: str | None = None
     """The id of the drain in `Status.drains`; None without one."""
+    was_backup: bool = False
+    """Whether this director was a backup already, so that no VIP has moved."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -244,7 +259,7 @@ def failover(
     name: str,
     *,
     force: bool = False,
-    drain: Micros | None = None,
+    drain: Micros | timedelta | None = None,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> FailoverResult:
@@ -267,10 +282,10 @@ def failover_test(
     name: str,
     *,
     ports: Sequence[str] | None = None,
-    timeout: Micros | None = None,
+    timeout: Micros | timedelta | None = None,
     check: str | None = None,
     force: bool = False,
-    drain: Micros | None = None,
+    drain: Micros | timedelta | None = None,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> Report:
@@ -284,6 +299,7 @@ def failover_test(
     the other director is master, and after the way back. `force` also tests a director that is known to be broken.
     With `drain`, open connections survive both handovers: see `failover`.
     """
+    timeout, drain = _micros("timeout", timeout), _micros("drain", drain)
     _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check, "drain": drain})
     _check("failover", {"name": name, "force": force})
     if check is not None and not check.strip():
@@ -295,7 +311,9 @@ def failover_test(
     return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check, drain=drain, force=force)
 
 
-def resume(name: str, *, drain: Micros | None = None, socket: StrPath | None = None, netns: str | None = None) -> bool:
+def resume(
+    name: str, *, drain: Micros | timedelta | None = None, socket: StrPath | None = None, netns: str | None = None
+) -> bool:
     """Let the instance or sync group `name` take part in elections again. Returns False if it already did.
 
     With `drain`, it returns after this director has preempted, if it does. The open TCP connections of the other
@@ -309,14 +327,24 @@ def wait_for_drain(name: str, *, socket: StrPath | None = None, netns: str | Non
     """Wait for the end of the last drain of the instance or sync group `name`, on either director.
 
     Its `result` is "finished" if all connections have ended by themselves. Returns None if no drain runs, and none has
-    ended in the last minute. Raises RefusedError if the daemon stops meanwhile.
+    ended in the last minute. Raises RefusedError for a name that `failover` refuses, and if the daemon stops meanwhile.
     """
-    daemon = _find(socket, netns, part=DAEMON)
-    drains = [drain for drain in daemon.status.drains if drain.name == name and drain.began is not None]
-    return deque(follow_drain(daemon.path, drains[-1].id), maxlen=1).pop() if drains else None
+    daemon = _find(socket, netns, part=OVERVIEW)
+    drains = [
+        drain
+        for drain in daemon.status.drains
+        if drain.name == name and (drain.began is not None or drain.result is None)
+    ]
+    if drains:
+        return deque(follow_drain(daemon.path, drains[-1].id), maxlen=1).pop()
+    if any(worker.role == "vrrp" and worker.problem for worker in daemon.status.daemon.workers):
+        raise SilentError(f"the VRRP worker does not answer, so the name {name} cannot be checked")
+    if problem := name_problem(name, {instance.name: instance.sync_group for instance in daemon.status.instances}):
+        raise RefusedError(problem)
+    return None
 
 
-def _with_drain(arguments: dict[str, Any], drain: Micros | None) -> dict[str, Any]:
+def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None) -> dict[str, Any]:
     return arguments if drain is None else {**arguments, "drain": drain}
 
 
@@ -326,6 +354,7 @@ def drain(
     """Send no new connections to a real server, until `undrain`. This does not wait for its connections to end.
 
     `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
+    `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """
     result = _read(DrainResult, _run("drain", {"server": server, "from": virtual_server}, socket, netns))
     return replace(result, persistence=result.persistence * SECOND)  # the daemon sends seconds
@@ -416,6 +445,7 @@ def restart(*, plan: bool = False, socket: StrPath | None = None, netns: str | N
     if not plan:
         replace_program(_find(socket, netns, part=OVERVIEW))
         return
+    check_drains(_find(socket, netns, part=DAEMON).status)
     _run("restart", {"plan": True}, socket, netns)
     report = _read(ReloadReport, _run("reload", {"plan": True}, socket, netns))
     if report.applied is False:
@@ -435,6 +465,7 @@ def command(name: str, /, *, socket: StrPath | None = None, netns: str | None = 
 
 def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns: str | None) -> Any:
     """Run a command. Only public functions call this, so that a warning names the line of their caller."""
+    arguments = {key: _micros(key, value) if key in ("drain", "timeout") else value for key, value in arguments.items()}
     _check(name, arguments)
     hands_over = name in ("failover", "failover-test") and not arguments.get("end")
     is_checked = hands_over and not arguments.get("force")
@@ -448,6 +479,17 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
     for text in partial:
         warnings.warn(text, RuntimeWarning, stacklevel=3)
     return result
+
+
+def _micros(name: str, duration: Micros | timedelta | None) -> Micros | None:
+    """Convert the argument `name`. Raises RefusedError if it is so short that the caller must mean another unit."""
+    micros = duration // timedelta.resolution if isinstance(duration, timedelta) else duration
+    if type(micros) is int and 0 < micros < SECOND:
+        raise RefusedError(
+            f"{name} is {micros} microseconds, but must be at least one second."
+            " Give a time such as timedelta(seconds=30), or 30 * api.SECOND. Nothing was changed"
+        )
+    return micros
 
 
 def _check(name: str, arguments: Mapping[str, Any]) -> None:

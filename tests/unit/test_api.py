@@ -7,11 +7,14 @@ import pickle
 import pydoc
 import socketserver
 import threading
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import fields, replace
+from datetime import timedelta
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -131,6 +134,7 @@ def test_the_socket_can_be_a_path_object(daemon: OldDaemon) -> None:
         lambda socket: api.failover_test(GROUP, ports="443", socket=socket),
         lambda socket: api.failover_test(GROUP, force="no", socket=socket),
         lambda socket: api.failover_test(GROUP, check=" ", socket=socket),
+        lambda socket: api.failover(GROUP, drain=1.5, socket=socket),
         lambda socket: api.drain(None, socket=socket),
         lambda socket: api.set_weight(SERVER, 1, save="no", socket=socket),
         lambda socket: run_command(str(socket), "resume", {"name": GROUP, "later": 0}),
@@ -207,3 +211,46 @@ def test_the_director_is_drained_as_a_whole(daemon: OldDaemon) -> None:
     daemon.result = {"virtual_servers": ["V"]}
     assert api.drain_director(socket=daemon.path) == ("V",)
     assert daemon.commands == [("drain", {"director": True})]
+
+
+@pytest.mark.parametrize(
+    ("function", "argument"),
+    [
+        (api.failover, "drain"),
+        (api.resume, "drain"),
+        (api.failover_test, "drain"),
+        (api.failover_test, "timeout"),
+        (lambda name, **arguments: api.command("failover", name=name, **arguments), "drain"),
+    ],
+)
+def test_times(function: Any, argument: str, daemon: OldDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
+    def send(path: str, name: str, arguments: dict[str, object], *more: object) -> None:
+        raise api.SilentError(f"sent {arguments[argument]}")
+
+    monkeypatch.setattr(api, "run_command", send)
+    monkeypatch.setattr("pyvrrp.tools.failover_client.run_command", send)
+    for short in (300, api.SECOND - 1, timedelta(microseconds=300)):
+        with pytest.raises(api.RefusedError, match=f"{argument} is .* microseconds, but must be at least one second"):
+            function(GROUP, socket=daemon.path, **{argument: short})
+    for second in (api.SECOND, timedelta(seconds=1)):
+        with pytest.raises(api.SilentError, match=r"sent 1000000$"):
+            function(GROUP, socket=daemon.path, **{argument: second})
+
+
+def test_the_age_of_events(monkeypatch: pytest.MonkeyPatch) -> None:
+    old, new = (Mock(at=(int(time.time()) - age) * api.SECOND) for age in (7200, 60))
+    monkeypatch.setattr(api, "find_events", Mock())
+    monkeypatch.setattr(api, "read_batches", lambda *_, follow: (batch for batch in [[old, new]]))
+    assert list(api.events(since=timedelta(hours=1))) == [new]
+    assert list(api.events(since=0)) == [old, new]
+    with pytest.raises(api.RefusedError, match="looks like seconds"):
+        next(api.events(since=int(time.time())))
+
+
+def test_wait_for_drain_refuses_the_names_that_failover_refuses(daemon: OldDaemon) -> None:
+    instances = replace(MASTER, name="web", sync_group="G"), replace(MASTER, name="mail", sync_group=None)
+    daemon.status = replace(EXAMPLE_STATUS, vrrp=replace(EXAMPLE_STATUS.vrrp, instances=instances))
+    assert [api.wait_for_drain(name, socket=daemon.path) for name in ("G", "mail")] == [None, None]
+    for name, reason in (("wbe", "the configuration has G, mail"), ("web", "use the name G")):
+        with pytest.raises(api.RefusedError, match=reason):
+            api.wait_for_drain(name, socket=daemon.path)
