@@ -5,13 +5,16 @@ The files are read when the first name is looked up. Most configurations have no
 
 from __future__ import annotations
 
+import glob
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from pyvrrp.errors import UnreadableError
 
 DIRECTORY: Final = "/etc/iproute2/"
+_USR_DIRECTORY: Final = "/usr/share/iproute2/"
+"""Newer versions of iproute2 install their files here."""
 PROTOCOL_FILE: Final = "/etc/protocols"
 C_NUMBER: Final = r"[ \t\n\v\f\r]*([+-]?)(0[xX][0-9a-fA-F]+|0[0-7]*|[1-9][0-9]*)"
 ULONG: Final = 2**64
@@ -56,16 +59,25 @@ PROTOCOLS: Final = NameTable(
 class Names:
     """The names on this machine."""
 
-    def __init__(self, read: Callable[[str], bytes] | None = None) -> None:
-        """`read` is `FileReader.read`. Without it, only built-in names are known."""
+    def __init__(
+        self, read: Callable[[str], bytes] | None = None, find: Callable[[str], Sequence[str]] = lambda pattern: ()
+    ) -> None:
+        """`read` is `FileReader.read`, and `find` is `FileReader.glob`. Without them, only built-in names are known."""
         self._read = read
-        self._directories: tuple[str, ...] = (DIRECTORY,)
+        self._find = find
+        self._directories: tuple[str, ...] = (_USR_DIRECTORY, DIRECTORY)
         self._known: dict[str, dict[str, int]] = {}
+        self._used: dict[str, NameTable] = {}
 
     def look_in(self, usual: str | None, own: str | None) -> None:
         """Set the directories of the files (iproute_usr_dir, iproute_etc_dir). The second one has precedence."""
-        self._directories = tuple(f"{place.rstrip('/')}/" for place in (usual, own or DIRECTORY) if place)
+        self._directories = tuple(f"{place.rstrip('/')}/" for place in (usual or _USR_DIRECTORY, own or DIRECTORY))
         self._known.clear()
+        self._used.clear()
+
+    def have_changed(self) -> bool:
+        """Whether the files of iproute2 now have other names than when they were read."""
+        return any(self._names(kind) != self._known[file] for file, kind in self._used.items())
 
     def number(self, kind: NameTable, name: str) -> int | None:
         """The number for a name, which can also be a number. None if it does not exist or is too large."""
@@ -75,6 +87,7 @@ class Names:
             return number if number <= kind.most else None
         if kind.file not in self._known:
             self._known[kind.file] = self._names(kind)
+            self._used[kind.file] = kind
         return self._known[kind.file].get(name)
 
     def ip_protocol(self, name: str) -> int | None:
@@ -96,10 +109,19 @@ class Names:
         for line in content.decode("utf-8", "replace").splitlines():
             yield line.partition("#")[0].split()
 
+    def _files(self, kind: NameTable) -> list[str]:
+        """The main files, then the drop-in files. A drop-in file in /etc hides one with the same name in /usr."""
+        drop_ins = {
+            path.removeprefix(directory): path
+            for directory in self._directories
+            for path in self._find(f"{glob.escape(directory)}{kind.file}.d/*.conf")
+        }
+        return [*(directory + kind.file for directory in reversed(self._directories)), *drop_ins.values()]
+
     def _names(self, kind: NameTable) -> dict[str, int]:
         found: dict[str, int] = {}
-        for directory in reversed(self._directories):
-            for words in self._lines(directory + kind.file):
+        for path in self._files(kind):
+            for words in self._lines(path):
                 number = c_integer(words[0]) if len(words) == 2 else None
                 if number is not None and number <= kind.most:
                     found.setdefault(words[1], number)

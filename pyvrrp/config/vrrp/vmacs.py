@@ -11,6 +11,7 @@ from pyvrrp.config.language.arguments import IFNAME_MAX, parse_address, parse_in
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
+from pyvrrp.config.routing.names import GROUPS
 from pyvrrp.config.vrrp.addresses import read_interface
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, candidates, virtual_mac
@@ -119,6 +120,8 @@ def _group(word: str, line: Line, at: int, problems: Problems) -> int | None:
     number = parse_integer(word, 0, _GROUP_MAX)
     if isinstance(number, int):
         return number
+    if (named := problems.source.names.number(GROUPS, word)) is not None:
+        return named
     problems.error(line, f"`{word}` is not an interface group", "the parent's group is used", word=at)
     return None
 

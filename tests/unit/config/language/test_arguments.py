@@ -183,3 +183,7 @@ def test_adjacent_pieces_are_one_word() -> None:
 )
 def test_escapes(text: str, decoded: str) -> None:
     assert decode(text) == decoded
+
+
+def test_the_bits_of_umask_can_have_spaces_between_them() -> None:
+    assert read("umask", "IWGRP", "|", "IRWXO") == ("IWGRP|IRWXO", [])

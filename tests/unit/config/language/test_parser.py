@@ -213,7 +213,7 @@ def test_words_in_a_block_of_a_check_are_checked() -> None:
     ("block", "word", "cure"),
     [
         ("vrrp_instance V", "nopreempt", "delete the line"),
-        ("global_defs", "vrrp_strict", "delete the line, on both directors"),
+        ("global_defs", "v3_checksum_as_v2", "delete the line, on both directors"),
     ],
 )
 def test_a_keyword_that_cannot_be_switched_off(block: str, word: str, cure: str) -> None:

@@ -164,3 +164,9 @@ def test_addresses_that_do_not_answer(body: str, severity: Severity, suggestion:
 @pytest.mark.parametrize("body", ["version 3\nstrict_mode\naccept", "strict_mode\npriority 255", "no_accept", ""])
 def test_no_warning_if_addresses_answer_or_with_no_accept(body: str) -> None:
     assert loaded(f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n{body}\n{VIP}}}\n").problems == ()
+
+
+@pytest.mark.parametrize("word", ["off", "no", "false"])
+def test_vrrp_strict_can_be_off(word: str) -> None:
+    assert read("", globals_=f"vrrp_strict {word}") == read("")
+    assert read("strict_mode", globals_=f"vrrp_strict {word}")[0].strict_mode
