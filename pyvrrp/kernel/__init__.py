@@ -33,7 +33,7 @@
 | running our own functions and programs in a child, with a timeout | `child` |
 | listing and watching all processes of the machine | `processlist` |
 | programs and their listening sockets; listing and resetting their TCP connections | `listeners`, `tcp_sockets` |
-| checking a script before it runs; why it cannot run; its user | `scripts`, `obstacles`, `users` |
+| checking a script before it runs; why it cannot run; its user | `scripts`, `file_access`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | limiting the CPU time of repeated work | `throttle` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |

@@ -51,7 +51,7 @@ def find_obstacle(path: str, search: Search = which) -> Obstacle | None:
     if words and line.endswith(b"\r"):
         reason = "its first line ends with a carriage return (\\r), as in files from Windows"
         return Obstacle(reason, f"sed -i 's/\\r$//' {shlex.quote(path)}", starts=len(words) > 1)
-    if _forbids_programs(path):
+    if forbids_programs(path):
         fix = "copy it to another disk"
         if words:
             fix += f", or run it with `{words[0]} {path}`"
@@ -76,7 +76,7 @@ def _interpreter_problem(path: str, search: Search, interpreter: str, argument: 
     return None
 
 
-def _forbids_programs(path: str) -> bool:
+def forbids_programs(path: str) -> bool:
     try:
         return bool(os.statvfs(path).f_flag & os.ST_NOEXEC)
     except OSError:

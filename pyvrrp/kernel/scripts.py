@@ -7,10 +7,12 @@ import os
 import pwd
 import shlex
 import stat
+from pathlib import PurePath
 
 from pyvrrp.config.scripts import Finding, Weakness
 from pyvrrp.errors import reason_of
-from pyvrrp.kernel.obstacles import beginning, find_obstacle
+from pyvrrp.kernel.file_access import FileUser, has_acl
+from pyvrrp.kernel.obstacles import beginning, find_obstacle, forbids_programs
 from pyvrrp.kernel.users import account
 
 
@@ -23,44 +25,55 @@ class ScriptFiles:
     def shell(self) -> str:
         return os.path.basename(os.path.realpath("/bin/sh"))
 
-    def inspect(self, program: str, uid: int, gid: int) -> Finding:
-        path = program if "/" in program else _search(program, uid, gid)
+    def inspect(self, program: str, uid: int, gid: int, *, all_groups: bool = False) -> Finding:
+        user = FileUser(uid, gid, tuple(os.getgrouplist(_user(uid), gid)) if all_groups else ())
+        path = program if "/" in program else _search(program, user)
         if path is None:
             return Finding(missing=f"there is no {program} in PATH")
         try:
-            real = os.path.realpath(path, strict=True)
-            status = os.stat(real)
+            if (closed := _closed_directory(path, user)) is not None:
+                return Finding(missing=f"{closed} cannot be entered by {_user(uid)}")
+            with user.impersonate():  # root may have less access: on NFS, or in a hardened service
+                real = os.path.realpath(path, strict=True)
+                status = os.stat(real)
+                weakness = _weakness(real) if _runs_as_root(status, user) else None
         except (OSError, ValueError) as error:
             return Finding(missing=f"{path}: {reason_of(error)}")
-        closed = _closed_directory(real, uid, gid)
-        if closed is not None:
-            return Finding(missing=f"{closed} cannot be entered by {_user(uid)}")
-        setuid = (status.st_mode & stat.S_ISUID and status.st_uid == 0) or (
-            status.st_mode & stat.S_ISGID and status.st_gid == 0
-        )
         if not stat.S_ISREG(status.st_mode):
             return Finding(refused=f"{path} is not a regular file", irregular=True)
-        weakness = _weakness(real) if uid == 0 or gid == 0 or setuid else None
-        if not _has_permission(status, uid, gid, 1):
-            reason = f"{path} may not be executed by {_user(uid)} (mode {stat.S_IMODE(status.st_mode):04o})"
-            return Finding(refused=reason, cure=_let_run(real, status, uid, gid), weakness=weakness)
-        if (obstacle := find_obstacle(real, lambda name: _search(name, uid, gid))) is not None:
+        mode = f"mode {stat.S_IMODE(status.st_mode):04o}{' and an ACL' if has_acl(real) else ''}"
+        if not user.may(os.X_OK, real) and not forbids_programs(real):  # `find_obstacle` names noexec
+            reason = f"{path} may not be executed by {_user(uid)} ({mode})"
+            return Finding(refused=reason, cure=_let_run(real, status, user), weakness=weakness)
+        if (obstacle := find_obstacle(real, lambda name: _search(name, user))) is not None:
             reason = f"{path} cannot run: {obstacle.reason}"
             if obstacle.starts:
                 return Finding(failing=reason, cure=obstacle.cure, weakness=weakness)
             return Finding(refused=reason, cure=obstacle.cure, weakness=weakness)
-        if not _has_permission(status, uid, gid, 4) and (beginning(real) or b"").startswith(b"#!"):
-            reason = f"{path} may not be read by {_user(uid)} (mode {stat.S_IMODE(status.st_mode):04o})"
-            return Finding(failing=reason, cure=_let_run(real, status, uid, gid), weakness=weakness)
+        if not user.may(os.R_OK, real) and (beginning(real) or b"").startswith(b"#!"):
+            reason = f"{path} may not be read by {_user(uid)} ({mode})"
+            return Finding(failing=reason, cure=_let_run(real, status, user), weakness=weakness)
         return Finding(weakness=weakness, is_bare_text=_is_bare_text(beginning(real)))
 
 
-def _let_run(path: str, status: os.stat_result, uid: int, gid: int) -> str:
+def _runs_as_root(status: os.stat_result, user: FileUser) -> bool:
+    """Whether the program gets the user or the group root."""
+    setuid = status.st_mode & stat.S_ISUID and status.st_uid == 0
+    setgid = status.st_mode & stat.S_ISGID and status.st_gid == 0
+    return bool(user.uid == 0 or user.gid == 0 or setuid or setgid)
+
+
+def _let_run(path: str, status: os.stat_result, user: FileUser) -> str:
     """The command that lets the user run a script. What others may not read stays hidden from them."""
     file = shlex.quote(path)
-    if _has_permission(status, uid, gid, 4):
+    if has_acl(path) and user.uid not in (0, status.st_uid):
+        mask = status.st_mode >> 3 & 0o7 | 0o5  # otherwise setfacl computes a mask, which may let others write
+        return f"setfacl -m u:{user.uid}:rx,m::{mask} {file}"
+    if status.st_mode & 0o555 == 0o555:
+        return "its mode allows it: check SELinux, AppArmor and the file server"
+    if user.may(os.R_OK, path):
         return f"chmod a+x {file}"
-    return f"chgrp {shlex.quote(_group(gid))} {file} && chmod g+rx {file}"
+    return f"chgrp {shlex.quote(_group(user.gid))} {file} && chmod g+rx {file}"
 
 
 def _is_bare_text(start: bytes | None) -> bool:
@@ -88,44 +101,19 @@ def _weakness(path: str) -> Weakness | None:
     return None
 
 
-def _search(program: str, uid: int, gid: int) -> str | None:
-    for directory in os.environ.get("PATH", os.defpath).split(os.pathsep):
-        path = os.path.join(directory or ".", program)
-        try:
-            status = os.stat(path)
-        except (OSError, ValueError):
-            continue
-        if (
-            stat.S_ISREG(status.st_mode)
-            and _has_permission(status, uid, gid, 1)
-            and _closed_directory(os.path.realpath(path), uid, gid) is None
-        ):
-            return path
-    return None
+def _search(program: str, user: FileUser) -> str | None:
+    paths = (os.path.join(directory or ".", program) for directory in os.get_exec_path())
+    with user.impersonate():
+        files = filter(os.path.isfile, paths)
+        return next((path for path in files if user.may(os.X_OK, path) and not _closed_directory(path, user)), None)
 
 
-def _closed_directory(path: str, uid: int, gid: int) -> str | None:
-    """The first directory in the path that the user may not enter."""
-    directory = "/"
-    for name in path.strip("/").split("/"):
-        if not _has_permission(os.stat(directory), uid, gid, 1):
-            return directory
-        directory = os.path.join(directory, name)
-    return None
-
-
-def _has_permission(status: os.stat_result, uid: int, gid: int, bit: int) -> bool:
-    """Whether the mode gives the user this permission (4 read, 2 write, 1 execute).
-
-    Root needs the permission to execute for any user.
-    """
-    if uid == 0:
-        return bit != 1 or stat.S_ISDIR(status.st_mode) or bool(status.st_mode & 0o111)
-    if status.st_uid == uid:
-        return bool(status.st_mode >> 6 & bit)
-    if status.st_gid == gid:
-        return bool(status.st_mode >> 3 & bit)
-    return bool(status.st_mode & bit)
+def _closed_directory(path: str, user: FileUser) -> str | None:
+    """The first directory that the user may not enter: in the path, or in the target of its links."""
+    with user.impersonate():
+        parents = (*reversed(PurePath(path).parents), *reversed(PurePath(os.path.realpath(path)).parents))
+        directories = filter(os.path.isdir, dict.fromkeys(map(str, parents)))
+        return next((directory for directory in directories if not user.may(os.X_OK, directory)), None)
 
 
 def _user(uid: int) -> str:

@@ -20,7 +20,17 @@ _OF_NAMESPACES: Final = frozenset({"ethtool", "ip", "ip6tables", "iptables", "nf
 _EDITOR: Final = "${EDITOR:-vi} "
 _INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ")
 """Prefixes of commands that only inspect."""
-_COMMANDS: Final = ("chgrp ", "chmod ", "chown ", "modprobe ", "pyvrrp install ", "sed ", "sysctl ", "useradd ")
+_COMMANDS: Final = (
+    "chgrp ",
+    "chmod ",
+    "chown ",
+    "modprobe ",
+    "pyvrrp install ",
+    "sed ",
+    "setfacl ",
+    "sysctl ",
+    "useradd ",
+)
 """Prefixes of suggestions that are commands."""
 _LOST: Final = {
     r"ip (-\S+ )*(addr(ess)?|link|route) (add|change|del|flush|replace|set) ": "change the settings of the network too",

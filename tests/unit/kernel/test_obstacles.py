@@ -121,7 +121,7 @@ print(ScriptFiles().inspect(str(script), 0, 0).refused)
 
 def test_a_program_without_an_interpreter_on_a_disk_with_noexec(script: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     script.write_bytes(b"\x7fELF")
-    monkeypatch.setattr("pyvrrp.kernel.obstacles._forbids_programs", lambda path: True)
+    monkeypatch.setattr("pyvrrp.kernel.obstacles.forbids_programs", lambda path: True)
     obstacle = find_obstacle(str(script))
     assert obstacle is not None
     assert obstacle.reason.endswith("is mounted with noexec")

@@ -3,13 +3,17 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.config.scripts import Finding, script_problems
+from pyvrrp.kernel.file_access import FileUser
 from pyvrrp.kernel.scripts import ScriptFiles
+from tests.unit.config.files import loaded
 
 pytestmark = pytest.mark.root
 NOBODY = 65534
@@ -108,3 +112,80 @@ def test_scripts_without_a_shebang(script: Path) -> None:
     assert not ScriptFiles().inspect("/bin/true", 0, 0).is_bare_text
     script.write_text("exit 0\n")
     assert ScriptFiles().inspect(str(script), 0, 0).is_bare_text
+
+
+def set_acl(path: Path, entry: str) -> None:
+    if shutil.which("setfacl") is None:
+        pytest.skip("needs Debian's package acl")
+    subprocess.run(["setfacl", "-m", entry, path], check=True)
+
+
+def nobody_can_run(script: Path) -> bool:
+    return not subprocess.run(["env", script], user=NOBODY, group=NOBODY, extra_groups=[], check=False).returncode
+
+
+@pytest.mark.parametrize("on_directory", [False, True])
+@pytest.mark.parametrize(
+    ("mode", "entry", "runs"),
+    [
+        (0o700, "u:nobody:rx", True),
+        (0o700, "g:nogroup:rx", True),
+        (0o700, "u:nobody:rx,m::r", False),
+        (0o750, "u:daemon:rx", False),
+        (0o755, "u:nobody:-", False),
+    ],
+)
+def test_an_acl_decides(
+    script: Path, monkeypatch: pytest.MonkeyPatch, on_directory: bool, mode: int, entry: str, runs: bool
+) -> None:
+    target, before = script.parent if on_directory else script, (os.getresuid(), os.getresgid(), os.getgroups())
+    target.chmod(mode)
+    set_acl(target, entry)
+    monkeypatch.setenv("PATH", str(script.parent), prepend=":")
+    assert nobody_can_run(script) == runs
+    for program in (script.name, str(script)):
+        finding = ScriptFiles().inspect(program, NOBODY, NOBODY)
+        assert (finding == Finding()) == runs
+    assert (os.getresuid(), os.getresgid(), os.getgroups()) == before
+    if not (runs or on_directory):
+        subprocess.run(["sh", "-c", finding.cure or "false"], check=True)
+        assert nobody_can_run(script)
+
+
+def test_without_root_an_acl_is_not_taken_for_a_refusal(script: Path) -> None:
+    other = FileUser(1, 1, ())
+    script.chmod(0o700)
+    with other.impersonate():
+        assert ScriptFiles().inspect(str(script), NOBODY, NOBODY).refused
+    set_acl(script, "u:nobody:rx")
+    with other.impersonate():
+        assert ScriptFiles().inspect(str(script), NOBODY, NOBODY) == Finding()
+
+
+def test_a_link_in_a_closed_directory(script: Path) -> None:
+    script.unlink()
+    script.symlink_to("/bin/true")
+    script.parent.chmod(0o700)
+    assert ScriptFiles().inspect(str(script), NOBODY, NOBODY).missing == f"{script.parent} cannot be entered by nobody"
+
+
+@pytest.mark.parametrize(
+    ("lines", "user", "runs"),
+    [
+        ("script_user nobody", "", False),
+        ("script_user nobody\nset_supplementary_groups", "", True),
+        ("script_user nobody :nogroup", "", True),
+        ("script_user nobody :nogroup", "nobody", False),
+        ("", "nobody :", True),
+    ],
+)
+def test_supplementary_groups_count_if_the_script_gets_them(
+    script: Path, monkeypatch: pytest.MonkeyPatch, lines: str, user: str, runs: bool
+) -> None:
+    monkeypatch.setattr(os, "getgrouplist", lambda name, gid: [gid, 77])
+    os.chown(script.parent, 0, 77)
+    script.parent.chmod(0o750)
+    found = loaded(
+        f"global_defs {{\nenable_script_security\n{lines}\nstartup_script {script.parent}/../../bin/true {user}\n}}\n"
+    )
+    assert (script_problems(found.scripts, found.config.global_defs.scripts, ScriptFiles()) == ()) == runs
