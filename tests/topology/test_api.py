@@ -85,7 +85,7 @@ def python(machines: Machines, code: str) -> list[str]:
 
 
 def test_the_examples_of_the_manual(machines: Machines) -> None:
-    read, hand_over, replay = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
+    read, hand_over, _, replay = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
     for name, state in (("first", "This machine has"), ("second", "this machine can take over")):
         machines.run(name, "systemctl start pyvrrp")
         until(lambda name=name, state=state: state in machines.run(name, "pyvrrp show"), f"{name}: {state}")
@@ -109,3 +109,15 @@ def test_the_examples_of_the_manual(machines: Machines) -> None:
         "dict"
     ]
     assert python(machines, COMMANDS) == ["done"]
+
+
+def test_the_example_of_a_drain(machines: Machines, tmp_path: Path) -> None:
+    (example,) = re.findall(r"^```python\n(from datetime.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
+    for name, priority, state in (("first", 150, "This machine has"), ("second", 100, "this machine can take over")):
+        (tmp_path / name / "keepalived.conf").write_text(
+            CONFIGURATION.replace("colour blue", "keep_connections") % priority
+        )
+        machines.run(name, "systemctl start pyvrrp")
+        until(lambda name=name, state=state: state in machines.run(name, "pyvrrp show"), f"{name}: {state}")
+    until(lambda: "192.0.2.2 would take over" in machines.run("first", "pyvrrp show"), "the directors are connected")
+    assert python(machines, example) == ["finished"]
