@@ -7,7 +7,7 @@ import socket
 from typing import Final
 
 from pyvrrp.checkers.connection import connect, connection_error
-from pyvrrp.checkers.outcome import CheckFailed
+from pyvrrp.checkers.outcome import WrongAnswer
 from pyvrrp.model.checkers import DnsCheck
 from pyvrrp.wire.dns import RCODES, query, rcode
 
@@ -27,8 +27,8 @@ async def check(checker: DnsCheck) -> None:
                 if code is not None:
                     break
             else:
-                raise CheckFailed(f"sent {REPLIES_MAX} datagrams that do not answer the query")
+                raise WrongAnswer(f"sent {REPLIES_MAX} datagrams that do not answer the query")
         except OSError as error:
             raise connection_error(error, options) from error
     if code:
-        raise CheckFailed(f"answered with {RCODES[code] if code < len(RCODES) else f'error {code}'}")
+        raise WrongAnswer(f"answered with {RCODES[code] if code < len(RCODES) else f'error {code}'}")

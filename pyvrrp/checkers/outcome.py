@@ -21,6 +21,10 @@ class CheckFailed(Exception):  # noqa: N818 - a result, not an error
     """The server failed the check. The text has the reason."""
 
 
+class WrongAnswer(CheckFailed):
+    """The server answered, but not as the check requires. `fail_open` prefers such a server to a silent one."""
+
+
 class CannotCheck(Exception):  # noqa: N818
     """The check could not be made, so the state of the server does not change. The text has the reason."""
 

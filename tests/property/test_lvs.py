@@ -142,6 +142,7 @@ def virtual_servers(draw: st.DrawFn) -> VirtualServer:
         quorum=draw(st.integers(1, 4)),
         hysteresis=draw(st.integers(0, 1)),
         sorry_server=sorry,
+        fail_open=draw(st.booleans()),
         real_servers=tuple(draw(st.lists(real_servers(), min_size=1, max_size=4, unique_by=lambda one: one.endpoint))),
     )
 
@@ -207,7 +208,9 @@ class World:
         for number, target in list(self.running.items()):
             if number in self.running:
                 del self.running[number], self.asked[number]
-                self.handle(CheckFinished(self.at, number, "refused" if target in dead else None))
+                self.handle(
+                    CheckFinished(self.at, number, *(("failed", 0, self.at % 2 == 0) if target in dead else (None,)))
+                )
 
     def check_invariants(self, config: Config) -> None:
         wanted = self.balancer.wanted()
@@ -218,7 +221,13 @@ class World:
             servers = [server for server in shown[str(virtual.key)].real_servers if not server.sorry]
             alive = {server.address for server in servers if server.alive}
             serving = {str(at) for at, destination in pool.items() if destination.weight}
-            if virtual.sorry_server and not shown[str(virtual.key)].quorum_up:
+            usable = {server.address for server in servers if server.weight}
+            failed = all(any(checker.checked and not checker.up for checker in server.checkers) for server in servers)
+            if shown[str(virtual.key)].failing_open or (virtual.fail_open and failed and usable):
+                assert virtual.fail_open
+                assert not alive
+                assert set() < serving == {server.address for server in servers if server.failing_open} <= usable
+            elif virtual.sorry_server and not shown[str(virtual.key)].quorum_up:
                 assert serving == {str(virtual.sorry_server.endpoint)}
             else:
                 assert serving == {

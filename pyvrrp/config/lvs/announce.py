@@ -52,6 +52,10 @@ class AnnounceReader:
             message = "sorry_server has no effect with `announce`: without a quorum, the address is withdrawn"
             self._problems.warning(last_line(block, "sorry_server"), message, "there is no sorry server")
             server = replace(server, sorry_server=None)
+        if server.fail_open:
+            message = "fail_open has no effect with `announce`: without a quorum, the address is withdrawn"
+            self._problems.warning(last_line(block, "fail_open"), message, "fail_open is ignored")
+            server = replace(server, fail_open=False)
         linger = integer(scalars(block), "announce_linger", server.announce_linger)
         return replace(server, announce=tuple(found), announce_linger=linger)
 

@@ -12,7 +12,7 @@ import pytest
 from scapy.layers.dns import DNS
 
 from pyvrrp.checkers import dns
-from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
+from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, WrongAnswer
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
@@ -62,7 +62,7 @@ async def test_an_empty_answer_without_an_error_is_a_success() -> None:
 @pytest.mark.parametrize(("code", "word"), [(2, "SERVFAIL"), (3, "NXDOMAIN"), (5, "REFUSED"), (9, "error 9")])
 async def test_an_error(code: int, word: str) -> None:
     async with serving(lambda query: [reply(query, code)]) as (_, port):
-        with pytest.raises(CheckFailed, match=f"^answered with {word}$"):
+        with pytest.raises(WrongAnswer, match=f"^answered with {word}$"):
             await dns.check(check(port))
 
 

@@ -120,3 +120,9 @@ def test_settings_that_cut_moved_connections() -> None:
         "use `lb_algo mh` without persistence_timeout",
     ]
     assert warnings(poor.replace("announce dev lo", "")) == []
+
+
+def test_fail_open_is_ignored_with_a_warning() -> None:
+    (server,), (problem,) = read(virtual("announce dev lo\nfail_open"))
+    assert not server.fail_open
+    assert "fail_open has no effect with `announce`" in problem
