@@ -33,7 +33,7 @@ def test_machines_that_have_the_addresses_too(lab: Lab, device: str) -> None:
     lab.until(lambda: len(found()) == 3, within=60, what="three conflicts")
     mac = lab.mac("d2")
     assert found() == {
-        "VI_1": "192.0.2.2 is MASTER too, but this machine drops its advertisements: pyvrrp doctor finds the reason",
+        "VI_1": "192.0.2.2 is MASTER too, but this machine drops its advertisements: run pyvrrp doctor here",
         "V4": f"another machine has {VIP_2}, too: its MAC address is {mac}",
         "V6": f"another machine has {SIX}, too: its MAC address is {mac}",
     }

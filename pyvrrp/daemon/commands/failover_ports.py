@@ -291,7 +291,7 @@ class Survey:
         )
         if any(after is not None and after.result is Result.ANSWERED for after in afters):
             return row(after=str(Result.SILENT), verdict=Verdict.IGNORED, note="does not count: a route leads to it")
-        note = f"the other director does not have the address, or the network of {answer.device} drops it"
+        note = f"the other director does not have the address, or its answer does not arrive on {answer.device}"
         return row(after=str(Result.SILENT), verdict=Verdict.DEAD, note=note)
 
 

@@ -31,6 +31,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon | `running` |
 | other masters, and other machines that have our addresses | `network` |
+| where advertisements were last seen; unicast addresses of another interface (also for check) | `lost_adverts` |
 | connecting to the VIPs; connecting to the real servers | `asking`, `answers` |
 | **Findings and output** | |
 | creating a finding with its command; joining a symptom and its cause | `finding`, `causes` |

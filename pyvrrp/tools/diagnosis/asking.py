@@ -180,7 +180,8 @@ def _must_answer_arp(case: Case, instance: VrrpInstance, answer: VipAnswer) -> b
 def _unreachable(answer: VipAnswer, what: str, master: str, *, is_sure: bool) -> ConfigProblem:
     message = f"nobody answers {_neighbor_protocol(answer)} for {what} on {answer.device}"
     effect = "clients in this network cannot reach it"
-    hint = "if the master has the address, a switch or hypervisor drops its packets: allow the VIP for both directors"
+    hint = "if the master has the address, check its arp_ignore, and the firewall rules and tc or eBPF filters of both"
+    hint += " directors. Then check that the switch or hypervisor allows the VIP for both"
     hint += " (OpenStack: allowed address pairs; Proxmox: ipfilter; with use_vmac, the virtual MAC address too)"
     if not is_sure:
         hint = "this is right if a router or a cloud delivers the VIP to the master. Test it from a client"

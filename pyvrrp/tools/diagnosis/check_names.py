@@ -27,7 +27,7 @@ CHECKS: Final = {
         "interface-link": "An interface has no link.",
         "interface-address": "An interface has no IPv4 address to advertise from.",
         "interface-port": "The configuration names a port of a bridge or bond instead of that device.",
-        "interface-subnet": "A VIP is in the subnet of another interface.",
+        "interface-subnet": "A VIP or a unicast address is in the subnet of another interface.",
         "ipv6-disabled": "IPv6 is off on an interface that needs it.",
         "mtu": "An MTU is too small for IPv6, or for the tunnel to a real server.",
         "foreign-address": "The file was written for another machine: it names a source address that this one lacks.",

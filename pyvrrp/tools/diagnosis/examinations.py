@@ -25,6 +25,7 @@ from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import edit
+from pyvrrp.tools.diagnosis.lost_adverts import unicast_interfaces
 from pyvrrp.tools.diagnosis.machine import foreign_addresses, ports
 from pyvrrp.tools.diagnosis.master_only import master_only
 from pyvrrp.tools.diagnosis.own_network import read_network
@@ -65,6 +66,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     addresses.foreign_owners,
     addresses.own_as_virtual,
     addresses.wrong_interfaces,
+    unicast_interfaces,
     addresses.other_subnets,
     addresses.impossible_hosts,
     definitions.idle_files,

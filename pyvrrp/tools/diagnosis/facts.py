@@ -126,6 +126,8 @@ class Heard:
     """By instance."""
     answers: Mapping[tuple[str, Address], bytes] = field(default_factory=dict)
     """The MAC addresses of other machines that have a virtual address, by device and address."""
+    elsewhere: dict[str, tuple[Address, str]] = field(default_factory=dict)
+    """By instance: the sender and the device of advertisements with its VIP that arrived on another device."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,10 +15,12 @@ from pyvrrp.tools.distribution import module_hint
 SYSCTL_FILE: Final = "/etc/sysctl.d/60-pyvrrp.conf"
 _KEEP: Final = f" | tee -a {SYSCTL_FILE}"
 """Makes settings persistent."""
-_OF_NAMESPACES: Final = frozenset({"ethtool", "ip", "ip6tables", "iptables", "nft", "ping", "pyvrrp", "ss", "sysctl"})
+_OF_NAMESPACES: Final = frozenset(
+    {"ethtool", "ip", "ip6tables", "iptables", "nft", "ping", "pyvrrp", "ss", "sysctl", "tc"}
+)
 """Programs that read or change one network namespace."""
 _EDITOR: Final = "${EDITOR:-vi} "
-_INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ")
+_INSPECTING: Final = ("ping ", "pyvrrp check ", "pyvrrp doctor", "pyvrrp show", "pyvrrp sniff ", "tc filter show ")
 """Prefixes of commands that only inspect."""
 _COMMANDS: Final = (
     "chgrp ",

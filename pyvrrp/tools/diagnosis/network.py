@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
@@ -20,6 +20,7 @@ from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
+from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
 from pyvrrp.tools.diagnosis.openings import blocked_director, firewall
 from pyvrrp.tools.sniff.output import mac_text
 from pyvrrp.tools.sniff.validation import Validator
@@ -66,6 +67,12 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
     interval = (
         1.5 * max(instance.advert_int for instance in case.instances) / SECOND
     )  # in this time, each master advertises
+    owners = {
+        vip.address: instance.name
+        for instance in case.instances
+        for vip in instance.virtual_ipaddress
+        if not vip.address.is_link_local  # each link can have the same one
+    }
     with closing(neighborhood):
         for time in (seconds, min(LISTEN_MAX_SECONDS, interval) - seconds):
             for at, device, advert in neighborhood.adverts(max(0, time)):
@@ -77,6 +84,9 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                     sender.refusal, sender.addresses = refusal, advert.addresses
                 elif name and advert.priority and _is_from_clone(case, name, device, advert):
                     neighborhood.answers.setdefault((device, advert.source), advert.mac)
+                elif not name and advert.priority and advert.source not in case.host.own_addresses:
+                    for address in filter(owners.__contains__, advert.addresses):
+                        heard.elsewhere[owners[address]] = advert.source, device
             if all(
                 heard.senders.get(instance.name) or not _addresses_in_use(heard, instance)
                 for instance in case.instances
@@ -186,7 +196,7 @@ def _two_masters(
     blocked = [found for sender in others if (found := blocked_director(instance, sender, case.host)) is not None]
     unlisted = [sender for sender in others if instance.unicast_peer and sender not in instance.unicast_peer]
     names = listing([*(["this machine"] if is_master else []), *map(str, sorted(others))], short=True)
-    hint = "they do not receive each other's advertisements: run this on the other one too"
+    hint = f"the advertisements of all of them arrive on {instance.interface} of this machine: run this on each of them"
     command = f"pyvrrp doctor {quote(case.file)}"
     if unlisted and is_master:
         hint = f"{unlisted[0]} is not in unicast_peer here, so it gets no advertisements: add it, and reload"
@@ -194,6 +204,8 @@ def _two_masters(
     elif blocked:
         yield from _unreported(case, blocked)
         return
+    elif is_master:
+        hint, command = advice_if_heard(case, instance, others[0])
     yield finding("two-masters", f"{instance.name} has several masters: {names}", _BOTH, command, hint=hint)
 
 
@@ -234,21 +246,24 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
             continue  # `wrong_interfaces` names the cause
         if instance.interface in cloned:
             continue  # `duplicate_addresses` does
-        name, fix = instance.name, "allow IP protocol 112 (VRRP) in the switch, hypervisor or security group"
-        command = f"pyvrrp sniff {quote(instance.interface)}"
-        if not instance.unicast_peer:
-            fix, command = f"{fix}, or write unicast_peer on both directors", edit(case.file)
-        if name in unheard:
-            message = f"{name} has several masters: this machine and {unheard[name]}"
-            hint = f"the network of {instance.interface} drops their advertisements: {fix}"
-            hint += ". Run pyvrrp doctor on the other director first: it may use the wrong interface"
-            yield finding("two-masters", message, _BOTH, command, hint=hint)
+        name, command = instance.name, f"pyvrrp sniff {quote(instance.interface)}"
+        in_use, senders = _addresses_in_use(case.host.heard, instance), case.host.heard.senders.get(name)
+        if not in_use and name not in unheard:
             continue
-        for (device, address), mac in _addresses_in_use(case.host.heard, instance).items():
+        advice = advice_if_silent(case, instance)
+        if (cause := wrong_unicast_interface(case, instance)) is not None and cause.severity is Severity.WARNING:
+            advice = f"{cause.message}, so correct that first"
+        if name in unheard:
+            if senders:  # `other_masters` may report the same
+                advice, command = advice_if_heard(case, instance, next(iter(senders)))
+            message = f"{name} has several masters: this machine and {unheard[name]}"
+            yield finding("two-masters", message, _BOTH, command, hint=advice)
+            continue
+        for (device, address), mac in in_use.items():
             message = f"another machine has {address}, an address of {name}: its MAC address is {mac_text(mac)}"
-            hint = f"it is a director, and the network drops its advertisements: {fix}"
+            hint = f"it is a director: {advice}"
             if not is_virtual_mac(mac):
-                hint = f"if it is the other director, the network drops VRRP: {fix}"
+                hint = f"if it is the other director: {advice}"
                 if _has_direct_servers(case, address):
                     hint += f". If it is a real server, run pyvrrp doctor --real-server {address} there"
                 hint += ". This shows its other addresses"
