@@ -65,7 +65,7 @@ def write_job(job: Path, system: System) -> None:
     packages = _packages(job, system)
     shutil.copytree(CHECKOUT / "pyvrrp", packages / "pyvrrp", ignore=shutil.ignore_patterns("__pycache__"))
     _copy_requirements(project["dependencies"], packages, set())
-    for name in ("linux_4_18.py", "network.py", "scenario.py"):
+    for name in ("drain_scenario.py", "linux_4_18.py", "network.py", "scenario.py"):
         shutil.copy(HERE / name, job)
     (job / "pyvenv.cfg").write_text(f"home = {Path(system.python).parent}\n")
     (job / "bin").mkdir()

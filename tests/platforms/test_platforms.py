@@ -62,13 +62,14 @@ def test_on_this_kernel(system: System, command: str, platform: str, job: Callab
 @pytest.mark.skipif("PYVRRP_GUESTS" not in os.environ, reason="takes minutes: tests/run guests")
 @pytest.mark.timeout(4800)
 @pytest.mark.parametrize(
-    ("system", "platform"),
+    ("system", "command", "platform"),
     [
-        pytest.param(System("trixie", "armhf"), "armv7l, 32 bits", id="armhf"),
-        pytest.param(System("trixie", "arm64"), "aarch64, 64 bits", id="arm64"),
-        pytest.param(System("bookworm", "s390x"), "s390x, 64 bits, big endian", id="s390x"),
-        pytest.param(DEBIAN_11, "Linux 5.10.", id="linux5.10"),
+        pytest.param(System("trixie", "armhf"), SCENARIO, "armv7l, 32 bits", id="armhf"),
+        pytest.param(System("trixie", "arm64"), SCENARIO, "aarch64, 64 bits", id="arm64"),
+        pytest.param(System("bookworm", "s390x"), SCENARIO, "s390x, 64 bits, big endian", id="s390x"),
+        pytest.param(DEBIAN_11, SCENARIO, "Linux 5.10.", id="linux5.10"),
+        pytest.param(System("bookworm", "amd64"), "python drain_scenario.py", "Linux 6.1.", id="drain"),
     ],
 )
-def test_in_a_guest(system: System, platform: str, job: Callable[[System], Path]) -> None:
-    passes(lambda: run_emulated(system, job(system), SCENARIO, timeout=3600), platform)
+def test_in_a_guest(system: System, command: str, platform: str, job: Callable[[System], Path]) -> None:
+    passes(lambda: run_emulated(system, job(system), command, timeout=3600), platform)
