@@ -18,6 +18,7 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import select
 import socket
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
@@ -169,8 +170,10 @@ class _Socket:
 class Netlink(_Socket):
     """Sends requests and receives their answers. It must not be shared between threads."""
 
-    def __init__(self, protocol: int) -> None:
+    def __init__(self, protocol: int, answer_bytes: int = _DUMP_BYTES) -> None:
+        """`answer_bytes`: the maximum size of the answer to one request."""
         super().__init__(protocol, 0)
+        self._answer_bytes = answer_bytes
         if receive_buffers.command:
             set_receive_buffer(self._socket, receive_buffers.command, force=receive_buffers.command_forced)
         room = self._socket.getsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF) // _ANSWER_BYTES
@@ -351,8 +354,8 @@ class Netlink(_Socket):
             self._socket.send(HEADER.pack(16 + len(body), kind, flags | NLM_F_REQUEST, expected, 0) + body)
             for buffer in self._answers():
                 size += len(buffer)
-                if size > _DUMP_BYTES:
-                    detail = f"the kernel's answer is larger than {_DUMP_BYTES >> 20} MiB"
+                if size > self._answer_bytes:
+                    detail = f"the kernel's answer is larger than {self._answer_bytes / 2**20:g} MiB"
                     raise kernel_error(errno.EMSGSIZE, operation, detail)
                 for answer, answer_flags, sequence, data in _messages(buffer):
                     if sequence != expected:
@@ -399,7 +402,12 @@ class Monitor(_Socket):
         Some may be left for the next call. Otherwise reading might never end while other programs change things. A loss
         is reported when none is left, because older messages must not be applied to a newer state.
         """
-        found: list[tuple[int, bytes]] = []
+        messages, lost = self.read_with_flags()
+        return [(kind, body) for kind, _, body in messages], lost
+
+    def read_with_flags(self) -> tuple[list[Message], bool]:
+        """Like `read`."""
+        found: list[Message] = []
         until = monotonic() + _MAX_READ_TIME
         while len(found) < _MIN_READ_MESSAGES or monotonic() < until:
             try:
@@ -411,11 +419,18 @@ class Monitor(_Socket):
                     raise kernel_error(error.errno or 0, "read from the netlink monitor") from error
                 self._lost = True
                 continue
-            found.extend((kind, bytes(body)) for kind, _, _, body in _messages(buffer))
+            found.extend((kind, flags, bytes(body)) for kind, flags, _, body in _messages(buffer))
         if self._lost and self._is_empty():
             self._lost = False
             return found, True
         return found, False
+
+    @property
+    def has_unread(self) -> bool:
+        """Whether `read` has something to report."""
+        poll = select.poll()
+        poll.register(self._socket, select.POLLIN)
+        return self._lost or bool(poll.poll(0))
 
     def _is_empty(self) -> bool:
         try:

@@ -1,19 +1,24 @@
-"""Finds the messages that change the kernel's routes or rules in one slot to the wanted ones, without a gap.
+"""Finds the messages that change the kernel's routes or rules in one slot to the wanted ones.
 
-A request to remove an entry matches the first one with the given options, whatever other options that one has. So a
-route whose options have changed is replaced in place. Other entries are added before the old ones are removed.
+Routes of other programs must stay, but the kernel's requests are not exact:
+
+- NLM_F_REPLACE overwrites the first route of the slot, whatever its protocol, and for IPv6 all hops joined to it.
+- A removal matches the first route with the given options, whatever other options that one has.
+
+So a route is replaced only if it is known to be first. Otherwise the new route is added, and then the old one removed.
+If that removal would match the new route, it comes first. If it would match another program's route, it is not sent.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from enum import IntEnum
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from pyvrrp.errors import KernelFault
-from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, Message
-from pyvrrp.kernel.route_comparison import Slot, Stored, contains, with_all_metrics
-from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE
+from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_CREATE, NLM_F_REPLACE, Message
+from pyvrrp.kernel.route_comparison import Slot, Stored, contains
+from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE, RTM_NEWROUTE
 from pyvrrp.model.routing import Route, Rule
 
 
@@ -24,6 +29,8 @@ class Configured(NamedTuple):
     message: Message
     """The message that adds it."""
     parts: list[Stored]
+    is_added: bool = False
+    """Whether this process has added it, and knows of no removal. Then it is still ours if its options were changed."""
 
     @property
     def slot(self) -> Slot:
@@ -32,6 +39,10 @@ class Configured(NamedTuple):
     @property
     def is_rule(self) -> bool:
         return isinstance(self.entry, Rule)
+
+    @property
+    def appends(self) -> bool:
+        return bool(self.message[1] & NLM_F_APPEND)
 
     def overlaps(self, stored: Stored) -> bool:
         return any(map(stored.overlaps, self.parts))
@@ -47,28 +58,22 @@ class Configured(NamedTuple):
         return any(part.hops[0].has_same_target(stored.hops[0]) for part in self.parts)
 
 
-_Outdated: TypeAlias = Sequence[tuple[Stored, Configured]]
-"""Entries of the kernel that must go, each with the configured entry of which it is a version."""
-
-
 class Phase(IntEnum):
     """The order of the messages."""
 
     MAKE_ROOM = 0
     ADD = 1
     REMOVE = 2
+    BLOCKED = 3
+    """A removal that must not be sent, because it would match a route of another program."""
 
 
 class Step(NamedTuple):
     phase: Phase
     entry: Route | Rule
     message: Message
-    replaced: _Outdated = ()
-
-    @property
-    def fallback(self) -> list[Step]:
-        """The steps that remove the old route, if the kernel refuses to replace it."""
-        return [_removal(part, owner) for part, owner in self.replaced]
+    if_refused: Sequence[Step] = ()
+    if_accepted: Sequence[Step] = ()
 
     @property
     def operation(self) -> str:
@@ -80,80 +85,164 @@ class Step(NamedTuple):
         return KernelFault.PRESENT if self.phase is Phase.ADD else KernelFault.ABSENT
 
 
-def changes(
+def rule_changes(
     wanted: Sequence[Configured],
     unwanted: Sequence[Configured],
     stored: Sequence[Stored],
-    rewritten: Collection[Route | Rule],
     old_priorities: Collection[int],
 ) -> Iterator[Step]:
-    """The steps for one slot. `stored` has the kernel's entries. Those that are like no configured one stay.
+    """The steps for one slot. `stored`: the kernel's rules. `old_priorities`: those of all unwanted rules."""
+    for new in wanted:
+        if not contains(stored, new.parts):
+            # NLM_F_EXCL takes the old rule for the new one if it differs by `not`, or has more selectors.
+            yield _addition(new, NLM_F_CREATE if new.entry.lookup_key in old_priorities else None)
+    for part in stored:
+        if _owner(part, wanted) is None and (old := _owner(part, unwanted)):
+            yield Step(Phase.REMOVE, old.entry, (RTM_DELRULE, 0, part.body))
 
-    `rewritten`: routes that are replaced although they look right, if they are alone in their slot.
-    `old_priorities`: those of the unwanted rules in all slots.
+
+def route_changes(
+    wanted: Sequence[Configured], unwanted: Sequence[Configured], stored: Sequence[Stored], *, is_complete: bool
+) -> Iterator[Step]:
+    """The steps for one slot. `stored`: the kernel's routes, in order. `is_complete`: it has those of all protocols."""
+    changes = _ipv4_changes if (wanted or unwanted)[0].entry.version == 4 else _ipv6_changes
+    return changes(wanted, unwanted, stored, is_complete=is_complete)
+
+
+def gateway_changes(
+    route: Configured, wanted: Sequence[Configured], stored: Sequence[Stored], *, may_replace: bool
+) -> Iterator[Step]:
+    """The steps that move a route without `dev` to the device that has its gateway now.
+
+    The route is added again. The kernel accepts that only if it chooses another device, and then the old one goes.
+    `may_replace`: the gateway is known to have moved, and `stored` has the routes of all protocols.
     """
+    if may_replace and len(wanted) == 1 and len(stored) == len(route.parts) and contains(stored, route.parts):
+        yield _replacement(route, ())
+        return
+    fixed = [other for other in wanted if all(hop.device for part in other.parts for hop in part.hops)]
+    flags = NLM_F_CREATE if stored and route.has(stored[0]) else NLM_F_CREATE | NLM_F_APPEND
+    for part in route.parts:
+        copies = [found for found in stored if part.matches(found) and _owner(found, fixed) is None]
+        if route.entry.version == 4:
+            removals = list(_ipv4_removals([(copy, route) for copy in copies], (), stored))
+        else:
+            removals = [_ipv6_removal(part._replace(hops=copy.hops), route, stored) for copy in copies]
+        if not removals or any(step.phase is Phase.BLOCKED for step in removals):
+            continue
+        addition = Step(Phase.ADD, route.entry, (RTM_NEWROUTE, flags, part.body))
+        if len(copies) == 1:
+            yield addition._replace(if_accepted=removals)
+        else:  # it was added again when the new device came up
+            yield from (*map(_early, removals), addition)
+
+
+def _ipv4_changes(
+    wanted: Sequence[Configured], unwanted: Sequence[Configured], stored: Sequence[Stored], *, is_complete: bool
+) -> Iterator[Step]:
     missing = [new for new in wanted if not contains(stored, new.parts)]
-    outdated = [
-        (part, owner)
-        for part in stored
-        if not any(new.has(part) for new in wanted)
-        and (owner := next((known for known in (*unwanted, *wanted) if known.has_version(part)), None))
-    ]
-    entry = (wanted or unwanted)[0].entry
-    if isinstance(entry, Rule):
-        # With NLM_F_EXCL, the kernel takes the old rule for the new one if it differs by `not`, or has more selectors.
-        yield from (_addition(new, NLM_F_CREATE if entry.priority in old_priorities else None) for new in missing)
-        yield from (_removal(part, owner) for part, owner in outdated)
-    elif entry in rewritten and len(wanted) == 1 and not missing and len(stored) == len(wanted[0].parts):
-        yield _replacement(wanted[0], ())
-    elif entry.version == 4:
-        yield from _ipv4_changes(stored, missing, outdated)
-    else:
-        yield from _ipv6_changes(wanted, unwanted, stored, missing, outdated)
-
-
-def _ipv4_changes(stored: Sequence[Stored], missing: Sequence[Configured], outdated: _Outdated) -> Iterator[Step]:
-    """The kernel can only replace the first route of a slot. With `append`, that may be one of another program."""
-    if outdated and outdated[0][0] is stored[0]:
-        successors = [new for new in missing if new.overlaps(stored[0]) and not new.message[1] & NLM_F_APPEND]
+    outdated = list(_ipv4_outdated(wanted, unwanted, stored))
+    was_first = bool(outdated) and outdated[0][0] is stored[0]
+    if is_complete and was_first:
+        successors = [new for new in missing if new.overlaps(stored[0]) and not new.appends]
         if successors:
-            yield _replacement(successors[-1], outdated[:1])
-            missing, outdated = [new for new in missing if new is not successors[-1]], outdated[1:]
+            missing.remove(new := successors[-1])
+            yield _replacement(new, list(_ipv4_removals([outdated.pop(0)], (), stored)))
+            stored = [*new.parts, *stored[1:]]
+    removals = list(_ipv4_removals(outdated, wanted, stored))
+    additions = []
     for new in missing:
-        comes_behind = any(new.overlaps(part) or new.message[1] & NLM_F_EXCL for part, _ in outdated)
-        yield _addition(new, NLM_F_CREATE | NLM_F_APPEND if comes_behind else None)
+        # An edit of options must not take the traffic from the route in front.
+        stays_behind = not was_first and any(new.overlaps(part) and not old.appends for part, old in outdated)
+        flags = NLM_F_CREATE | NLM_F_APPEND if new.appends or stays_behind else NLM_F_CREATE
+        additions.append(_addition(new, flags if outdated else None))
+        if not flags & NLM_F_APPEND and any(part.removes(new.parts[0]) for part, _ in outdated):
+            removals = list(map(_early, removals))
+    yield from (*removals, *additions)
+
+
+def _ipv4_outdated(
+    wanted: Sequence[Configured], unwanted: Sequence[Configured], stored: Sequence[Stored]
+) -> Iterator[tuple[Stored, Configured]]:
+    """Our routes in the kernel that must go, each with its configured route."""
+    altered = [known for known in (*unwanted, *wanted) if known.is_added and not contains(stored, known.parts)]
+    for part in stored:
+        if _owner(part, wanted) is not None:
+            continue
+        if owner := _owner(part, unwanted):
+            yield part, owner
+        elif owner := next((known for known in altered if known.has_version(part)), None):
+            altered.remove(owner)
+            yield part, owner
+
+
+def _ipv4_removals(
+    outdated: Sequence[tuple[Stored, Configured]], wanted: Sequence[Configured], stored: Sequence[Stored]
+) -> Iterator[Step]:
+    """Remove the outdated routes. A wanted route that a request would match is removed first, and added again."""
+    left, removals, additions = list(stored), [], list[Step]()
     for part, owner in outdated:
-        yield _removal(part, owner)
+        message = RTM_DELROUTE, 0, part.removal(stored)
+        matched = [other for other in left[: left.index(part)] if part.removes(other)]
+        own = [new for other in matched if (new := _owner(other, wanted))]
+        if len(own) < len(matched):
+            yield Step(Phase.BLOCKED, owner.entry, message)
+            continue
+        removals += [Step(Phase.REMOVE, owner.entry, message)] * (len(own) + 1)
+        additions += (_addition(new, NLM_F_CREATE) for new in own)
+        left = [other for other in left if other not in (part, *matched)]
+    yield from (*map(_early, removals), *reversed(additions)) if additions else removals
 
 
 def _ipv6_changes(
-    wanted: Sequence[Configured],
-    unwanted: Sequence[Configured],
-    stored: Sequence[Stored],
-    missing: Sequence[Configured],
-    outdated: _Outdated,
+    wanted: Sequence[Configured], unwanted: Sequence[Configured], stored: Sequence[Stored], *, is_complete: bool
 ) -> Iterator[Step]:
-    """The kernel joins the routes of a slot that have gateways. It refuses a hop that it has, whatever the options."""
+    """The kernel joins the routes of a slot that have gateways. It refuses a hop that it has, whatever the options.
+
+    It lists joined hops with the protocol of the first one, and omits the routes that it stores between them. So
+    removals are made from the configuration: their protocol protects the hops of other programs.
+    """
     old_parts = [(part, old) for old in unwanted for part in old.parts]
     # An edited route may look right, because `expires` and the options of later hops are not compared.
-    changed = [new for new in wanted if new in missing or any(new.has_hop_of(part) for part, _ in old_parts)]
-    if len(wanted) == len(changed) == 1:
-        (new,) = changed
-        is_alone = len(stored) == len(outdated) + sum(map(new.has, stored))
-        if is_alone and any(map(new.overlaps, stored)):
-            yield _replacement(new, outdated)
+    changed = [
+        new for new in wanted if not contains(stored, new.parts) or any(new.has_hop_of(part) for part, _ in old_parts)
+    ]
+    if is_complete and len(wanted) == len(changed) == 1 and len(unwanted) <= 1:
+        new, old = wanted[0], (unwanted or wanted)[0]
+        if _ipv6_can_replace(old, new, stored):
+            yield _replacement(new, [_ipv6_removal(part, old, stored) for part in old.parts])
             return
+    for part, old in old_parts:
+        removal = _ipv6_removal(part, old, stored)
+        if removal.phase is not Phase.BLOCKED or any(map(part.is_version_of, stored)):
+            yield _early(removal) if any(new.has_hop_of(part) for new in wanted) else removal
+    had_route = any(old.has_version(part) for old in (*unwanted, *changed) for part in stored)
     for new in changed:
-        for part in filter(new.has_hop_of, stored):
-            if not any(other.has(part) for other in wanted if other is not new):
-                yield _removal(part, new, Phase.MAKE_ROOM)
-        yield _addition(new, NLM_F_CREATE if outdated else None)
-    # The kernel does not list a hop with our protocol if it has joined a route of another program.
-    joinable = ((part, old) for part, old in old_parts if part.hops[0].gateway)
-    unlisted = [(part, old) for part, old in joinable if not any(map(part.is_version_of, stored))]
-    for part, owner in (*outdated, *unlisted):
-        if not any(new.has_hop_of(part) for new in wanted):
-            yield _removal(part, owner)
+        others = [other for other in wanted if other is not new]
+        for part in new.parts:
+            is_removed = any(part.is_version_of(old_part) for old_part, _ in old_parts)
+            if not is_removed and any(part.is_version_of(found) and not _owner(found, others) for found in stored):
+                yield _early(_ipv6_removal(part, new, stored))
+        yield _addition(new, NLM_F_CREATE if had_route else None)
+
+
+def _ipv6_can_replace(old: Configured, new: Configured, stored: Sequence[Stored]) -> bool:
+    """The kernel replaces the first route that is like the new one in having a gateway, or else the first of all."""
+    if not stored or not old.has_version(stored[0]):
+        return False
+    if stored[0].hops[0].gateway or new.parts[0].hops[0].gateway:
+        return len(stored) <= len(old.parts) and all(map(old.has_version, stored))
+    return not any(map(new.has_hop_of, stored[1:]))
+
+
+def _ipv6_removal(part: Stored, owner: Configured, stored: Sequence[Stored]) -> Step:
+    first = next((found for found in stored if part.is_version_of(found) or part.removes(found)), part)
+    phase = Phase.REMOVE if part.is_version_of(first) else Phase.BLOCKED
+    return Step(phase, owner.entry, (RTM_DELROUTE, 0, part.removal()))
+
+
+def _owner(part: Stored, among: Sequence[Configured]) -> Configured | None:
+    return next((known for known in among if known.has(part)), None)
 
 
 def _addition(new: Configured, flags: int | None) -> Step:
@@ -162,12 +251,10 @@ def _addition(new: Configured, flags: int | None) -> Step:
     return Step(Phase.ADD, new.entry, (kind, usual if flags is None else flags, body))
 
 
-def _replacement(new: Configured, replaced: _Outdated) -> Step:
-    return _addition(new, NLM_F_CREATE | NLM_F_REPLACE)._replace(replaced=replaced)
+def _replacement(new: Configured, removals: Sequence[Step]) -> Step:
+    return _addition(new, NLM_F_CREATE | NLM_F_REPLACE)._replace(if_refused=removals)
 
 
-def _removal(part: Stored, owner: Configured, phase: Phase = Phase.REMOVE) -> Step:
-    if owner.is_rule:
-        return Step(phase, owner.entry, (RTM_DELRULE, 0, part.body))
-    body = with_all_metrics(part.body) if owner.entry.version == 4 else part.body
-    return Step(phase, owner.entry, (RTM_DELROUTE, 0, body))
+def _early(step: Step) -> Step:
+    """Let a removal come before the additions."""
+    return step._replace(phase=Phase.MAKE_ROOM) if step.phase is Phase.REMOVE else step

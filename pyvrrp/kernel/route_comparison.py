@@ -7,35 +7,31 @@ default values to its messages, so `decode` removes them.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.kernel import route_messages as rm
 from pyvrrp.kernel.netlink import attribute, attributes
+from pyvrrp.kernel.route_messages import RTAX, RTNEXTHOP, Fra
 from pyvrrp.kernel.rtnetlink import U32
 from pyvrrp.model.routing import IPV6_METRIC, RouteType
 from pyvrrp.net import AF_INET6
 
 Slot: TypeAlias = tuple[object, ...]
-"""Routes with the same table, destination and metric, or rules with the same priority, prefixes and mark."""
+"""Routes with the same table, destination and metric, or rules with the same priority, prefixes and mark.
 
-_NEXTHOP: Final = Struct("=HBBi")
+The metric of a route comes last.
+"""
+
 _WITHOUT_HOP: Final = frozenset({RouteType.BLACKHOLE, RouteType.UNREACHABLE, RouteType.PROHIBIT, RouteType.THROW})
-_METRIC_LIMITS: Final = {2: 65_520, 8: 65_495, 10: 255}
-"""The kernel lowers mtu, advmss and hoplimit to these values."""
-_NUMERIC_METRICS: Final = (*range(1, 16), 17)
-"""RTAX_*, without the name of the congestion control."""
-_FRA_DST: Final = 1
-_FRA_SRC: Final = 2
-_FRA_PRIORITY: Final = 6
-_FRA_FWMARK: Final = 10
-_FRA_FWMASK: Final = 16
-_RULE_ATTRIBUTES: Final = frozenset({1, 2, 3, 4, 10, 11, 12, 13, 14, 16, 17, 19, 20, 21, 22, 23, 24})
-"""The numbers (FRA_*) that a configuration can set, apart from priority and table."""
+_LOOPBACK_INDEX: Final = 1
+"""The device of IPv6 routes of these types."""
+_METRIC_LIMITS: Final = {RTAX["mtu"]: 65_520, RTAX["advmss"]: 65_495, RTAX["hoplimit"]: 255}
+"""The kernel lowers larger values to these."""
+_NUMERIC_METRICS: Final = (rm.RTAX_LOCK, *(kind for name, kind in RTAX.items() if name != "congctl"))
+_RULE_ATTRIBUTES: Final = frozenset(Fra) - {Fra.PRIORITY, Fra.TABLE}
 _ALL_BITS: Final = b"\xff" * 4
-_RULE_DEFAULTS: Final = {13: _ALL_BITS, 14: _ALL_BITS}
-"""For suppress_ifgroup and suppress_prefixlength. The default of all other attributes is zero."""
-_RULE_INVERT: Final = 2
+_RULE_DEFAULTS: Final[dict[int, bytes]] = {Fra.SUPPRESS_IFGROUP: _ALL_BITS, Fra.SUPPRESS_PREFIXLEN: _ALL_BITS}
+"""The default of all other attributes is zero."""
 
 
 class Hop(NamedTuple):
@@ -59,37 +55,95 @@ class Hop(NamedTuple):
         has_same_weight = self.weight is None or other.weight is None or self.weight == other.weight
         return self.has_same_target(other) and has_same_weight and self.options == other.options
 
+    def selects(self, other: Hop) -> bool:
+        """Whether a request to remove an IPv4 route with this hop matches the other one."""
+        return self.gateway in (b"", other.gateway) and self._may_share_device(other)
+
     def _may_share_device(self, other: Hop) -> bool:
         return self.device == other.device or not self.device or not other.device
+
+
+class Options(NamedTuple):
+    """What a route has besides its slot and its hops."""
+
+    protocol: int
+    type: int
+    source: bytes | None
+    metrics: dict[int, bytes]
+    scope: int
+    """0 for IPv6."""
+    preference: bytes
+    nexthop_id: int
+    """Not 0 if the route uses an object of `ip nexthop`. Only other programs add such routes."""
 
 
 class Stored(NamedTuple):
     """What the kernel stores as one entry: a rule, an IPv4 route, or one hop of an IPv6 route."""
 
     slot: Slot
-    protocol: int
     hops: tuple[Hop, ...]
     """Empty for a rule."""
-    options: tuple[object, ...] | None
-    """None if they are unknown: the kernel lists an IPv6 route with the options of its first hop."""
+    options: Options | None
+    """None for a rule, and if they are unknown: the kernel lists only those of the first hop of an IPv6 route."""
     body: bytes
-    """Of the message that removes it."""
+    """Of a message about this entry alone."""
+    selectors: tuple[object, ...] = ()
+    """What a rule matches, and its action."""
 
     def matches(self, other: Stored) -> bool:
         """Whether both are the same in all that is known."""
         if self.options is not None and other.options is not None and self.options != other.options:
             return False
-        return len(self.hops) == len(other.hops) and all(map(Hop.matches, self.hops, other.hops))
+        has_same_hops = len(self.hops) == len(other.hops) and all(map(Hop.matches, self.hops, other.hops))
+        return has_same_hops and self.selectors == other.selectors
 
     def is_version_of(self, other: Stored) -> bool:
-        """Whether both are the same rule, or routes that differ at most in options."""
-        if not self.hops:
-            return self.options == other.options
-        has_same_kind = (self.protocol, len(self.hops)) == (other.protocol, len(other.hops))
-        return has_same_kind and all(map(Hop.has_same_target, self.hops, other.hops))
+        """Whether both routes have the same hops, protocol and type, and for IPv4 the same source address."""
+        if (one := self.options) is not None and (two := other.options) is not None:
+            if (one.protocol, one.type, one.nexthop_id) != (two.protocol, two.type, two.nexthop_id):
+                return False
+            if self.body[0] != AF_INET6 and one.source != two.source:
+                return False
+        return len(self.hops) == len(other.hops) and all(map(Hop.has_same_target, self.hops, other.hops))
 
     def overlaps(self, other: Stored) -> bool:
         return any(hop.overlaps(other_hop) for hop in self.hops for other_hop in other.hops)
+
+    def removes(self, other: Stored) -> bool:
+        """Whether the `removal` of this route can match the other one in its slot. The kernel takes the first match."""
+        one, two = self.options, other.options
+        if one is None or two is None or one.protocol not in (0, two.protocol):
+            return False
+        if self.body[0] == AF_INET6:
+            return bool(two.nexthop_id) or self.hops[0].has_same_target(other.hops[0])
+        return (
+            (one.type, one.scope) == (two.type, two.scope)
+            and (not two.nexthop_id or one.type in _WITHOUT_HOP)
+            and one.source in (None, two.source)
+            and all(one.metrics.get(kind) == two.metrics.get(kind) for kind in (*_NUMERIC_METRICS, *one.metrics))
+            and len(other.hops) <= len(self.hops)
+            and all(map(Hop.selects, self.hops, other.hops))
+        )
+
+    def removal(self, neighbors: Collection[Stored] = ()) -> bytes:
+        """The request that removes this route, and matches as few of the others in its slot as possible."""
+        found, hop = attributes(self.body, rm.RTMSG.size), self.hops[0]
+        if self.body[0] == AF_INET6:
+            kept: dict[int, bytes] = {
+                kind: found[kind] for kind in (rm.RTA_DST, rm.RTA_SRC, rm.RTA_TABLE) if kind in found
+            }
+            kept[rm.RTA_PRIORITY] = U32.pack(_number(found, rm.RTA_PRIORITY) or IPV6_METRIC)
+            kept[rm.RTA_OIF] = U32.pack(hop.device)
+            kept[rm.RTA_GATEWAY] = hop.gateway or bytes(16)  # otherwise all hops of the first match would go
+            return _body(self.body, kept)
+        metrics = dict.fromkeys(_NUMERIC_METRICS, bytes(4)) | attributes(found.get(rm.RTA_METRICS, b""))
+        found[rm.RTA_METRICS] = _encode(metrics)  # one that is left out would match any value
+        if rm.RTA_OIF in found and any(len(other.hops) > 1 for other in neighbors):
+            # A plain gateway matches each route that begins with this hop. A list of hops matches no longer list.
+            gateway = _encode({kind: found.pop(kind) for kind in (rm.RTA_GATEWAY, rm.RTA_VIA) if kind in found})
+            found[rm.RTA_MULTIPATH] = RTNEXTHOP.pack(RTNEXTHOP.size + len(gateway), 0, 0, hop.device) + gateway
+            del found[rm.RTA_OIF]
+        return _body(self.body, found)
 
 
 def contains(stored: Collection[Stored], parts: Sequence[Stored]) -> bool:
@@ -106,10 +160,10 @@ def _slot(body: bytes, found: dict[int, bytes], *, is_rule: bool) -> Slot:
     if is_rule:
         return (
             family,
-            _number(found, _FRA_PRIORITY),
-            found.get(_FRA_SRC),
-            found.get(_FRA_DST),
-            _number(found, _FRA_FWMARK),
+            _number(found, Fra.PRIORITY),
+            found.get(Fra.SRC),
+            found.get(Fra.DST),
+            _number(found, Fra.FWMARK),
         )
     metric, table = _number(found, rm.RTA_PRIORITY), table_of(body, found)
     destination, source = _network(found.get(rm.RTA_DST), length), _network(found.get(rm.RTA_SRC), source_length)
@@ -128,47 +182,45 @@ def decode(body: bytes, *, is_rule: bool, is_listed: bool = False) -> list[Store
     found = attributes(body, rm.RTMSG.size)
     slot = _slot(body, found, is_rule=is_rule)
     if is_rule:
-        return [Stored(slot, 0, (), _rule_options(body, found), body)]
+        return [Stored(slot, (), None, body, _rule_selectors(body, found))]
     family, _, _, _, _, protocol, scope, kind, flags = rm.RTMSG.unpack_from(body)
-    options = protocol, kind, found.get(rm.RTA_PREFSRC), _metrics(found.get(rm.RTA_METRICS, b""))
-    hops = list(_hops(found[rm.RTA_MULTIPATH])) if rm.RTA_MULTIPATH in found else []
+    is_ipv6 = family == AF_INET6
+    options = Options(
+        protocol,
+        kind,
+        found.get(rm.RTA_PREFSRC),
+        _metrics(found.get(rm.RTA_METRICS, b"")),
+        0 if is_ipv6 else scope,
+        found.get(rm.RTA_PREF, b"\0") if is_ipv6 else b"",
+        _number(found, rm.RTA_NH_ID),
+    )
     if kind in _WITHOUT_HOP:
-        hops = [(Hop(b"", 0, None, ()), b"")]
-    elif not hops:
-        hops = [(_hop(found, _number(found, rm.RTA_OIF), None, flags), b"")]
-    if family != AF_INET6:
-        return [Stored(slot, protocol, tuple(hop for hop, _ in hops), (*options, scope), body)]
-    ipv6_options = *options, found.get(rm.RTA_PREF, b"\0")
+        return [Stored(slot, (Hop(b"", _LOOPBACK_INDEX if is_ipv6 else 0, None, ()),), options, body)]
+    if not (hops := list(_hops(found.get(rm.RTA_MULTIPATH, b"")))):
+        return [Stored(slot, (_hop(found, _number(found, rm.RTA_OIF), None, flags),), options, body)]
+    if not is_ipv6 or options.nexthop_id:
+        return [Stored(slot, tuple(hop for hop, _ in hops), options, body)]
     return [
-        Stored(slot, protocol, (hop,), None if is_listed and place else ipv6_options, _ipv6_removal(body, found, raw))
+        Stored(slot, (hop,), None if is_listed and place else options, _body(body, found | {rm.RTA_MULTIPATH: raw}))
         for place, (hop, raw) in enumerate(hops)
     ]
 
 
-def with_all_metrics(body: bytes) -> bytes:
-    """The request to remove an IPv4 route, with 0 for the metrics that it lacks, which would match any value."""
-    found = attributes(body, rm.RTMSG.size)
-    metrics = dict.fromkeys(_NUMERIC_METRICS, bytes(4)) | attributes(found.get(rm.RTA_METRICS, b""))
-    found[rm.RTA_METRICS] = b"".join(attribute(kind, value) for kind, value in metrics.items())
-    return body[: rm.RTMSG.size] + b"".join(attribute(kind, value) for kind, value in found.items())
+def _body(original: bytes, found: dict[int, bytes]) -> bytes:
+    """The message with other attributes."""
+    return original[: rm.RTMSG.size] + _encode(found)
 
 
-def _ipv6_removal(body: bytes, found: dict[int, bytes], hop: bytes) -> bytes:
-    """The message that removes only this encoded hop. Without a metric, it would match any metric."""
-    kept = (rm.RTA_DST, rm.RTA_SRC, rm.RTA_TABLE) + (() if hop else (rm.RTA_OIF, rm.RTA_GATEWAY))
-    parts = [body[: rm.RTMSG.size], *(attribute(kind, found[kind]) for kind in kept if kind in found)]
-    parts.append(attribute(rm.RTA_PRIORITY, U32.pack(_number(found, rm.RTA_PRIORITY) or IPV6_METRIC)))
-    if hop:
-        parts.append(attribute(rm.RTA_MULTIPATH, hop))
-    return b"".join(parts)
+def _encode(found: dict[int, bytes]) -> bytes:
+    return b"".join(attribute(kind, value) for kind, value in found.items())
 
 
 def _hops(data: bytes) -> Iterator[tuple[Hop, bytes]]:
     """The hops in RTA_MULTIPATH, each with its encoded form."""
-    while len(data) >= _NEXTHOP.size:
-        length, flags, weight, device = _NEXTHOP.unpack_from(data)
-        length = max(_NEXTHOP.size, (length + 3) & ~3)
-        yield _hop(attributes(data[:length], _NEXTHOP.size), device, weight, flags), data[:length]
+    while len(data) >= RTNEXTHOP.size:
+        length, flags, weight, device = RTNEXTHOP.unpack_from(data)
+        length = max(RTNEXTHOP.size, (length + 3) & ~3)
+        yield _hop(attributes(data[:length], RTNEXTHOP.size), device, weight, flags), data[:length]
         data = data[length:]
 
 
@@ -186,16 +238,16 @@ def _metrics(data: bytes) -> dict[int, bytes]:
     return found
 
 
-def _rule_options(body: bytes, found: dict[int, bytes]) -> tuple[object, ...]:
+def _rule_selectors(body: bytes, found: dict[int, bytes]) -> tuple[object, ...]:
     *_, action, flags = rm.RTMSG.unpack_from(body)
-    if _number(found, _FRA_FWMARK):
-        found.setdefault(_FRA_FWMASK, _ALL_BITS)
+    if _number(found, Fra.FWMARK):
+        found.setdefault(Fra.FWMASK, _ALL_BITS)
     selectors = {
         kind: value
         for kind, value in found.items()
         if kind in _RULE_ATTRIBUTES and value != _RULE_DEFAULTS.get(kind, bytes(len(value)))
     }
-    return body[:4], action, flags & _RULE_INVERT, table_of(body, found), selectors
+    return body[:4], action, flags & rm.FIB_RULE_INVERT, table_of(body, found), selectors
 
 
 def _without_zeros(found: dict[int, bytes]) -> dict[int, bytes]:

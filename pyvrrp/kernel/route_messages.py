@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from enum import IntEnum
+from ipaddress import ip_interface
 from operator import attrgetter
 from struct import Struct
 from typing import Final
@@ -13,6 +15,7 @@ from pyvrrp.kernel.netlink import (
     NLM_F_EXCL,
     Message,
     attribute,
+    attributes,
 )
 from pyvrrp.model.routing import Encap, EncapType, Metrics, Nexthop, Route, RouteType, Rule
 from pyvrrp.net import AF_INET, AF_INET6, Address, Interface, family
@@ -25,12 +28,18 @@ RTM_GETROUTE: Final = 26
 RTM_NEWRULE: Final = 32
 RTM_DELRULE: Final = 33
 RTM_GETRULE: Final = 34
+RTMGRP_IPV4_ROUTE: Final = 0x40
+RTMGRP_IPV4_RULE: Final = 0x80
+RTMGRP_IPV6_ROUTE: Final = 0x400
+RTMGRP_IPV6_RULE: Final = 0x40000
 RTMSG: Final = Struct("=BBBBBBBBI")
 """Family, destination and source prefix length, ToS, table, protocol, scope, type, flags.
 
 For rules, the protocol is reserved and the type is the action.
 """
-_NEXTHOP: Final = Struct("=HBBi")
+PROTOCOL_OFFSET: Final = 5
+"""In `RTMSG`."""
+RTNEXTHOP: Final = Struct("=HBBi")
 """Length, flags, weight - 1, index of the device."""
 _U8: Final = Struct("=B")
 _U16: Final = Struct("=H")
@@ -55,10 +64,11 @@ RTA_ENCAP_TYPE: Final = 21
 RTA_ENCAP: Final = 22
 RTA_EXPIRES: Final = 23
 RTA_TTL_PROPAGATE: Final = 26
+RTA_NH_ID: Final = 30
 RTNH_F_ONLINK: Final = 4
 RT_SCOPE_NOWHERE: Final = 255
 _NESTED: Final = 0x8000
-_METRICS: Final = {
+RTAX: Final = {
     "mtu": 2,
     "window": 3,
     "rtt": 4,
@@ -76,9 +86,33 @@ _METRICS: Final = {
     "congctl": 16,
     "fastopen_no_cookie": 17,
 }
-"""RTAX_*."""
-_LOCK: Final = 1
+"""The numbers of the attributes in RTA_METRICS, by the fields of `Metrics`."""
+RTAX_LOCK: Final = 1
 Pack = Callable[..., bytes]
+
+
+class Fra(IntEnum):
+    """The attributes of a rule (FRA_*) that a configuration can set."""
+
+    DST = 1
+    SRC = 2
+    IIFNAME = 3
+    GOTO = 4
+    PRIORITY = 6
+    FWMARK = 10
+    FLOW = 11
+    TUN_ID = 12
+    SUPPRESS_IFGROUP = 13
+    SUPPRESS_PREFIXLEN = 14
+    TABLE = 15
+    FWMASK = 16
+    OIFNAME = 17
+    L3MDEV = 19
+    UID_RANGE = 20
+    PROTOCOL = 21
+    IP_PROTO = 22
+    SPORT_RANGE = 23
+    DPORT_RANGE = 24
 
 
 def _name(interface: str) -> bytes:
@@ -108,29 +142,23 @@ _TUNNEL: Final[Mapping[str, tuple[int, Pack]]] = {
     "tos": (5, _U8.pack),
     "flags": (6, _U16_BIG.pack),
 }
-_RULE_INVERT: Final = 2
+FIB_RULE_INVERT: Final = 2
 _RULE: Final[Mapping[str, tuple[int, Pack]]] = {
-    "priority": (6, _U32.pack),
-    "fwmark": (10, _U32.pack),
-    "fwmask": (16, _U32.pack),
-    "goto": (4, _U32.pack),
-    "suppress_ifgroup": (13, _U32.pack),
-    "suppress_prefixlength": (14, _U32.pack),
-    "protocol": (21, _U8.pack),
-    "ipproto": (22, _U8.pack),
-    "iif": (3, _name),
-    "oif": (17, _name),
-    "uidrange": (20, _range(_RANGE32)),
-    "sport": (23, _range(_RANGE16)),
-    "dport": (24, _range(_RANGE16)),
+    "priority": (Fra.PRIORITY, _U32.pack),
+    "fwmark": (Fra.FWMARK, _U32.pack),
+    "fwmask": (Fra.FWMASK, _U32.pack),
+    "goto": (Fra.GOTO, _U32.pack),
+    "suppress_ifgroup": (Fra.SUPPRESS_IFGROUP, _U32.pack),
+    "suppress_prefixlength": (Fra.SUPPRESS_PREFIXLEN, _U32.pack),
+    "protocol": (Fra.PROTOCOL, _U8.pack),
+    "ipproto": (Fra.IP_PROTO, _U8.pack),
+    "iif": (Fra.IIFNAME, _name),
+    "oif": (Fra.OIFNAME, _name),
+    "uidrange": (Fra.UID_RANGE, _range(_RANGE32)),
+    "sport": (Fra.SPORT_RANGE, _range(_RANGE16)),
+    "dport": (Fra.DPORT_RANGE, _range(_RANGE16)),
 }
 """Attribute numbers (RTA_*, LWTUNNEL_IP*, FRA_*) and encoders of fields. Fields that are None are left out."""
-_FRA_DST: Final = 1
-_FRA_SRC: Final = 2
-_FRA_FLOW: Final = 11
-_FRA_TUN_ID: Final = 12
-_FRA_TABLE: Final = 15
-_FRA_L3MDEV: Final = 19
 
 
 def _family(version: int) -> int:
@@ -164,12 +192,12 @@ def _encap(encap: Encap) -> bytes:
 
 def _metrics(metrics: Metrics) -> bytes:
     parts: list[bytes] = []
-    for name, kind in _METRICS.items():
+    for name, kind in RTAX.items():
         value = getattr(metrics, name)
         if value is not None:
             parts.append(attribute(kind, value.encode() + b"\0" if isinstance(value, str) else _U32.pack(value)))
     if metrics.lock:
-        parts.append(attribute(_LOCK, _U32.pack(sum(1 << _METRICS[name] for name in metrics.lock))))
+        parts.append(attribute(RTAX_LOCK, _U32.pack(sum(1 << RTAX[name] for name in metrics.lock))))
     return attribute(RTA_METRICS | _NESTED, b"".join(parts))
 
 
@@ -183,7 +211,7 @@ def _nexthop(hop: Nexthop, version: int, index: Index) -> bytes:
         parts.append(_encap(hop.encap))
     body = b"".join(parts)
     flags = RTNH_F_ONLINK if hop.onlink else 0
-    return _NEXTHOP.pack(8 + len(body), flags, hop.weight - 1, index(hop.dev) if hop.dev else 0) + body
+    return RTNEXTHOP.pack(8 + len(body), flags, hop.weight - 1, index(hop.dev) if hop.dev else 0) + body
 
 
 def _prefix(kind: int, prefix: Interface | None) -> bytes:
@@ -246,6 +274,21 @@ def encode_remove_route(route: Route, index: Index, table: int) -> Message:
     return RTM_DELROUTE, 0, _route(route, index, table, scope, type_)
 
 
+def decode_remove_route(body: bytes) -> tuple[Route, Message]:
+    """Reverse `encode_remove_route`. Returns a route with only destination and protocol, and the complete addition."""
+    *start, protocol, scope, type_, flags = RTMSG.unpack_from(body)
+    head = RTMSG.pack(*start, protocol, 0 if scope == RT_SCOPE_NOWHERE else scope, type_ or RouteType.UNICAST, flags)
+    route = Route(destination=destination_of(body), protocol=protocol)
+    return route, (RTM_NEWROUTE, NLM_F_CREATE, head + body[RTMSG.size :])
+
+
+def destination_of(body: bytes) -> Interface:
+    """The destination in a message about a route."""
+    address_family, length = body[:2]
+    packed = attributes(body, RTMSG.size).get(RTA_DST, bytes(4 if address_family == AF_INET else 16))
+    return ip_interface((packed, length))
+
+
 def _rule(rule: Rule) -> bytes:
     table = rule.table or 0
     parts = [
@@ -258,20 +301,20 @@ def _rule(rule: Rule) -> bytes:
             0,
             0,
             rule.action,
-            _RULE_INVERT if rule.invert else 0,
+            FIB_RULE_INVERT if rule.invert else 0,
         ),
-        _prefix(_FRA_SRC, rule.source),
-        _prefix(_FRA_DST, rule.destination),
+        _prefix(Fra.SRC, rule.source),
+        _prefix(Fra.DST, rule.destination),
         *_fields(rule, _RULE),
     ]
     if table > 255:
-        parts.append(attribute(_FRA_TABLE, _U32.pack(table)))
+        parts.append(attribute(Fra.TABLE, _U32.pack(table)))
     if rule.realms:
-        parts.append(attribute(_FRA_FLOW, _U32.pack(rule.realms)))
+        parts.append(attribute(Fra.FLOW, _U32.pack(rule.realms)))
     if rule.tunnel_id:
-        parts.append(attribute(_FRA_TUN_ID, _U64_BIG.pack(rule.tunnel_id)))
+        parts.append(attribute(Fra.TUN_ID, _U64_BIG.pack(rule.tunnel_id)))
     if rule.l3mdev:
-        parts.append(attribute(_FRA_L3MDEV, _U8.pack(1)))
+        parts.append(attribute(Fra.L3MDEV, _U8.pack(1)))
     return b"".join(parts)
 
 

@@ -89,6 +89,7 @@ class Director:
             worker, addresses, lifetimes, packets, {}, reports, ignore, ignore, self.do, addresses.removal, self._wanted
         )
         self.performer.configure(self.router.config)
+        self._stack.callback(self.performer.repairs.stop)
         self._stack.callback(self.performer._get_routing().close)
         for name, facts in self.links.dump().items():
             self.do(InterfaceChanged(self.now, name, facts))

@@ -108,7 +108,7 @@ class KernelCleanup:
         return self._routing
 
     def _remove_routing(self, entries: list[Route | Rule]) -> bool:
-        refused = self._open_routing().remove(entries)
+        refused = self._open_routing().remove_own(entries)
         log_refused(self._log, refused)
         return not refused
 

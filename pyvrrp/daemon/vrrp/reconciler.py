@@ -54,36 +54,51 @@ class Reconciler:
     ) -> Refused:
         """Add and remove these resources. `wanted` has all that must be in the kernel afterwards.
 
+        1. Add the new addresses, and update edited ones in place. Some must wait until an old one has gone.
+        2. Change the routes and rules, while both the old and the new addresses exist.
+        3. Remove the old addresses, and add those that have waited.
+        4. Compare the routes again that step 2 could not finish, or whose source address step 3 has removed. Move
+           routes without `dev` to the devices of their gateways.
+
+        Example: the VIP 192.0.2.10/24 gets a label, and a route has `src 192.0.2.10`. The kernel cannot change a label,
+        so the new address waits in step 1. Step 2 has nothing to do. Step 3 removes the address and adds it with its
+        label. If the kernel has dropped the route with the address, step 4 adds it again.
+
         `is_repair`: the kernel may have the added ones with other options.
         """
-        new, old = addresses_of(added), addresses_of(removed)
-        old_identities = set(map(identity, old))
-        edited = {address for address in new if identity(address) in old_identities}
-        plain = [address for address in new if not is_repair and address not in edited]
-        waiting = [address for address, _ in self._lifetimes.add(plain)] if plain else []
-        in_the_way, blocked = self._correct_addresses(
-            new if is_repair else [a for a in new if a in edited], edited, wanted
-        )
-        kept = set(map(identity, edited))
-        leaving = [*(address for address in old if identity(address) not in kept), *in_the_way]
+        new_addresses, new_routing = addresses_of(added), routing_of(added)
+        old_routing, all_routing = routing_of(removed), routing_of(wanted)
 
-        all_routing, old_routing = routing_of(wanted), routing_of(removed)
-        failures, doubtful = self._change_routing(routing_of(added), old_routing, all_routing)
-        failures += self._exchange_addresses(leaving, waiting + blocked, new)
-
-        # The kernel may have dropped routes with the addresses, or may accept some only now.
-        sources, rerouted = {address.address for address in leaving}, _rerouted(all_routing, new, old)
-        dependent = [entry for entry in all_routing if getattr(entry, "src", None) in sources] if sources else []
-        if again := [*doubtful, *dependent, *rerouted]:
-            failures += self._routing().reconcile(
-                _with_rivals(again, all_routing), _with_rivals(again, old_routing), rerouted
-            )
+        leaving, waiting = self._add_addresses(new_addresses, addresses_of(removed), wanted, is_repair=is_repair)
+        failures, unfinished = self._change_routing(new_routing, old_routing, all_routing)
+        failures += self._exchange_addresses(leaving, waiting, new_addresses)
+        if again := [*unfinished, *_with_source(all_routing, leaving)]:
+            failures += self._routing().reconcile(_with_rivals(again, all_routing), _with_rivals(again, old_routing))
+        if all_routing and (moved := _may_have_moved(all_routing, {*added, *removed})):
+            self._routing().follow_gateways(moved, _with_rivals(moved, all_routing))
         return failures
+
+    def _add_addresses(
+        self,
+        new: Sequence[VirtualAddress],
+        old: Sequence[VirtualAddress],
+        wanted: Sequence[Resource],
+        *,
+        is_repair: bool,
+    ) -> tuple[list[VirtualAddress], list[VirtualAddress]]:
+        """Step 1. Returns the addresses that must be removed, and the new ones that must wait for that."""
+        edited_identities = set(map(identity, old)).intersection(map(identity, new))
+        edited = dict.fromkeys(address for address in new if identity(address) in edited_identities)
+        plain = [address for address in new if not is_repair and address not in edited]
+        refused = [address for address, _ in self._lifetimes.add(plain)] if plain else []
+        in_the_way, waiting = self._correct_addresses(new if is_repair else list(edited), edited, wanted)
+        unwanted = [address for address in old if identity(address) not in edited_identities]
+        return unwanted + in_the_way, refused + waiting
 
     def _change_routing(
         self, new: Sequence[Route | Rule], old: Sequence[Route | Rule], wanted: Sequence[Route | Rule]
     ) -> tuple[Refused, list[Route | Rule]]:
-        """Returns the removals that the kernel refused, and the entries that must be compared again."""
+        """Step 2. Returns the removals that the kernel refused, and the entries that must be compared again."""
         entries = _with_rivals((*new, *old), wanted)
         wanted_counts = Counter(entry.lookup_key for entry in entries)
         old_counts = Counter(entry.lookup_key for entry in old)
@@ -100,8 +115,7 @@ class Reconciler:
             fresh = set(new)
             doubtful += [entry for entry in entries if entry not in fresh]
             doubtful += [entry for entry in rivals if old_counts[entry.lookup_key] > 1]
-        # Without a rival, a route is removed without reading its table, so that a failover does not wait for that.
-        return [*self._routing().remove(single)] if single else [], doubtful
+        return [*self._routing().remove_own(single)] if single else [], doubtful
 
     def remove_routing(
         self, entries: Sequence[Route | Rule], wanted: Sequence[Resource]
@@ -135,7 +149,7 @@ class Reconciler:
     def _exchange_addresses(
         self, leaving: Sequence[VirtualAddress], waiting: Sequence[VirtualAddress], new: Sequence[VirtualAddress]
     ) -> Refused:
-        """Remove the old addresses, and add those that had to wait for this."""
+        """Step 3."""
         if not leaving:
             return [*self._lifetimes.add(waiting)] if waiting else []
         devices = {address.dev for address in leaving}
@@ -175,10 +189,10 @@ def _placeholder(address: VirtualAddress) -> VirtualAddress:
 
 
 def ambiguous(entries: Iterable[Route | Rule]) -> frozenset[Route | Rule]:
-    """The entries that differ from another one only in options. A plain request to remove one may remove the other."""
+    """The entries with the same prefixes as another one. A plain request to remove one may remove the other."""
     similar: dict[object, list[Route | Rule]] = {}
     for entry in entries:
-        key = entry.lookup_key, entry.source, entry.destination, getattr(entry, "via", None)
+        key = entry.lookup_key, entry.source, entry.destination
         similar.setdefault(key, []).append(entry)
     groups = (group for group in similar.values() if len(group) > 1 and len(set(map(identity, group))) > 1)
     return frozenset(entry for group in groups for entry in group)
@@ -190,32 +204,26 @@ def _with_rivals(entries: Collection[Route | Rule], among: Iterable[Route | Rule
     return list(dict.fromkeys(entry for entry in among if entry.lookup_key in keys)) if keys else []
 
 
-def _rerouted(
-    entries: Iterable[Route | Rule], new: Sequence[VirtualAddress], old: Iterable[VirtualAddress]
-) -> set[Route | Rule]:
-    """The routes without `dev` whose gateway is in a subnet that moves to another device."""
-    former = {key: vip.dev for vip in old for key in (vip.address, vip.interface.network)} if new else {}
-    moved = {
-        vip.interface.network
-        for vip in new
-        if vip.interface.network.num_addresses > 1
-        and any(former.get(key, vip.dev) != vip.dev for key in (vip.address, vip.interface.network))
-    }
-    if not moved:
-        return set()
-    from pyvrrp.model.routing import Route  # most configurations have no routes
+def _with_source(entries: Iterable[Route | Rule], addresses: Iterable[VirtualAddress]) -> list[Route | Rule]:
+    """The routes whose `src` is one of these addresses."""
+    sources = {address.address for address in addresses}
+    return [entry for entry in entries if getattr(entry, "src", None) in sources] if sources else []
 
-    return {
-        route
-        for route in entries
-        if isinstance(route, Route)
-        for hop in route.nexthops or (route,)
-        if hop.dev is None and hop.via is not None and any(hop.via in network for network in moved)
-    }
+
+def _may_have_moved(entries: Iterable[Route | Rule], changed: Collection[Resource]) -> set[Route | Rule]:
+    """The routes without `dev` that have changed, or whose gateway is in the network of a changed address or route."""
+    from pyvrrp.daemon.vrrp.network_watch import Gateways  # most configurations have no routes
+    from pyvrrp.model.routing import Route
+
+    routes = [entry for entry in entries if isinstance(entry, Route)]
+    routes = [route for route in routes if any(hop.via and not hop.dev for hop in route.nexthops or (route,))]
+    prefixes = [address.interface for address in addresses_of(changed)]
+    prefixes += [route.destination for route in changed if isinstance(route, Route) and route.via is None]
+    return {*Gateways(routes).within(prefixes), *(route for route in routes if route in changed)}
 
 
 class Audit:
-    """Compares all wanted resources with the kernel, between deadlines."""
+    """Compares wanted resources with the kernel, between deadlines."""
 
     def __init__(
         self,
@@ -244,12 +252,17 @@ class Audit:
     def stop(self) -> None:
         if self._timer is not None:
             self._timer.cancel()
+            self._timer = None
+
+    @property
+    def is_running(self) -> bool:
+        return self._timer is not None
 
     def _results(self, wanted: Sequence[Resource]) -> Iterator[tuple[Resource, bool]]:
         """Yield each resource, and whether the kernel has it. If instances share one, any of their versions counts."""
         yield from ((address, found == address) for address, found in self._addresses.compare(addresses_of(wanted)))
         if entries := routing_of(wanted):
-            yield from self._routing().compare(entries)
+            yield from self._routing().compare(entries, with_gateways=True)
 
     def _continue_later(
         self, results: Iterator[tuple[Resource, bool]], differing: dict[object, Resource | None]
@@ -264,6 +277,7 @@ class Audit:
 
     def _compare_some(self, results: Iterator[tuple[Resource, bool]], differing: dict[object, Resource | None]) -> None:
         """`differing`: by identity; None if the kernel has one of the versions."""
+        self._timer = None
         try:
             some = list(islice(results, _AT_ONCE))
         except KernelError as error:

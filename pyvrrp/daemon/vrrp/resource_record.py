@@ -6,9 +6,11 @@ does not have: after a crash, during `pyvrrp restart`, and at any later start.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 from functools import lru_cache
 from ipaddress import ip_interface
+from itertools import compress
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
@@ -94,16 +96,9 @@ class ResourceRecord:
         own = set(self._entries.values())
         # A reload removes the own entries in a safe order. A second request could match the edited version.
         handled = needed | own | self._removed
-        gone = [entry for entry in reversed(found) if entry not in handled]  # routes before the addresses they need
-        if gone:
-            netlink = Netlink(NETLINK_ROUTE)
-            missing = {
-                position for position, _ in netlink.transact([_message(entry) for entry in gone], "remove leftovers")
-            }
-            netlink.close()
-            for position, entry in enumerate(gone):
-                if position not in missing:
-                    self._log(Level.NOTICE, f"removed {found[entry]}: the last daemon had left it there")
+        gone = [entry for entry in reversed(found) if entry not in handled]
+        for entry in _remove(gone) if gone else ():
+            self._log(Level.NOTICE, f"removed {found[entry]}: the last daemon had left it there")
         if not self._saved.has_others:
             self._removed.clear()
         self._update(
@@ -130,6 +125,21 @@ class ResourceRecord:
         if not self._has_failed:
             self._has_failed = True
             self._log(Level.ERROR, str(error))
+
+
+def _remove(entries: list[str]) -> Iterator[str]:
+    """Yield the entries that were in the kernel. Routes go before the addresses that they need."""
+    from pyvrrp.kernel.route_messages import RTM_DELROUTE  # most starts find nothing
+
+    others = {entry: _message(entry) for entry in entries}
+    if routes := {entry: others.pop(entry) for entry in entries if others[entry][0] == RTM_DELROUTE}:
+        from pyvrrp.kernel.routing import LinuxRouting
+
+        with closing(LinuxRouting()) as routing:
+            yield from compress(routes, routing.remove_saved(list(routes.values())))
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        missing = dict(netlink.transact(list(others.values()), "remove leftovers"))
+    yield from (entry for position, entry in enumerate(others) if position not in missing)
 
 
 def _message(entry: str) -> Message:
