@@ -14,6 +14,7 @@
 | starting, replacing and stopping workers and helpers (it has an index of its own) | `processes` |
 | the control socket; its commands; the status for pyvrrp show | `control`, `commands`, `status` |
 | keeping open connections during pyvrrp failover --drain | `drain` |
+| the same at a stop and after a start | `drain_timeout` |
 | storing events for pyvrrp events | `events` |
 | startup_script and shutdown_script | `startup_scripts` |
 | notifications to systemd; what systemd does after a stop | `systemd`, `service_unit` |

@@ -107,6 +107,8 @@ class Workers:
         self._problems: list[str] = []
         """Errors of the workers during this reload."""
         self._was_reloaded = False
+        self.on_clean_exit: Callable[[], None] | None = None
+        """If set, a process that has stopped because of SIGTERM is not replaced, and this is called."""
         self._is_stopping = self._keeps_state = False
         self._tasks: dict[str, Task] = {}
         """What the helpers have to do."""
@@ -495,6 +497,9 @@ class Workers:
         `error`: its last message. `fault`: why this process has killed it.
         """
         if worker.is_stopping or self._jobs.has_ended():  # `killall` ends all processes at once
+            return False
+        if death.clean and self.on_clean_exit is not None:
+            self.on_clean_exit()
             return False
         name = f"{worker.role} worker"
         # Without a message, Python itself has failed: perhaps its files are missing during an upgrade.

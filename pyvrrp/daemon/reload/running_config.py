@@ -17,6 +17,7 @@ from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.daemon.configuration import log_lines, needs_restart, reload_refusal
 from pyvrrp.daemon.device_names import with_device_names
+from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.events.history import History
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.processes.workers import Workers
@@ -105,6 +106,7 @@ class RunningConfig:
         if self.overrides.problem:
             log(Level.ERROR, self.overrides.problem)
         self.test: RunningTest | None = None
+        self.drain_flags = DrainFlags(loaded.config)
         self._loaded = loaded
         """The configuration as it was read from the files."""
         self._before_reload: Loaded | None = None
@@ -157,6 +159,7 @@ class RunningConfig:
             if loaded is not self._loaded:
                 values = renamed_values(values, self._loaded.config, loaded.config)
             config = with_overrides(config, values, self.log)
+        config = self.drain_flags.apply(config)
         return loaded if config is loaded.config else replace(loaded, config=config)
 
     def read_new(self) -> tuple[Loaded, str | None]:

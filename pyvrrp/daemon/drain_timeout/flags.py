@@ -1,0 +1,27 @@
+"""What `drain_timeout` sets in the running configuration. Nothing of it is saved, so the next start knows nothing."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pyvrrp.model.config import Config
+from pyvrrp.model.vrrp import Failover, VrrpInstance
+
+
+class DrainFlags:
+    def __init__(self, first: Config) -> None:
+        """`first`: the configuration at the start."""
+        self.awaiting = {i.name for i in first.vrrp_instances if i.drain_timeout and i.preempt}
+        """The instances that do not preempt until a drain is prepared."""
+        self.is_stopping = False
+        """Whether all instances give up mastership, because the daemon stops after its drains."""
+
+    def apply(self, config: Config) -> Config:
+        if not (self.awaiting or self.is_stopping):
+            return config
+        return replace(config, vrrp_instances=tuple(map(self._flagged, config.vrrp_instances)))
+
+    def _flagged(self, instance: VrrpInstance) -> VrrpInstance:
+        if self.is_stopping:
+            return replace(instance, failover=Failover.FORCED, is_stopping=True)
+        return replace(instance, awaits_drain=True) if instance.name in self.awaiting else instance
