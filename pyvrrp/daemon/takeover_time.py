@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from pyvrrp.core.notes import Kind, Note
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
@@ -28,15 +28,23 @@ def takeover_time(instance: VrrpInstance, silent_since: Micros) -> Micros:
 
 
 def undecided(instance: InstanceSnapshot) -> bool:
-    """Whether a restarted worker has the addresses of the old one but has not sent an advertisement for them yet."""
-    return instance.state != State.MASTER.name and any(address.present for address in instance.addresses)
+    """Whether a restarted worker continues a master of the old one, but has not sent an advertisement for it yet."""
+    # Running daemons of the first releases import this module, and have their own class of snapshots.
+    is_resuming = getattr(instance, "resuming", False) or any(address.present for address in instance.addresses)
+    return instance.state != State.MASTER.name and is_resuming
+
+
+def acts_as_master(instance: Mapping[str, Any]) -> bool:
+    """`InstanceSnapshot.acts_as_master` for an instance as JSON."""
+    has_addresses = any(address.get("present") for address in instance["addresses"])
+    return instance["state"] == State.MASTER.name or bool(instance.get("resuming")) or has_addresses
 
 
 def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros], now: Micros) -> VrrpSnapshot:
     """The snapshot for a worker that starts now.
 
-    It contains the addresses of an instance only if the worker can send an advertisement before another director takes
-    over. The worker listens for one skew time first.
+    A master keeps its state and its addresses only if the worker can send an advertisement before another director
+    takes over. The worker listens for one skew time first.
     """
 
     def expired(instance: InstanceSnapshot) -> bool:
@@ -45,7 +53,9 @@ def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros]
         return at is not None and now + skew > at
 
     def released(instance: InstanceSnapshot) -> InstanceSnapshot:
-        return replace(instance, addresses=tuple(replace(address, present=False) for address in instance.addresses))
+        addresses = tuple(replace(address, present=False) for address in instance.addresses)
+        state = State.BACKUP.name if instance.is_master else instance.state
+        return replace(instance, state=state, resuming=False, addresses=addresses)
 
     instances = tuple(released(instance) if expired(instance) else instance for instance in snapshot.instances)
     return replace(snapshot, instances=instances)
@@ -57,14 +67,14 @@ def without_masters(snapshot: bytes, names: set[str]) -> tuple[bytes, list[Note]
     notes, why = [], "no VRRP worker could advertise in time"
     for instance in status["instances"]:
         if instance["name"] in names:
-            if any(address["present"] for address in instance["addresses"]):
+            if acts_as_master(instance):
                 text, after = f"{State.MASTER.name} to {fault}", ((Kind.WORKER, "vrrp"),)
                 notes.append(
                     Note(kind=Kind.STATE, subject=instance["name"], text=text, why=why, after=after, state=fault)
                 )
             if instance["state"] == State.MASTER.name:  # these were its own
                 instance["master_address"] = instance["master_priority"] = None
-            instance["state"] = fault
+            instance["state"], instance["resuming"] = fault, False
             instance["addresses"] = [address | {"present": False} for address in instance["addresses"]]
     for group in status["sync_groups"]:
         if not names.isdisjoint(group["members"]):
@@ -73,7 +83,7 @@ def without_masters(snapshot: bytes, names: set[str]) -> tuple[bytes, list[Note]
 
 
 def has_decided(snapshot: bytes | None) -> bool:
-    """Whether the worker with this snapshot has advertised for all its addresses. False if this is not known."""
+    """Whether the worker with this snapshot has advertised for all its masters. False if this is not known."""
     try:
         state = read_snapshot(snapshot)
     except MemoryError:  # the snapshot may be large

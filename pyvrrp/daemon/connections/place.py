@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
+from pyvrrp.daemon.takeover_time import acts_as_master
 from pyvrrp.model.auth_hmac import HmacMode
 from pyvrrp.model.dhcp import DhcpAddress
 
@@ -63,7 +64,7 @@ def find_place(
     if state is None:
         return None
     # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
-    is_master = state["state"] == "MASTER" or any(address.get("present") for address in state["addresses"])
+    is_master = acts_as_master(state)
     hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
     addresses = (address["address"].partition("/")[0] for state in states for address in state["addresses"])
     own_address = state.get("source_address")

@@ -19,7 +19,7 @@ from pyvrrp.core.vrrp.needed_authenticator import authenticator_for
 from pyvrrp.core.vrrp.receiver import Authenticator, Clock, ReceivedAdvert, validate, virtual_router_id
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.processes.snapshot_text import plain
-from pyvrrp.daemon.takeover_time import instances_in, undecided
+from pyvrrp.daemon.takeover_time import instances_in
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.child import cpu_usage
@@ -88,7 +88,7 @@ def prepare_listener(config: Config) -> None:
 
 def _holding_instances(snapshot: bytes) -> dict[str, InstanceSnapshot]:
     """The instances that are MASTER, or that keep the addresses of a crashed worker, by name."""
-    return {instance.name: instance for instance in instances_in(snapshot) if instance.is_master or undecided(instance)}
+    return {instance.name: instance for instance in instances_in(snapshot) if instance.acts_as_master}
 
 
 @dataclass(frozen=True, slots=True)

@@ -87,10 +87,12 @@ class VrrpNotifier:
         notify()
 
     def gave_up(self, instances: Collection[str]) -> None:
-        """These instances have removed their addresses without a change of state."""
+        """These instances were MASTER in a crashed worker, and stay BACKUP."""
         self.undecided.difference_update(instances)
-        for key in [key for key in self._postponed if not self._is_undecided(*key)]:
-            self._postponed.pop(key)()
+        groups = [(GROUP, self._group_of[name].name) for name in instances if name in self._group_of]
+        for key in (*((INSTANCE, name) for name in instances), *groups):
+            if key in self._postponed and not self._is_undecided(*key):
+                self._postponed.pop(key)()
 
     def _is_undecided(self, kind: str, name: str) -> bool:
         subject = self._subjects.get((kind, name))

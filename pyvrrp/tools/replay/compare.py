@@ -11,6 +11,7 @@ from typing import Any, Final
 
 from pyvrrp.core.lvs.messages import ReportIpvs, ReportRealServer, ReportVirtualServer
 from pyvrrp.core.notes import Log
+from pyvrrp.core.vrrp.messages import ReportReplaced
 from pyvrrp.core.vrrp.snapshot import Transition
 from pyvrrp.record.object_json import JSON, GraphError, read_recorded, to_graph
 
@@ -21,6 +22,8 @@ _EXPLANATIONS: Final[Mapping[type, str]] = {
     ReportIpvs: "problem",
 }
 """Attributes that contain a text for users. The comparison ignores the text, but not whether there is one."""
+_IGNORED: Final = (Log, ReportReplaced)
+"""Actions that decide nothing, and that earlier releases did not have in the same places."""
 
 
 def find_difference(recorded: list[JSON] | None, actions: list[Any] | None) -> str | None:
@@ -32,14 +35,14 @@ def find_difference(recorded: list[JSON] | None, actions: list[Any] | None) -> s
         return f"in the recording the code {'failed' if recorded is None else 'did not fail'}"
     if recorded == [to_graph(action) for action in actions]:
         return None
-    now = [action for action in actions if not isinstance(action, Log)]
+    now = [action for action in actions if not isinstance(action, _IGNORED)]
     then = []
     for number, graph in enumerate(recorded, 1):
         try:
             action, attributes = read_recorded(graph)
         except GraphError as error:
             return f"recorded action {number}: {error}"
-        if not isinstance(action, Log):
+        if not isinstance(action, _IGNORED):
             then.append((action, attributes))
     for number, ((old, attributes), new) in enumerate(zip(then, now, strict=False), 1):
         if (where := _where(old, new, attributes)) is not None:
