@@ -36,7 +36,7 @@ Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
 
 def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
     if case.config.virtual_servers:
-        from pyvrrp.tools.diagnosis import routes, virtual_servers
+        from pyvrrp.tools.diagnosis import master_pools, routes, virtual_servers
 
         yield from virtual_servers.cut_connections(case)
         yield from virtual_servers.announced_to_neighbors(case)
@@ -46,6 +46,7 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
         yield from virtual_servers.useless_checks(case)
         yield from virtual_servers.calls_of_one_proxy(case)
         yield from routes.direct_answers(case)
+        yield from master_pools.master_pools(case)
 
 
 def _scripts(case: Case) -> Iterator[ConfigProblem]:

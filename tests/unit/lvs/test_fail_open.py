@@ -32,7 +32,6 @@ from tests.unit.lvs.samples import (
     virtual_server,
 )
 from tests.unit.observe.example_status import EXAMPLE_STATUS
-from tests.unit.record.test_state import check
 
 A, B, C = map(str, (RS1, RS2, RS3))
 SERVERS = (real_server(RS1, weight=2), real_server(RS2, weight=3), real_server(RS3))
@@ -55,7 +54,6 @@ def run(driver: Driver, wrong: tuple[Endpoint, ...] = (), silent: tuple[Endpoint
                 actions += driver.handle(CheckFinished(driver.at, started.id, error, wrong_answer=target in wrong))
                 pools.append(driver.weights)
     driver.actions = actions
-    check("checkers", driver.balancer)
     return pools
 
 

@@ -25,7 +25,7 @@ from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
 from tests.unit.bfd.link import connected
 from tests.unit.lvs.announcing import OTHER_PORT, Announcing, announced
-from tests.unit.lvs.samples import RS1, RS2, RS3, config, real_server, virtual_server
+from tests.unit.lvs.samples import RS1, RS2, RS3, Driver, config, real_server, virtual_server
 from tests.unit.record.samples import KINDS, SECRETS
 from tests.unit.simulate.stage import config as vrrp_config
 from tests.unit.simulate.stage import instance, steps
@@ -141,6 +141,13 @@ def test_any_moment_of_a_pool_with_announced_addresses() -> None:
     check("checkers", driver.balancer)
     driver.wait(60)
     check("checkers", driver.balancer)
+
+
+def test_any_moment_of_a_pool_that_fails_open() -> None:
+    driver = Driver(config(virtual_server(real_server(RS1), real_server(RS2), fail_open=True)), table={})
+    for server, error in [(RS1, "refused"), (RS2, "refused")] * 4 + [(RS1, None)]:
+        driver.check(server, error)
+        check("checkers", driver.balancer)
 
 
 def test_each_line_of_the_tables_has_a_place() -> None:
