@@ -11,6 +11,7 @@ from scapy.layers.inet6 import ICMPv6ND_RA, ICMPv6NDOptPrefixInfo, IPv6
 from scapy.layers.l2 import Ether
 
 from tests.interop.pairs import settings
+from tests.topology.commands import restart
 from tests.topology.daemons import OURS, crash, pyvrrp
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside, monitored
@@ -190,6 +191,26 @@ def test_a_vmac_for_ipv6_where_new_devices_have_none(lab: Lab) -> None:
     lab.until(lambda: index(lab, "vrrp6.51") and set(host.addresses("vrrp6.51")) == expected, what="IPv6 works")
     lab.until(lambda: lab.tap.garps(GLOBAL, mac=MAC6), what="it is announced with the virtual MAC address")
     assert setting(lab, "net/ipv4/conf/vrrp6.51/arp_ignore") == "1"
+
+
+def test_what_a_script_has_set_on_a_vmac_stays_except_rp_filter(lab: Lab) -> None:
+    host, rp_filter = lab.hosts["d1"], f"net/ipv4/conf/{NAME}/rp_filter"
+    changed = {f"net/ipv6/conf/{NAME}/accept_ra": "2", f"net/ipv4/conf/{NAME}/arp_ignore": "2"}
+    lab.start("d1", OURS, conf())
+    lab.until_master("d1")
+    lab.until_started("d1")
+    daemon = lab.daemons["d1"]
+    host.run("sysctl", "-w", *map("=".join, changed.items()), f"{rp_filter}=1")
+    lab.until(lambda: setting(lab, rp_filter) == "0", what="the poll turns rp_filter off")
+    lab.until(lambda: f"turned on rp_filter for {NAME}" in daemon.log(), what="it is logged")
+
+    host.run("sysctl", "-w", f"{rp_filter}=2")
+    daemon.conf.write_text(conf(f"virtual_routes {{\n2001:db8:9::/64 dev {NAME}\n}}"))
+    assert pyvrrp("reload", "--socket", f"/run/pyvrrp/{daemon.pid}.sock").returncode == 0
+    expected = changed | {rp_filter: "0", f"net/ipv6/conf/{NAME}/disable_ipv6": "0"}  # the new route needs IPv6
+    assert {path: setting(lab, path) for path in expected} == expected
+    restart(lab)
+    assert {path: setting(lab, path) for path in expected} == expected
 
 
 def test_an_adopted_vmac_gets_the_settings_and_forgets_router_advertisements(lab: Lab) -> None:
