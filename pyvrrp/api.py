@@ -59,6 +59,7 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.events import Event, find_events, read_batches
 from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.observe.reload_repairs import wait_for_restored
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.status import DrainSnapshot, Status
 from pyvrrp.tools.compressed import open_input
@@ -433,6 +434,9 @@ def reload(
     report = _read(ReloadReport, _run("reload", {"plan": plan, "previous": previous}, before.path, None))
     if report.applied is False and not plan:
         raise RefusedError(f"the reload is refused: {'; '.join(report.problems)}")
+    if report.applied:
+        after = _find(before.path, None, part="").status
+        report = replace(report, restored=wait_for_restored(before.path, before.status, after))
     return replace(report, changes=with_effects(report.changes, before.status, report.forecasts))
 
 

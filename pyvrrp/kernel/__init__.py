@@ -15,6 +15,7 @@
 | VIPs; the addresses of `announce` and DHCP, which always expire | `addresses`, `expiring_addresses` |
 | macvlan and ipvlan devices | `vmacs` |
 | routes and policy rules, their messages; the route to a host | `routing`, `route_messages`, `route_lookups` |
+| lists of them; networks that come and go | `route_listing`, `networks` |
 | their comparison with the kernel; the requests that correct it | `route_comparison`, `route_changes` |
 | the interface of `dhcp_address`; blocking it on a backup | `uplink`, `silence` |
 | **Packets** | |

@@ -18,7 +18,7 @@
 | who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
 | **Reloads** | |
 | comparing two configurations; predicting the states of instances | `reload_changes`, `reload_forecast` |
-| the output of a dry run | `reload_plan` |
+| the output of a dry run; what a reload has restored | `reload_plan`, `reload_repairs` |
 | **Ports and failovers** | |
 | the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
 | which ports of the master would be closed here after a takeover | `port_comparison` |

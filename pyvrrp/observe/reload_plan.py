@@ -110,6 +110,8 @@ class ReloadReport:
     """Blocks that do not change."""
     forecasts: tuple[Forecast, ...] = ()
     """The instances that the reload adds, edits or affects."""
+    restored: tuple[str, ...] = ()
+    """Addresses, routes and rules that were missing or different in the kernel. Empty for a plan."""
 
 
 _MUST_BE_EQUAL: Final = frozenset(

@@ -9,6 +9,7 @@ from typing import Any
 
 import pytest
 
+from pyvrrp import api
 from tests.topology.daemons import BIN, OURS
 from tests.topology.lab import VIP, Lab, instance
 
@@ -44,6 +45,26 @@ def test_the_plan_predicts_a_fault_of_the_whole_group(lab: Lab, tmp_path: Path) 
         assert "second: not edited\n      it is MASTER now, and goes to FAULT (sync group: first)" in output
         assert "changed meanwhile" not in output
     assert [lab.daemons["d1"].instance(name)["state"] for name in ("first", "second")] == ["FAULT", "FAULT"]
+
+
+def test_it_says_what_it_restored(lab: Lab) -> None:
+    """The daemon knows that the first route is missing. It finds the last one in a later step of its comparison."""
+    routes = [f"10.9.{number}.0/24 dev eth0" for number in range(150)]
+    lab.start(
+        "d1", OURS, instance(more="virtual_routes {\n" + "".join(f"{route} no_track\n" for route in routes) + "}")
+    )
+    host, daemon = lab.hosts["d1"], lab.daemons["d1"]
+    lab.until(lambda: routes[-1] in host.run("ip", "route"), what="d1 has the routes")
+    lab.until_started("d1")
+    host.run_ip(f"route del {routes[0]}", f"route change {routes[-1]} proto 18 mtu 1300")
+    lab.until(lambda: "no_track" in daemon.log(), what="the removal is logged")
+    first, last = (f"  VI_1: route {route}\n" for route in (routes[0], routes[-1]))
+    assert reload(lab, "--plan").endswith(f"a reload tries to restore:\n{first}")
+    assert reload(lab).endswith(f"configuration.\nRestored in the kernel:\n{first}{last}The reload is complete.\n")
+    assert "mtu" not in host.run("ip", "route")
+    assert reload(lab).endswith("nothing changes\nThe reload is complete.\n")
+    host.run_ip(f"route del {routes[0]}")
+    assert api.reload(socket=f"/run/pyvrrp/{daemon.pid}.sock").restored == (first.strip(),)
 
 
 def test_plan_reload_previous_and_refusal(lab: Lab) -> None:
