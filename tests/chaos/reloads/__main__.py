@@ -1,6 +1,7 @@
 """Reloads generated files, and compares each result with a fresh start.
 
 sudo .venv/bin/python -m tests.chaos.reloads instances --edits 1000
+sudo .venv/bin/python -m tests.chaos.reloads routes --edits 500
 sudo tests/uml/run --timeout 7200 -- .venv/bin/python -m tests.chaos.reloads pools --edits 300
 """
 
@@ -53,7 +54,7 @@ def exit_on_signals() -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos.reloads", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.add_argument("kind", choices=("instances", "pools"))
+    parser.add_argument("kind", choices=("instances", "pools", "routes"))
     parser.add_argument("--edits", type=int, default=100, help="number of edited files (%(default)s)")
     parser.add_argument("--seed", type=int, default=100, help="number of the first random sequence (%(default)s)")
     parser.add_argument("--jobs", type=int, default=2, help="sequences at the same time (%(default)s)")

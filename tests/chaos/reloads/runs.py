@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from itertools import pairwise
 
-from tests.chaos.reloads import instance_files, pool_files
+from tests.chaos.reloads import instance_files, pool_files, route_files
 from tests.chaos.reloads.edits import STOP
 from tests.chaos.sequences import JUDGE, Failure, replay, shorten
 
-_SEQUENCES = {"instances": instance_files.sequence, "pools": pool_files.sequence}
+_SEQUENCES = {"instances": instance_files.sequence, "pools": pool_files.sequence, "routes": route_files.sequence}
 
 
 def play(kind: str, seed: int, reloads: int) -> Failure | None:

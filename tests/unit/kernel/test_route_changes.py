@@ -1,0 +1,190 @@
+"""The comparison of routes and rules with the kernel's, and the requests that follow from it.
+
+`tests/topology/test_foreign_routes.py` shows what a real kernel does with them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from functools import cache
+
+import pytest
+
+from pyvrrp.config import load
+from pyvrrp.kernel import route_messages as rm
+from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_EXCL, NLM_F_REPLACE, attribute, attributes
+from pyvrrp.kernel.route_changes import Configured, Phase, Step, gateway_changes, route_changes, rule_changes
+from pyvrrp.kernel.route_comparison import Stored, contains, decode
+from pyvrrp.kernel.rtnetlink import U32
+from tests.unit.config.files import source
+
+WORDS = {
+    4: {"A": "via 192.0.2.7 dev eth0", "B": "via 192.0.2.8 dev eth0", "a": "via 192.0.2.7", "src": "src 192.0.2.1"},
+    6: {"A": "via fd00::7 dev eth0", "B": "via fd00::8 dev eth0", "a": "via fd00::7", "src": "src fd00::1"},
+}
+COMMON = {"mtu": "mtu 1400", "dhcp": "protocol 16", "eth0": "dev eth0", "eth1": "dev eth1", "+": "nexthop"}
+
+
+@cache
+def route(version: int, short: str) -> Configured:
+    """`short` has the words of `WORDS` and `COMMON`. All routes have the same destination."""
+    words = " ".join((WORDS[version] | COMMON).get(word, word) for word in short.split()).replace("=", " ")
+    to = "10.9.0.0/16" if version == 4 else "fd09::/64"
+    line = f"{words} {to} no_track" if short in ("blackhole", "unreachable") else f"{to} no_track {words}"
+    [entry] = load(source(f"static_routes {{\n{line}\n}}\n")).config.static_routes
+    message = rm.encode_add_route(entry, lambda name: 2 + int(name[-1]), entry.table)
+    return Configured(entry, message, decode(message[2], is_rule=False))
+
+
+def rule(words: str) -> Configured:
+    [entry] = load(source(f"static_rules {{\ntable 7 preference 9 {words}\n}}\n")).config.static_rules
+    message = rm.encode_add_rule(entry)
+    return Configured(entry, message, decode(message[2], is_rule=True))
+
+
+def routes(version: int, text: str) -> list[Configured]:
+    return [route(version, short) for short in text.split(", ") if short]
+
+
+def listed(version: int, text: str) -> list[Stored]:
+    return [part for one in routes(version, text) for part in decode(one.message[2], is_rule=False, is_listed=True)]
+
+
+def verbs(steps: Iterable[Step]) -> str:
+    def verb(step: Step) -> str:
+        if step.phase is not Phase.ADD:
+            return "blocked" if step.phase is Phase.BLOCKED else "remove"
+        names = {NLM_F_REPLACE: "replace", NLM_F_APPEND: "append", NLM_F_EXCL: "exclusive"}
+        return next((name for flag, name in names.items() if step.message[1] & flag), "add")
+
+    return " ".join(map(verb, sorted(steps, key=lambda step: step.phase)))
+
+
+@pytest.mark.parametrize(
+    ("version", "configured", "kernel", "is_same"),
+    [
+        (4, "a", "A", True),
+        (4, "A", "a eth1", False),
+        (4, "A", "B", False),
+        (4, "A", "A dhcp", False),
+        (4, "A", "A src", False),
+        (4, "A", "A onlink", False),
+        (4, "A", "A metric 0", True),
+        (4, "A", "A metric 5", False),
+        (4, "A", "A table 1000", False),
+        (4, "A mtu=65535", "A mtu=65520", True),
+        (4, "A", "+ A + B", False),
+        (4, "+ A + B", "+ A + B weight 2", False),
+        (4, "blackhole", "unreachable", False),
+        (6, "A", "A metric 1024 pref medium", True),
+        (6, "A", "A pref high", False),
+        (6, "A", "+ A + B", True),
+        (6, "B mtu", "dhcp + A + B", True),
+        (6, "A", "dhcp + A + B", False),
+        (6, "+ A + B", "A", False),
+    ],
+)
+def test_comparison(version: int, configured: str, kernel: str, is_same: bool) -> None:
+    wanted = route(version, configured)
+    assert contains([part for part in listed(version, kernel) if part.slot == wanted.slot], wanted.parts) is is_same
+
+
+@pytest.mark.parametrize(
+    ("version", "old", "new", "kernel", "expected"),
+    [
+        (4, "", "A", "A", ""),
+        (4, "", "A add", "", "exclusive"),
+        (4, "", "A", "A mtu", "add"),
+        (4, "A", "", "A mtu", ""),
+        (4, "A", "B", "A", "add remove"),
+        (4, "A", "A src", "A, B dhcp", "replace"),
+        (4, "A", "A src", "B dhcp, A", "append remove"),
+        (4, "A", "A src", "A mtu, A", "append remove"),
+        (4, "A", "A mtu append", "A", "append remove"),
+        (4, "A append", "A src", "B dhcp, A", "remove add"),
+        (4, "A", "", "A src, A", "blocked"),
+        (4, "A", "", "A, A src", "remove"),
+        (4, "A", "", "A src dhcp, + A + B, unreachable, A", "remove"),
+        (4, "eth0", "", "A, eth0", "blocked"),
+        (4, "eth0 scope link", "", "A, eth0 scope link", "remove"),
+        (4, "+ A + B", "", "A, + A + B", "blocked"),
+        (4, "A", "A src", "A src, A", "remove remove add"),
+        (4, "A, A src", "", "A src, A", "remove remove"),
+        (6, "", "A", "dhcp + B + A", ""),
+        (6, "A", "A mtu", "A", "replace"),
+        (6, "A", "A mtu", "+ A + B", "remove add"),
+        (6, "A", "A mtu", "dhcp + B + A", "remove add"),
+        (6, "A", "+ A + B", "+ A + B", "remove remove add"),
+        (6, "A", "eth0", "A, eth1 dhcp", "add remove"),
+        (6, "eth0", "eth0 mtu", "eth0, eth1 dhcp", "replace"),
+        (6, "eth0", "eth0 mtu", "eth1 dhcp, eth0", "remove add"),
+        (6, "eth0", "A", "eth0, B dhcp", "add remove"),
+        (6, "eth0", "", "dhcp + A + B", "remove"),
+        (6, "blackhole", "", "unreachable", ""),
+    ],
+)
+def test_changes(version: int, old: str, new: str, kernel: str, expected: str) -> None:
+    steps = list(route_changes(routes(version, new), routes(version, old), listed(version, kernel), is_complete=True))
+    assert verbs(steps) == expected
+    assert {step.message[2][rm.PROTOCOL_OFFSET] for step in steps} <= {18}
+    assert all(verbs(step.if_refused) == "remove" for step in steps if step.message[1] & NLM_F_REPLACE)
+
+
+@pytest.mark.parametrize(
+    ("version", "new", "expected"), [(4, "A mtu", "add remove"), (4, "A src", "remove add"), (6, "A mtu", "remove add")]
+)
+def test_nothing_is_replaced_in_a_table_that_is_too_large_to_read(version: int, new: str, expected: str) -> None:
+    steps = route_changes(routes(version, new), routes(version, "A"), listed(version, "A"), is_complete=False)
+    assert verbs(steps) == expected
+
+
+@pytest.mark.parametrize(("kernel", "expected"), [("A mtu", "replace"), ("A mtu, A", ""), ("A src", "add")])
+def test_an_added_route_is_still_ours_with_other_options(kernel: str, expected: str) -> None:
+    wanted = route(4, "A")._replace(is_added=True)
+    assert verbs(route_changes([wanted], (), listed(4, kernel), is_complete=True)) == expected
+
+
+@pytest.mark.parametrize(("version", "expected"), [(4, "remove"), (6, "blocked")])
+def test_a_route_with_a_nexthop_object_is_never_ours(version: int, expected: str) -> None:
+    ours = route(version, "A")
+    theirs = decode(ours.message[2] + attribute(rm.RTA_NH_ID, U32.pack(5)), is_rule=False, is_listed=True)
+    assert verbs(route_changes((), [ours], theirs + ours.parts, is_complete=True)) == expected
+
+
+def test_an_ipv6_removal_names_metric_device_and_gateway() -> None:
+    found = attributes(route(6, "blackhole").parts[0].removal(), rm.RTMSG.size)
+    assert (found[rm.RTA_PRIORITY], found[rm.RTA_OIF], found[rm.RTA_GATEWAY]) == (
+        U32.pack(1024),
+        U32.pack(1),
+        bytes(16),
+    )
+
+
+@pytest.mark.parametrize(
+    ("kernel", "may_replace", "expected", "then"),
+    [
+        ("A", True, "replace", ""),
+        ("A", False, "add", "remove"),
+        ("B dhcp, A", True, "append", "remove"),
+        ("A, a eth1", True, "remove remove add", ""),
+        ("A src, A", True, "", ""),
+        ("", True, "", ""),
+    ],
+)
+def test_a_route_follows_its_gateway(kernel: str, may_replace: bool, expected: str, then: str) -> None:
+    steps = list(gateway_changes(route(4, "a"), routes(4, "a"), listed(4, kernel), may_replace=may_replace))
+    assert (verbs(steps), verbs(later for step in steps for later in step.if_accepted)) == (expected, then)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "kernel", "expected"),
+    [
+        ("fwmark 5", "fwmark 5/0xffffffff", "fwmark 5", ""),
+        ("iif eth0", "not iif eth0", "iif eth0", "add remove"),
+        ("dport 80", "dport 443", "dport 80", "add remove"),
+        ("", "suppress_prefixlength 0", "", "add remove"),
+        ("dport 80", "dport 443", "dport 22", "add"),
+    ],
+)
+def test_rules(old: str, new: str, kernel: str, expected: str) -> None:
+    assert verbs(rule_changes([rule(new)], [rule(old)], rule(kernel).parts, {9})) == expected
