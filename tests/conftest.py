@@ -77,8 +77,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         "root": None if _can_make_hosts() else "needs root, and the right to make network namespaces",
         "uml": None if os.environ.get("UML") else "runs in the user-mode-linux kernel: tests/run kernel",
     }
-    for program in ("keepalived", "openssl"):
-        missing[program] = None if shutil.which(program, path=_path()) else f"needs Debian's package {program}"
+    for name, program in (("keepalived", os.environ.get("PYVRRP_KEEPALIVED", "keepalived")), ("openssl", "openssl")):
+        missing[name] = None if shutil.which(program, path=_path()) else f"needs {program} (Debian's package {name})"
     for item in items:
         for marker, reason in missing.items():
             if reason and item.get_closest_marker(marker):

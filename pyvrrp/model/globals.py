@@ -192,6 +192,8 @@ class VrrpGlobals:
     linkbeat_use_polling: bool = False
     log_unknown_vrids: bool = False
     vrrp_delay_after_boot: Micros = 0
+    v3_checksum_as_v2: bool = False
+    """Only for SNMP: each instance has its own value."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from tests.bench.results import Row, main
-from tests.topology.daemons import BIN, KEEPALIVED, OURS
+from tests.topology.daemons import BIN, KEEPALIVED, OURS, PROGRAMS
 
 SIZES = {
     "config-1000": (100, 10),
@@ -68,7 +68,7 @@ def command(program: str, file: Path) -> list[str]:
     """keepalived 2.2.7 must be process 1, or it signals itself."""
     if program == OURS:
         return [str(BIN / OURS), "-t", "-f", str(file)]
-    return ["unshare", "--pid", "--fork", KEEPALIVED, "-t", "-n", "-l", "-f", str(file)]
+    return ["unshare", "--pid", "--fork", PROGRAMS[KEEPALIVED], "-t", "-n", "-l", "-f", str(file)]
 
 
 def measure(program: str, names: Collection[str]) -> dict[str, float]:

@@ -17,7 +17,7 @@ import pytest
 
 from examples.lab.tracebacks import find_tracebacks
 from tests.cluster.kernels import ROOT, Kernels
-from tests.topology.daemons import BIN, OURS
+from tests.topology.daemons import BIN, OURS, PROGRAMS
 
 sys.path.insert(0, str(ROOT / "examples/lab"))
 
@@ -27,7 +27,7 @@ import run_local  # type: ignore[import-not-found]
 pytestmark = pytest.mark.root
 
 PYVRRPD = f"{BIN / OURS} --log-file=/run/lab.log"
-KEEPALIVED = "keepalived -G"
+KEEPALIVED = f"{PROGRAMS['keepalived']} -G"
 PAIRS = {"ours with keepalived": {"director1": PYVRRPD, "director2": KEEPALIVED}}
 if os.environ.get("PYVRRP_CONTROL"):
     PAIRS["keepalived with ours"] = {"director1": KEEPALIVED, "director2": PYVRRPD}

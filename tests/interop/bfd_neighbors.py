@@ -10,7 +10,7 @@ import shutil
 import subprocess
 from pathlib import Path
 
-from tests.topology.daemons import KEEPALIVED, Daemon
+from tests.topology.daemons import KEEPALIVED, PROGRAMS, Daemon
 from tests.topology.net import Host
 from tests.waiting import until
 
@@ -123,7 +123,7 @@ class Keepalived(Neighbor):
 
     @staticmethod
     def exists() -> bool:
-        return shutil.which("keepalived") is not None
+        return shutil.which(PROGRAMS[KEEPALIVED]) is not None
 
     def start(self) -> None:
         conf = session(self.ours, self.interval, self.multiplier, f"source_ip {self.address}")

@@ -25,6 +25,7 @@ from pyvrrp.daemon.configuration import check_machine, read
 from pyvrrp.daemon.options import Options
 from pyvrrp.tools.diagnosis.check import examine
 from tests.interop.verdicts import theirs
+from tests.topology.daemons import KEEPALIVED, PROGRAMS
 from tests.topology.net import Host, inside
 from tests.unit.config.reference import TEXT
 from tests.waiting import until
@@ -162,7 +163,17 @@ def run_by_keepalived(host: Host, file: Path) -> set[str] | None:
     """The instances that keepalived logs at its start, and its virtual servers. None if it does not start."""
     log = file.with_suffix(".log")
     pid_files = [f"--{option}={file.parent}/{option}" for option in ("pid", "vrrp_pid", "checkers_pid")]
-    command = ["unshare", "--pid", "--fork", "--kill-child", "keepalived", "-nlGdR", *pid_files, "-f", str(file)]
+    command = [
+        "unshare",
+        "--pid",
+        "--fork",
+        "--kill-child",
+        PROGRAMS[KEEPALIVED],
+        "-nlGdR",
+        *pid_files,
+        "-f",
+        str(file),
+    ]
     with log.open("w") as output, inside(host.namespace):
         process = subprocess.Popen(command, stdout=output, stderr=output)
 

@@ -15,9 +15,12 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.config import exit_status
+from pyvrrp.config.language.schema import schema
 from pyvrrp.tools.diagnosis.check import examine
 from tests.interop.verdicts import theirs
+from tests.topology.daemons import keepalived_version
 from tests.topology.net import Host, inside
+from tests.unit.config.keyword_samples import ELSEWHERE, PLACES
 from tests.unit.config.reference import TEXT
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
@@ -92,6 +95,9 @@ WITHOUT_INTERFACE = "vrrp_instance V {; virtual_router_id 5; unicast_src_ip 192.
 WITHOUT_INTERFACE += "; virtual_ipaddress {; 10.0.0.1 dev eth0; }; }"
 DIFFERENT = [
     ("V", "owner_ignore_adverts", 5, 0, NEWER),
+    ("V", "use_vmac netlink_notify_msg", 5, 0, NEWER),
+    ("G", "umask IRWXG | IRWXO", 5, 0, NEWER),
+    ("G", "vrrp_strict foo", 0, 5, "2.2.7 does not look at the word, 2.4 refuses it"),
     ("G", "json_version 2", 5, 0, NEWER),
     ("G", "snmp_vs_stats_update_interval 1", 5, 0, NEWER),
     ("R", "SSL_GET {; tls_compliant; url {; path /; }; }", 5, 0, NEWER),
@@ -120,7 +126,7 @@ DIFFERENT = [
     ("V", "virtual_rules {; sport 80 table 5 preference 5; }", 5, 0, "2.2.7 refuses a single port"),
     ("V", "virtual_rules {; sport 80-99999 table 5 preference 5; }", 0, 5, "there is no such port"),
     ("V", "virtual_rules {; dport 80-90x table 5 preference 5; }", 0, 5, "2.2.7 does not look at the rest"),
-    ("R", "DNS_CHECK {; name a.b; }", 5, 0, "2.2.7 finds an empty label in it, 2.4 does not"),
+    ("R", "DNS_CHECK {; name a.b; }", 5, 0, "keepalived takes a first label of one character for an empty one"),
     ("R", "HTTP_GET {; }", -11, 5, CRASH),
     ("F", "virtual_server_group G {; fwmark 0; }", 0, 0, "no packet has mark 0: logged, and left out"),
     ("F", "virtual_server_group G {; 2001:db8::/64 80; }", 0, 0, "2^64 services: logged, and left out"),
@@ -160,7 +166,7 @@ def test_intended_differences_of_the_exit_status(
     host: Host, file: Path, kind: str, body: str, status: int, own: int, why: str
 ) -> None:
     file.write_text(text(kind, body))
-    assert theirs(host, file)[0] == status, why
+    assert theirs(host, file)[0] in ((status,) if keepalived_version() <= (2, 2, 7) else (status, own)), why
     assert ours(host, file)[0] == own, why
 
 
@@ -188,6 +194,28 @@ def test_the_reference_configuration_and_mistakes_in_it(host: Host, file: Path, 
     file.write_bytes(content.encode())
     status, said = theirs(host, file)
     assert ours(host, file)[0] == status, (said, ours(host, file)[1])
+
+
+def switches() -> Iterator[tuple[str, str]]:
+    """The block and the name of each keyword of keepalived that needs no argument, or takes on and off."""
+    found = {
+        (row.block, row.word): path
+        for path in PLACES
+        for row in schema().get(path, {}).values()
+        if row.argument.startswith(("flag", "bool")) and not row.ours
+        if row.word not in ("inet", "inet6")  # see SKIPS
+        if not row.newer or keepalived_version() >= (2, 4)
+    }
+    return ((path, word) for (_, word), path in found.items())
+
+
+@pytest.mark.parametrize(("path", "word"), list(switches()))
+def test_a_switch_with_off(host: Host, file: Path, path: str, word: str) -> None:
+    """keepalived 2.4 also gets a wrong value, which it refuses only if it reads the value."""
+    for value in ("off", "wrong") if keepalived_version() >= (2, 4) else ("off",):
+        file.write_text(ELSEWHERE.get((path, word), PLACES[path]) % f"{word} {value}")
+        (status, said), (own, problems) = theirs(host, file), ours(host, file)
+        assert own == status, (value, said, problems)
 
 
 def test_a_missing_file(host: Host, file: Path) -> None:

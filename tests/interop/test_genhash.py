@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.topology.daemons import BIN
+from tests.topology.daemons import BIN, KEEPALIVED, PROGRAMS
 from tests.topology.servers import Servers
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
@@ -33,8 +33,9 @@ def run(servers: Servers, command: list[str]) -> tuple[int, str]:
 
 
 def both(servers: Servers, *arguments: str) -> tuple[tuple[int, str], tuple[int, str]]:
-    """The results of keepalived's program and of ours, which may come first in PATH."""
-    return run(servers, ["/usr/bin/genhash", *arguments]), run(servers, [str(BIN / "genhash"), *arguments])
+    """The results of keepalived's program and of ours."""
+    theirs = ["bash", "-c", 'exec -a genhash "$0" "$@"', PROGRAMS[KEEPALIVED]]  # genhash is a link to keepalived
+    return run(servers, [*theirs, *arguments]), run(servers, [str(BIN / "genhash"), *arguments])
 
 
 @pytest.mark.parametrize(

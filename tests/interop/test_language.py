@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.topology.daemons import KEEPALIVED, PROGRAMS
 from tests.unit.config.language_rules import RULES
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
@@ -19,7 +20,7 @@ UNKNOWN = re.compile(r"^\(Line [0-9]+\) Unknown keyword '(.*)'$", re.MULTILINE)
 @pytest.mark.parametrize("rule", RULES)
 def test_keepalived_reads_the_same_words(rule: str, tmp_path: Path) -> None:
     file = tmp_path / "keepalived.conf"
-    command = ["unshare", "--pid", "--fork", "keepalived", "-t", "-l", "-n", "-i", "host", "-f", str(file)]
+    command = ["unshare", "--pid", "--fork", PROGRAMS[KEEPALIVED], "-t", "-l", "-n", "-i", "host", "-f", str(file)]
     for text, words in RULES[rule]:
         file.write_bytes(f"{text}\n".encode())
         done = subprocess.run(command, capture_output=True, check=False, timeout=60)

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
@@ -48,8 +47,9 @@ def test_lines_with_details(lab: Lab, program: str) -> None:
         lab.until(lambda: TAKES_OVER[-1] in log().rpartition(TAKES_OVER[0])[2], what="the announcements are logged")
 
     until_announced()
+    removals = log().count("removing E-VIPs")
     flag.unlink()
-    lab.until(lambda: log().count("removing E-VIPs") == 2 + (program == OURS), what="the script has failed")
+    lab.until(lambda: log().count("removing E-VIPs") == removals + 1, what="the script has failed")
     flag.touch()
     until_announced()
     lab.set_cable("d1", up=False)

@@ -45,7 +45,7 @@ INSTANCES = (
 )
 OURS_ONLY = {
     f".{KEEPALIVED_MIB}.{column}."
-    for column in ("2.3.1.36", "2.8.1.33", "2.9.1.10", "2.9.1.11", "2.9.1.12")  # keepalived 2.4 has them
+    for column in ("1.12", "2.3.1.36", "2.8.1.33", "2.9.1.10", "2.9.1.11", "2.9.1.12")  # keepalived 2.4 has them
 }
 DIFFERENT = {
     f".{KEEPALIVED_MIB}.1.1.",  # the program's version

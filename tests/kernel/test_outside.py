@@ -6,6 +6,7 @@ Both run at the same time, each in a namespace of its own. tests/interop/test_ou
 from __future__ import annotations
 
 import contextlib
+import json
 import socket
 import threading
 import time
@@ -165,6 +166,10 @@ def switch_servers(directors: list[Director], *, up: bool) -> list[list[float]]:
 def test_the_pool_looks_the_same(directors: list[Director]) -> None:
     theirs, ours = directors
     until(lambda: all((director.probes / "check").exists() for director in directors), "both check their servers")
+    until(
+        lambda: '"checked": false' not in json.dumps(ours.daemon.part("lvs")),
+        "the first checks, which have no retry, are done",
+    )
     until_same(theirs.state, ours.state, "kernel with all servers")
 
     delays = []

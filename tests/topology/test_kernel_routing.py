@@ -18,6 +18,7 @@ from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.kernel.routing import LinuxRouting
 from pyvrrp.model.config import Config
+from tests.topology.daemons import KEEPALIVED, PROGRAMS
 from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
@@ -156,7 +157,16 @@ def test_routes_and_rules_are_the_same_as_in_keepalived(hosts: tuple[Host, Host]
             *config.static_rules,
         ]
         addresses.close()
-    command = ["keepalived", "-n", "-l", "-P", "-f", str(tmp_path / "keepalived.conf"), "-p", str(tmp_path / "pid")]
+    command = [
+        PROGRAMS[KEEPALIVED],
+        "-n",
+        "-l",
+        "-P",
+        "-f",
+        str(tmp_path / "keepalived.conf"),
+        "-p",
+        str(tmp_path / "pid"),
+    ]
     command += ["-r", str(tmp_path / "vrrp.pid")]
     with subprocess.Popen(theirs.command(*command), stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as daemon:
         try:

@@ -21,7 +21,7 @@ _MAC: Final = re.compile(r"[0-9a-fA-F]{1,2}(?::[0-9a-fA-F]{1,2}){4,5}")
 _RFC: Final = (virtual_mac(0, 4)[:5], virtual_mac(0, 6)[:5])
 _GROUP_MAX: Final = 0xFFFFFFFF
 _PLAIN: Final = "netlink_notify_msg"
-"""An option that only changes keepalived's log."""
+"""With this option, keepalived makes the kernel report the parent again. It has no effect here."""
 
 
 @dataclass(slots=True)
@@ -64,7 +64,7 @@ def read_use_vmac(statement: Statement, problems: Problems) -> DeviceRequest:
     for at, word in _plain_words(request, statement, problems):
         if ":" in word:
             _mac(request, word, statement.line, at, problems)
-        elif word != _PLAIN or len(statement.words) == 2:
+        elif word != _PLAIN:
             _name(request, word, statement.line, at, problems)
     return request
 

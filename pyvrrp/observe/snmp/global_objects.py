@@ -71,6 +71,7 @@ GLOBAL: Final = (
     switch(9, "dbus", lambda source: source.observers.enable_dbus),
     switch(10, "dynamicInterfaces", lambda source: source.config.global_defs.dynamic_interfaces),
     integer(11, "lvsFlushOnStop", lambda source: _FLUSH[source.config.global_defs.lvs_flush_on_stop]),
+    switch(12, "v3ChecksumAsV2", lambda source: (source.config.global_defs.vrrp or VrrpGlobals()).v3_checksum_as_v2),
 )
 MAIL: Final = (
     integer(1, "smtpServerAddressType", lambda source: address_type(_server(source)) or 2),

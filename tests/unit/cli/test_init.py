@@ -16,6 +16,7 @@ from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.tools.diagnosis.check import against_other
 from pyvrrp.units import SECOND
+from tests.topology.daemons import KEEPALIVED, PROGRAMS
 from tests.unit.cli.commands import COMMAND, VIP, in_namespace, init
 from tests.unit.config.files import source
 
@@ -51,8 +52,8 @@ def test_check_and_keepalived_accept_the_files(tmp_path: Path, vip: str) -> None
         ip addr add 192.0.2.1/24 dev eth0
         {COMMAND} init a.conf b.conf --interface eth0 --vip {vip}
         {COMMAND} check --strict a.conf
-        keepalived -t -f a.conf
-        keepalived -t -f b.conf"""
+        {PROGRAMS[KEEPALIVED]} -t -f a.conf
+        {PROGRAMS[KEEPALIVED]} -t -f b.conf"""
     done = in_namespace(script, tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
     assert done.stdout.count("no problems") == 1
