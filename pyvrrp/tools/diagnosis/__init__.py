@@ -18,6 +18,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | VIPs and other addresses; unused definitions | `addresses`, `definitions` |
 | bridge ports and source addresses that do not fit this machine | `machine` |
 | settings that prevent a failover; checks that only a master can pass | `failover`, `master_only` |
+| settings with which drain_timeout cannot work | `drain_timeout` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
 | virtual servers; the routes to real servers | `virtual_servers`, `routes` |
 | **Examinations of the machine, for doctor** | |
@@ -25,6 +26,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
 | what the firewall must accept, and commands that open it; the daemon's own rules | `openings`, `own_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
+| services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
 | IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |

@@ -11,6 +11,7 @@ CHECKS: Final = {
         "not-loaded": "The running daemon does not use the changes in the file.",
         "differing-settings": "The other director has other settings or VIPs.",
         "service": "pyvrrpd or a tracked service does not start at boot, or no service runs where one is needed.",
+        "stop-order": "A shutdown stops a service before its drain (`drain_timeout`).",
         "other-program": "keepalived, a second pyvrrpd or a similar program runs, or starts at boot.",
         "status": "`pyvrrp show` reports a fault whose cause no other check has found.",
         "tracker": "A tracked script, process, unit or interface fails, here or on the other director.",

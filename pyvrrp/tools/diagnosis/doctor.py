@@ -68,6 +68,7 @@ from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
 from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from pyvrrp.tools.diagnosis.severity import is_minor
+from pyvrrp.tools.diagnosis.stop_order import stop_order
 from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
@@ -407,6 +408,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     own_devices,
     firewall,
     local_services,
+    stop_order,
     neighbor_routes,
     other_prefixes,
     hidden_own_addresses,

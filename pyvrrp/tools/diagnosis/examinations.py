@@ -23,6 +23,7 @@ from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
+from pyvrrp.tools.diagnosis.drain_timeout import impossible_drains
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import edit
 from pyvrrp.tools.diagnosis.lost_adverts import unicast_interfaces
@@ -85,6 +86,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     failover.units,
     failover.copied_connections,
     failover.cloud_settings,
+    impossible_drains,
     _virtual_servers,
     _scripts,
     master_only,

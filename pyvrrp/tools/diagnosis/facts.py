@@ -140,6 +140,14 @@ class Unread:
     """A command that shows the cause or fixes it."""
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class UnitOrder:
+    """How systemd orders other units relative to one, directly or through third ones."""
+
+    start_later: frozenset[str] = frozenset()
+    stop_later: frozenset[str] = frozenset()
+
+
 class Module(Enum):
     """Whether a kernel module can be used."""
 
@@ -187,6 +195,8 @@ class Host:
     """By the name of a program: the paths and texts of its configuration files, if they are in the usual place."""
     is_disabled: Callable[[str], bool] = lambda unit: False
     """Returns whether a unit can be enabled, but is not."""
+    unit_order: Callable[[str], UnitOrder | None] = lambda unit: None
+    """Returns None if systemd does not answer."""
     was_killed: bool = False
     """The pid file of keepalived or pyvrrpd exists. If none runs, it has not stopped cleanly."""
     is_root: bool = True

@@ -46,6 +46,7 @@ from pyvrrp.tools.diagnosis.facts import (
     DhcpClient,
     Host,
     Module,
+    UnitOrder,
     Unread,
 )
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall
@@ -133,6 +134,7 @@ def gather() -> Host:
         programs=programs,
         settings=Asked(lambda program: _settings(program, listeners)),
         is_disabled=lambda unit: _boot_state(unit) == "disabled" and not _is_wanted_at_boot(unit),
+        unit_order=_unit_order,
         was_killed=any(map(os.path.exists, _PID_FILES)),
         is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
@@ -349,6 +351,27 @@ def _is_wanted_at_boot(unit: str) -> bool:
     """Whether it is enabled, or another unit starts it."""
     users = _systemctl("show", "--value", "--property=WantedBy,RequiredBy", "--", unit).strip()
     return bool(users) or _boot_state(unit) in ("enabled", "generated")
+
+
+def _unit_order(unit: str) -> UnitOrder | None:
+    # A unit that is not active gets no stop job, so it does not pass an order on. Each service starts after its slice.
+    stop_later = _follow(unit, "After", only_active=True)
+    return UnitOrder(start_later=_follow(unit, "Before"), stop_later=stop_later) if stop_later else None
+
+
+def _follow(unit: str, relation: str, *, only_active: bool = False) -> frozenset[str]:
+    """The units that a property of the unit names, those that they name, and so on."""
+    found: set[str] = set()
+    new = {unit}
+    while new:
+        blocks = _systemctl("show", f"--property=ActiveState,{relation}", "--", *new).split("\n\n")
+        if only_active and found:
+            blocks = [block for block in blocks if "ActiveState=active" in block]
+        lists = re.findall(rf"(?m)^{relation}=(.*)", "\n".join(blocks))
+        # systemd may quote a name that has a backslash.
+        new = {name.strip('"').replace("\\\\", "\\") for names in lists for name in names.split()} - found
+        found |= new
+    return frozenset(found)
 
 
 def _boot_state(unit: str) -> str:

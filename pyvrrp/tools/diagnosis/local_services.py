@@ -110,6 +110,10 @@ def stopped_services(case: Case) -> Iterator[ConfigProblem]:
                 yield from takeover.unless_started(_not_running(case, service))
 
 
+def find_services(case: Case) -> Iterator[LocalService]:
+    return _find_services(case, _sockets(case))
+
+
 def _sockets(case: Case) -> ServiceSockets:
     return ServiceSockets(case.written or case.config, case.host.listeners, case.programs.read, case.host.own_addresses)
 
