@@ -5,13 +5,15 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
-from itertools import islice
+from itertools import islice, takewhile
 from typing import Final
 
 from pyvrrp.core.lvs.balancer import Balancer
+from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 
@@ -28,28 +30,46 @@ _MAX_SERVERS: Final = 16
 def nat_servers(balancer: Balancer) -> Iterator[Address]:
     """The addresses of the first real servers of each pool, if they use NAT."""
     for virtual in islice(balancer.virtual_servers(), _MAX_POOLS):
-        for server in islice(virtual.servers.values(), _MAX_SERVERS):
-            if server.config.forwarding is Forwarding.NAT:
-                yield server.config.endpoint.address
+        yield from _nat_servers_of(virtual)
+
+
+def _nat_servers_of(virtual: VirtualServerState) -> Iterator[Address]:
+    servers = islice(virtual.servers.values(), _MAX_SERVERS)
+    return (server.endpoint.address for server in servers if server.config.forwarding is Forwarding.NAT)
 
 
 def disabled_forwarding(servers: Iterable[Address]) -> tuple[str, ...]:
     """The names of the sysctls that are 0, but must be 1 for these real servers."""
-    found: set[str | None] = set()
-    subnets: set[tuple[int, int]] = set()
-    asked: set[Address] = set()
-    for address in servers:
-        subnet = address.version, int(address) >> _HOST_BITS[address.version]
-        if subnet in subnets or address in asked:
-            continue
-        if len(asked) == _MAX_LOOKUPS:
-            break
-        asked.add(address)
-        with suppress(KernelError, OSError):  # without a route, the health checks fail
-            if (index := find_route(address)[0]) != _LOOPBACK:
-                subnets.add(subnet)
-                found.add(_disabled(address.version, socket.if_indextoname(index)))
+    lookup = _Lookup()
+    found = set(map(lookup.disabled, takewhile(lambda _: len(lookup.asked) < _MAX_LOOKUPS, servers)))
     return tuple(sorted(filter(None, found)))
+
+
+def unforwarded_pools(balancer: Balancer) -> dict[ServiceKey, str]:
+    """The virtual servers with NAT whose answers are not forwarded, each with the sysctl that is 0."""
+    found: dict[ServiceKey, str] = {}
+    lookup = _Lookup()
+    for virtual in balancer.virtual_servers():
+        if sysctl := next(filter(None, map(lookup.disabled, _nat_servers_of(virtual))), None):
+            found[virtual.key] = sysctl
+    return found
+
+
+class _Lookup:
+    """Finds the sysctl that keeps the answers of a real server from being forwarded, with one lookup for a subnet."""
+
+    def __init__(self) -> None:
+        self.asked: set[Address] = set()
+        self._subnets: dict[tuple[int, int], str | None] = {}
+
+    def disabled(self, address: Address) -> str | None:
+        subnet = address.version, int(address) >> _HOST_BITS[address.version]
+        if subnet not in self._subnets and address not in self.asked:
+            self.asked.add(address)
+            with suppress(KernelError, OSError):  # without a route, the health checks fail
+                if (index := find_route(address)[0]) != _LOOPBACK:
+                    self._subnets[subnet] = _disabled(address.version, socket.if_indextoname(index))
+        return self._subnets.get(subnet)
 
 
 def _disabled(version: int, device: str) -> str | None:

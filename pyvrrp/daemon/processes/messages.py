@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeAlias
 from pyvrrp.core.notes import HistogramSnapshot, Note
 from pyvrrp.daemon.options import Options
 from pyvrrp.model.config import Config
+from pyvrrp.model.tracked_pools import PoolResult
 from pyvrrp.observe.codec import from_json, to_json
 
 if TYPE_CHECKING:
@@ -115,6 +116,13 @@ class NoteDhcpClient:
 
 
 @dataclass(frozen=True, slots=True)
+class NotePools:
+    """Report of the checkers worker, and then order for the VRRP worker: whether these instances can serve."""
+
+    results: tuple[PoolResult, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Task:
     """Order for a helper (`helper_process`): do this from now on. The answer to the first one is Ready, and later
     Reloaded. A task is for a helper what a configuration is for a worker."""
@@ -148,7 +156,18 @@ class Stop:
 
 
 Order: TypeAlias = (
-    Start | Task | Reload | SendSnapshot | Ping | Record | SendGarps | NoteCopies | NoteDhcpClient | Tell | Stop
+    Start
+    | Task
+    | Reload
+    | SendSnapshot
+    | Ping
+    | Record
+    | SendGarps
+    | NoteCopies
+    | NoteDhcpClient
+    | NotePools
+    | Tell
+    | Stop
 )
 
 
@@ -227,7 +246,9 @@ class Said:
     text: str
 
 
-Body: TypeAlias = Ready | Failed | Reloaded | SnapshotReport | Alive | AwaitsState | Mail | Happened | Recorded | Said
+Body: TypeAlias = (
+    Ready | Failed | Reloaded | SnapshotReport | Alive | AwaitsState | Mail | Happened | Recorded | Said | NotePools
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,7 @@ from pyvrrp.daemon.processes.messages import (
     Failed,
     Happened,
     Mail,
+    NotePools,
     Order,
     Ready,
     Recorded,
@@ -102,6 +103,7 @@ class _Workers(Protocol):
     def replace_at(self, role: str, state: State, since: Micros) -> Micros: ...
     def ended(self, role: Succession) -> None: ...
     def happened(self, notes: Collection[Note]) -> None: ...
+    def pools_reported(self, report: NotePools) -> None: ...
     def said(self, role: str, word: str, text: str) -> None: ...
 
 
@@ -416,6 +418,8 @@ class Succession:
                 self._workers.mail(subject, body)
             case Happened(notes):
                 self._workers.happened(notes)
+            case NotePools() if self.role == "checkers":
+                self._workers.pools_reported(report)
             case Reloaded(problem):
                 process.state.configs = process.state.configs[1:] or process.state.configs
                 self._workers.worker_reloaded(self, problem)

@@ -20,7 +20,7 @@ from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.files import InUseError, open_worker_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import NO_TASK, Order, Record, Recorded, Start, Task, Tell
+from pyvrrp.daemon.processes.messages import NO_TASK, NotePools, Order, Record, Recorded, Start, Task, Tell
 from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
@@ -38,6 +38,7 @@ from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
+from pyvrrp.model.tracked_pools import KEYWORD, Health, PoolResult
 from pyvrrp.observe.control import BadRequestError, RecordRequest
 from pyvrrp.units import Micros
 
@@ -118,6 +119,8 @@ class Workers:
         """What must be done because helpers were killed: it removes what they have left outside."""
         self._record = SavedSettings(suffix=".tasks")
         """The same for the next daemon, in case that all processes are killed."""
+        self._pools: dict[tuple[str, ...], PoolResult] = {}
+        """The last results of the checkers worker for `track_virtual_servers`, by their instances."""
         self._instances_in = lru_cache(maxsize=1)(instances_in)
 
     def __contains__(self, role: object) -> bool:
@@ -450,6 +453,9 @@ class Workers:
 
         `state`: what the last worker has left. `since`: when it stopped working.
         """
+        if role == "checkers":
+            self._pools.clear()
+            self._send_pools()
         if traits_of(role).advertises and state.configs:
             self._orphans.worker_died(self._loop, since, state.configs, _own_snapshot(state))
             self._has_orphans = True
@@ -466,7 +472,22 @@ class Workers:
         if worker.traits.advertises and self._has_orphans:
             self._orphans.worker_ready()
 
+    def pools_reported(self, report: NotePools) -> None:
+        self._pools.update((result.instances, result) for result in report.results)
+        self.send(report, "vrrp")
+
+    def _send_pools(self) -> None:
+        """Send the VRRP worker all results for `track_virtual_servers`. A new one may have missed some."""
+        tracked = (pools.instances for pools in self.config.tracked_pools)
+        self._pools = {names: self._pools.get(names) or PoolResult(names, Health.UNKNOWN) for names in tracked}
+        if self._pools and self._options.run_checkers:
+            self.send(NotePools(tuple(self._pools.values())), "vrrp")
+        elif self._pools:
+            self.log(Level.WARNING, f"{KEYWORD} has no effect: the daemon runs no health checks with --vrrp")
+
     def worker_ready(self, worker: Succession) -> None:
+        if worker.traits.advertises:
+            self._send_pools()
         self._cancel_removal(worker)
         if not worker.traits.is_worker:
             self._left.pop(worker.role, None)
@@ -476,6 +497,8 @@ class Workers:
             self._jobs.done(worker.role)
 
     def worker_reloaded(self, worker: Succession, problem: str | None) -> None:
+        if worker.traits.advertises:
+            self._send_pools()
         if problem:
             self._problems.append(f"{worker.role}: {problem}")
         if worker.is_settled and not worker.is_stopping:  # otherwise its end counts

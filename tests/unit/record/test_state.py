@@ -153,6 +153,7 @@ def test_any_moment_of_a_pool_that_fails_open() -> None:
 def test_each_line_of_the_tables_has_a_place() -> None:
     """An attribute that exists no more needs no line."""
     hmac, ah = (Router(vrrp_config(instance(**KINDS[kind][0](SECRETS[2])))) for kind in ("HMAC version 2", "AH"))
+    next(iter(ah.machines)).instance.track_pools(SECOND)
     group = Router(vrrp_config(instance(), groups=(SyncGroup(name="G", members=("V",)),)))
     pool = Announcing(config(announced(real_server(RS1))), table={}).balancer
     _, bfd_end, _ = connected()

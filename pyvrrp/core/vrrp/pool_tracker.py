@@ -1,0 +1,149 @@
+"""`track_virtual_servers`: lowers the priority of a director that cannot serve, and decides when a backup takes over.
+
+Directors notice the same change at different times. So each change that could move the VIP waits for the hold time:
+
+    health     MASTER                        other states
+    lost       lowered after the hold time   lowered at once
+    serving    restored at once              restored after the hold time
+    unknown    restored at once              unchanged, and no preemption
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
+from pyvrrp.core.vrrp.conditions import PriorityPart, effective_priority
+from pyvrrp.core.vrrp.snapshot import PoolTrackerSnapshot
+from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
+from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, Health, PoolResult
+from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
+
+BACKOFF: Final[Micros] = 2 * MINUTE
+"""The least time between two takeovers of this director. A fault such as overload moves with the VIP."""
+MAX_BACKOFF: Final[Micros] = 64 * MINUTE
+_BACKOFF_RESET: Final[Micros] = 60 * MINUTE
+"""A takeover this long after the end of a backoff starts with the shortest one again."""
+
+
+class PoolTracker:
+    """The state of one instance. `PoolTrackerSnapshot` describes the attributes."""
+
+    __slots__ = (
+        "backoff",
+        "backoff_until",
+        "deadline",
+        "detail",
+        "health",
+        "hold",
+        "is_lowered",
+        "is_taking_over",
+        "master_usual_priority",
+        "since",
+    )
+
+    def __init__(self, hold: Micros) -> None:
+        self.hold = hold
+        self.adopt(PoolTrackerSnapshot(hold=hold))
+        self.deadline: Micros | None = None
+        """When `review` must be called."""
+        self.is_taking_over = False
+        """Whether this BACKUP preempts a master that cannot serve."""
+
+    def adopt(self, previous: PoolTrackerSnapshot) -> None:
+        """Continue with the state of another worker."""
+        self.health, self.since, self.detail = previous.health, previous.since or 0, previous.detail
+        self.is_lowered, self.master_usual_priority = previous.is_lowered, previous.master_usual_priority
+        self.backoff, self.backoff_until = previous.backoff, previous.backoff_until or 0
+
+    def snapshot(self) -> PoolTrackerSnapshot:
+        return PoolTrackerSnapshot(
+            health=self.health,
+            since=self.since or None,
+            detail=self.detail,
+            hold=self.hold,
+            is_lowered=self.is_lowered,
+            backoff=self.backoff,
+            backoff_until=self.backoff_until or None,
+            master_usual_priority=self.master_usual_priority,
+        )
+
+    # The priority.
+
+    def update(self, at: Micros, result: PoolResult, name: str, *, is_master: bool) -> list[Log]:
+        """Use a new result. Call `review` afterwards."""
+        before, self.health, self.detail = self.health, result.health, result.detail
+        if self.health is before:
+            return []
+        self.since, hold = at, format_seconds(self.hold)
+        if self.health is Health.LOST:
+            effect = f"; lowering the priority in {hold} s" if is_master else ""
+            return [_log(Level.WARNING, name, f"this director cannot serve: {self.detail}{effect}")]
+        if self.health is Health.SERVING and (before is Health.LOST or self.is_lowered):
+            effect = "" if is_master else f"; restoring the priority in {hold} s"
+            return [_log(Level.NOTICE, name, f"this director can serve again{effect}")]
+        return [_log(Level.INFO, name, "waiting for new health checks")] if before is Health.LOST else []
+
+    def review(self, at: Micros, *, is_master: bool) -> None:
+        """Decide whether the priority is lowered, after a change of the health or the state, and at `deadline`."""
+        is_lost, end = self.health is Health.LOST, self.since + self.hold
+        if is_master:
+            self.is_lowered = is_lost and at >= end
+            waits = is_lost and not self.is_lowered
+        else:
+            self.is_lowered = is_lost or (self.is_lowered and not self._has_served_for_hold(at))
+            waits = self.is_lowered and self.health is Health.SERVING
+        self.deadline = end if waits else None
+
+    def _has_served_for_hold(self, at: Micros) -> bool:
+        return self.health is Health.SERVING and at >= self.since + self.hold
+
+    def lower(self, parts: tuple[PriorityPart, ...], *, tracker_fails: bool) -> tuple[PriorityPart, ...]:
+        """Add the part that lowers the priority. A failed tracker costs one more, so it can still move the VIP."""
+        limit = CANNOT_SERVE_PRIORITY - tracker_fails
+        if effective_priority(parts) <= limit:
+            return parts
+        return *parts, (f"{KEYWORD} ({self.detail or 'hold time'})", limit - sum(value for _, value in parts))
+
+    # Preemption.
+
+    def advert_received(self, at: Micros, theirs: int, ours: int) -> None:
+        """Decide whether to take over from a master with priority `theirs`, whatever nopreempt says."""
+        if theirs >= CANNOT_SERVE_PRIORITY:
+            self.master_usual_priority = theirs if theirs > CANNOT_SERVE_PRIORITY else None
+        is_better = theirs <= CANNOT_SERVE_PRIORITY and theirs < ours and self._has_served_for_hold(at)
+        self.is_taking_over = is_better and not self.is_in_backoff(at, theirs)
+
+    def is_in_backoff(self, at: Micros, theirs: int) -> bool:
+        """Whether the backoff delays a takeover from this master. `pyvrrp failover` sets the lowest priority."""
+        is_needed = LOWEST_PRIORITY < theirs <= CANNOT_SERVE_PRIORITY and self._has_served_for_hold(at)
+        return is_needed and at < self.backoff_until
+
+    def allows_preemption(self, theirs: int, usual: int) -> bool:
+        """Whether the usual preemption may happen. `usual`: our priority without this keyword."""
+        if self.health is Health.UNKNOWN:
+            return False
+        if not LOWEST_PRIORITY < theirs <= CANNOT_SERVE_PRIORITY:
+            return True
+        # Neither can serve, and a tracker of the master fails. If it failed before, its weight is known.
+        return self.is_lowered and usual > (self.master_usual_priority or 0)
+
+    def describe_backoff(self, at: Micros) -> str:
+        return f"{KEYWORD}: the master cannot serve, but the backoff ends in {-((at - self.backoff_until) // SECOND)} s"
+
+    def state_changed(self, at: Micros, name: str, *, is_master: bool) -> list[Log]:
+        """Start the backoff, if this director has taken over from a master that cannot serve."""
+        took_over, self.is_taking_over = self.is_taking_over and is_master, False
+        if is_master:
+            self.master_usual_priority = None
+        if not took_over or at < self.backoff_until:
+            return []
+        is_repeated = self.backoff and at < self.backoff_until + _BACKOFF_RESET
+        self.backoff = min(2 * self.backoff, MAX_BACKOFF) if is_repeated else BACKOFF
+        self.backoff_until = at + self.backoff
+        text = f"backoff: this director will not take over for this reason again for {self.backoff // MINUTE} minutes"
+        return [_log(Level.INFO, name, text)]
+
+
+def _log(level: Level, instance: str, text: str) -> Log:
+    return log_event(level, Note(kind=Kind.TRACKER, subject=instance, text=f"{KEYWORD}: {text}"))
