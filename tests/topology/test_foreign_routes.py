@@ -71,6 +71,16 @@ async def test_an_edit_of_options_keeps_the_order(director: Director, order: str
     assert routes(director) == [OTHER, f"{VIA} {SRC}"][:: 1 if order == "prepend" else -1]
 
 
+@pytest.mark.parametrize("is_read", [False, True], ids=["message waits", "message was read"])
+async def test_a_failover_notices_a_similar_route_that_came_after_the_start(director: Director, is_read: bool) -> None:
+    director.start(master(routes=(f"{NET} {VIA}",)))
+    director.host.run_ip(f"route prepend {NET} {VIA} proto 18 mtu 1300")
+    if is_read:
+        director.performer._get_routing().read()
+    director.stop()
+    assert routes(director) == [f"{VIA} mtu 1300"]
+
+
 async def test_a_route_that_cannot_be_told_apart_goes_after_the_other_one(director: Director) -> None:
     director.start(master(routes=(f"{NET} {VIA}",)))
     director.host.run_ip(f"route prepend {NET} {VIA} {SRC} proto 18")
