@@ -223,3 +223,22 @@ def test_a_hanging_worker_is_not_killed_for_advertisements_that_it_would_refuse(
     with hanging(worker):
         lab.holds_for(lambda: "killing it" not in lab.daemons["d1"].log(), seconds=5, what="the worker stays")
     assert alive(worker)
+
+
+def test_a_master_without_addresses_notifies_when_it_loses_after_a_crash(lab: Lab, tmp_path: Path) -> None:
+    """It listens for its skew time, which is long here, and then hears of the other master."""
+    notified = tmp_path / "notified"
+    settings = f'no_virtual_ipaddress\nnotify_backup "/bin/touch {notified}"'
+    user = "global_defs {\nscript_user root\n}\n"
+    lab.start("d1", OURS, user, instance(priority=255, interval=40, vips=(), more=settings))
+    lab.until_started("d1")
+    daemon = lab.daemons["d1"]
+    lab.reload("d1", user, instance(priority=2, interval=40, vips=(), more=settings))
+    lab.until(lambda: daemon.instance("VI_1")["master_priority"] == 2, what="d1 is master with a low priority")
+    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    lab.until_logged("d1", "listening for one skew time")
+    assert daemon.instance("VI_1")["resuming"]
+    assert not notified.exists()
+    lab.start("d2", OURS, instance(priority=255, interval=CALM, vips=(), more="no_virtual_ipaddress"))
+    lab.until(notified.exists, what="notify_backup has run")
+    assert not daemon.instance("VI_1")["resuming"]

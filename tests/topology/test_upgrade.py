@@ -20,7 +20,7 @@ from tests.releases import RELEASES, ROOT, unpack
 from tests.topology import daemons
 from tests.topology.commands import install_program, replace_files, restart, watched_address
 from tests.topology.daemons import BIN, OURS, crash, pyvrrp
-from tests.topology.lab import VIP_2, Lab, instance
+from tests.topology.lab import CALM, VIP_2, Lab, instance, sync_group
 from tests.topology.metrics import ADDRESS, serves
 from tests.topology.net import monitored
 from tests.waiting import lives
@@ -204,7 +204,8 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        if version := {"949b8bc4": "0.2.0", "aa14db6c": "0.3.0"}.get(commit):  # they can take over the helper
+        versions = {"949b8bc4": "0.2.0", "aa14db6c": "0.3.0", "614adc46": "0.4.0"}
+        if version := versions.get(commit):  # they can take over the helper
             assert f"pyvrrpd {version} (commit {commit}) runs instead of" in run_commands(old, ["restart"], socket)
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
         else:
@@ -298,3 +299,30 @@ def test_an_upgrade_makes_the_addresses_permanent(lab: Lab, tmp_path: Path, site
     (preferred,) = re.findall(r"preferred_lft (\d+)sec", host.run("ip", "addr", "show", "to", "2001:db8:2::1"))
     assert 600 < int(preferred) <= 900
     assert "expires" not in host.run("ip", "-6", "route")
+
+
+def test_masters_without_addresses_survive_an_upgrade_and_a_crash(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """This release demoted them at its own restart."""
+    script, calls = tmp_path / "notify", tmp_path / "calls"
+    script.write_text(f"#!/bin/sh\necho $2:$3 >>{calls}\n")
+    script.chmod(0o755)
+    calls.touch()
+    kinds = {"EMPTY": "", "VMAC": "use_vmac", "ROUTE": "virtual_routes {\n 10.7.0.0/16 dev eth0\n }"}
+    conf = "global_defs {\nscript_user root\n}\n" + sync_group("G", "VI_1", "VMAC") + instance(interval=CALM)
+    for vrid, (name, more) in enumerate(kinds.items(), 52):
+        conf += instance(name, vrid=vrid, interval=CALM, vips=(), more=f"no_virtual_ipaddress\nnotify {script}\n{more}")
+    masters = {f"{name}:MASTER" for name in kinds}
+    replace_files(site, unpack("614adc46", tmp_path / "release"))
+    lab.start("d1", OURS, conf)
+    lab.until(lambda: masters <= set(calls.read_text().split()), what="all are master")
+    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    calls.write_text("")
+    replace_files(site, ROOT)
+    with monitored(lab.hosts["d1"], "address", "route") as changes:
+        assert restart(lab).endswith("No state has changed.\n")
+        lab.until(lambda: is_present(lab), what="the present version runs")
+        assert calls.read_text() == ""
+        kill_worker(lab)
+        lab.until(lambda: masters <= set(calls.read_text().split()), what="all are master again")
+    assert sorted(calls.read_text().split()) == sorted(masters), "scripts learn of MASTER again, but not of BACKUP"
+    assert not [line for line in changes if "Deleted" in line]
