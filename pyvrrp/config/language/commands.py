@@ -61,6 +61,13 @@ def parse_command(line: str) -> Command | str | None:
     return Command(tuple(inner), user, group)
 
 
+def words_in_newer_keepalived(line: str) -> list[str] | None:
+    """The words of the command for keepalived 2.3.2 and later, which decodes escapes once. 2.2.7 does it twice."""
+    # Escape each escape, so that the first pass leaves it as it is.
+    words = split_command(re.sub(r"\\(\W)?", lambda match: "\\\\" + (match[0] if match[1] else ""), line))
+    return split_command(words[1]) if words is not None and len(words) > 1 else None
+
+
 def split_pieces(text: str) -> list[list[Piece]] | None:
     """Split the text into words, and each word into pieces. Returns None like `split_command`."""
     words: list[list[Piece]] = []

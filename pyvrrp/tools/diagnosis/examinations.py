@@ -57,6 +57,7 @@ def _scripts(case: Case) -> Iterator[ConfigProblem]:
         yield from scripts.other_names(case)
         yield from scripts.foreign_changes(case)
         yield from scripts.private_interpreters(case)
+        yield from scripts.ambiguous_escapes(case)
         yield from scripts.useless_scripts(case)
 
 

@@ -5,13 +5,16 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
+from shlex import join
 from typing import Final
 
+from pyvrrp.config.language.commands import words_in_newer_keepalived
 from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.observe.script_texts import SHELLS, texts_of, without_comments
+from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, why_it_says_nothing
 
@@ -80,6 +83,16 @@ def private_interpreters(case: Case) -> Iterator[ConfigProblem]:
             message = f"{use.user}: {name}, which its first line names, is only in the PATH of this shell"
             effect = "the script always fails if systemd starts pyvrrpd"
             yield ConfigProblem(use.span, Severity.WARNING, message, effect, f"write `#!{path}` in its first line")
+
+
+def ambiguous_escapes(case: Case) -> Iterator[ConfigProblem]:
+    """Commands with backslashes whose arguments depend on the version of keepalived that they were written for."""
+    for use in (use for use in case.loaded.scripts if "\\" in use.line):
+        if words_in_newer_keepalived(use.line) != list(use.command.words):
+            message = f"{use.user}: keepalived 2.3.2 and later read the backslashes in this command differently"
+            effect = printable(f"pyvrrpd runs `{join(use.command.words)}`, as keepalived 2.2.7 does")
+            fix = "if that is wrong, put the command into a script"
+            yield ConfigProblem(use.span, Severity.NOTICE, message, effect, fix)
 
 
 def _commands(case: Case, pattern: str) -> Iterator[tuple[ScriptUse, str, re.Match[str]]]:
