@@ -17,6 +17,7 @@ from pyvrrp.tools.simulate.steps import (
     Partition,
     Quality,
     RemoveAddress,
+    Servers,
     SetClockRate,
     Stall,
     Start,
@@ -32,6 +33,15 @@ Fault = list[tuple[float, Step]]
 """Steps, with their times as fractions of the fault's length."""
 
 
+def check_time(config: Config) -> Micros:
+    """A time in which all health checks for `track_virtual_servers` notice a change; 0 without that keyword."""
+    if not config.tracked_pools:
+        return 0
+    servers = (server for virtual in config.virtual_servers for server in virtual.real_servers.kinds())
+    warmup = max((checker.timing.warmup for server in servers for checker in server.checkers), default=0)
+    return warmup + max(pools.hold for pools in config.tracked_pools)
+
+
 def settle_time(configs: Mapping[str, Config]) -> Micros:
     """A time that is long enough for each of these directors to become MASTER."""
     waits = [
@@ -41,13 +51,15 @@ def settle_time(configs: Mapping[str, Config]) -> Micros:
         for config in configs.values()
         for instance in config.vrrp_instances
     ]
-    return (2 * max(waits, default=0) // SECOND + 2) * SECOND
+    checks = max(map(check_time, configs.values()), default=0)
+    return (2 * (max(waits, default=0) + checks) // SECOND + 2) * SECOND
 
 
 def default_scenario(configs: Mapping[str, Config]) -> tuple[list[TimedStep], Micros]:
     """The default scenario and its length.
 
-    The best director crashes, returns, is disconnected, reconnected, stopped and started.
+    The best director crashes, returns, is disconnected, reconnected, stopped and started. With
+    `track_virtual_servers`, each director is then cut off from its real servers for a while.
     """
     pause = settle_time(configs)
     best = max(configs, key=lambda name: max((i.priority for i in configs[name].vrrp_instances), default=0))
@@ -55,6 +67,7 @@ def default_scenario(configs: Mapping[str, Config]) -> tuple[list[TimedStep], Mi
     if len(configs) > 1:
         steps += [Partition((frozenset((best,)), frozenset(configs) - {best})), Heal()]
     steps += [Stop(best), Start(best)]
+    steps += [Servers(name, up) for name in configs if configs[name].tracked_pools for up in (False, True)]
     return [TimedStep(n * pause, step) for n, step in enumerate(steps, 1)], (len(steps) + 1) * pause
 
 
@@ -99,6 +112,9 @@ class _Faults:
             self.kinds += [self._partition, self._one_way]
         if self._trackers:
             self.kinds += [self._track, self._track]
+        self._with_pools = [name for name, config in configs.items() if config.tracked_pools]
+        if self._with_pools:
+            self.kinds += [self._lose_servers, self._lose_servers]
 
     def repaired(self) -> list[Step]:
         """The steps that repair everything."""
@@ -106,11 +122,16 @@ class _Faults:
             Heal(),
             *(Link(name, dev, True) for name, dev in self._links),
             *(Track(name, kind, tracked, _good_value(kind)) for name, kind, tracked in self._trackers),
+            *(Servers(name, True) for name in self._with_pools),
             *(Start(name) for name in self._names),
         ]
 
     def _any_director(self) -> str:
         return self._random.choice(self._names)
+
+    def _lose_servers(self) -> Fault:
+        name = self._random.choice(self._with_pools)
+        return [(0, Servers(name, False)), (1, Servers(name, True))]
 
     def _crash(self) -> Fault:
         who = self._any_director()

@@ -75,6 +75,7 @@ class Director:
     findings: dict[tuple[Tracker, str], bool | int] = field(default_factory=dict)
     views: dict[str, InstanceSnapshot] = field(default_factory=dict)
     """Snapshots of its instances, by name. Packets do not update them: call `refresh`."""
+    reaches_servers: bool = True
 
     def facts(self, dev: str) -> InterfaceFacts | None:
         """The interface as the daemon knows it, without virtual addresses of this director."""

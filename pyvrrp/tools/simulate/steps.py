@@ -71,6 +71,17 @@ class Link(_ToOne):
 
 
 @dataclass(frozen=True, slots=True)
+class Servers(_ToOne):
+    """The director is cut off from all real servers, or reaches them again. Its links stay up."""
+
+    VERB = "servers"
+    up: bool
+
+    def words(self) -> tuple[str, ...]:
+        return ("up" if self.up else "down",)
+
+
+@dataclass(frozen=True, slots=True)
 class SetClockRate(_ToOne):
     """The clock begins to run fast or slow. The value is in millionths."""
 
@@ -151,7 +162,7 @@ class Quality:
         return f"{self.what} {value}{' {} -> {}'.format(*self.path) if self.path else ''}"
 
 
-ToOne: TypeAlias = Crash | Start | Stop | Kill | Stall | Link | SetClockRate | Track | RemoveAddress | Reload
+ToOne: TypeAlias = Crash | Start | Stop | Kill | Stall | Link | Servers | SetClockRate | Track | RemoveAddress | Reload
 """Steps for one director."""
 Step: TypeAlias = ToOne | Partition | Heal | Quality
 

@@ -25,6 +25,7 @@ from pyvrrp.tools.simulate.address_monitor import OFF, AddressMonitor
 from pyvrrp.tools.simulate.bfd_sessions import BfdSessions
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.network import Path, Route
+from pyvrrp.tools.simulate.pools import HealthChecks
 from pyvrrp.tools.simulate.results import ExecutedStep, Results
 from pyvrrp.tools.simulate.simulation import Simulation
 from pyvrrp.tools.simulate.steps import Step, TimedStep
@@ -68,6 +69,7 @@ class World(Simulation):
         self._bfd: BfdSessions | None = None
         if any(config.bfd_instances for config in configs.values()):
             self._bfd = BfdSessions(self, configs, self.report)
+        self._checks: dict[str, HealthChecks] = {}
         late = _late_starters(steps)
         for name in configs:
             if name not in late:
@@ -129,6 +131,11 @@ class World(Simulation):
         if isinstance(step, do.Link):
             self._link(director, step)
             return
+        if isinstance(step, do.Servers):
+            director.reaches_servers = step.up
+            if checks := self._checks.get(director.name):
+                checks.servers_changed()
+            return
         if isinstance(step, do.Track):
             director.findings[step.kind, step.name] = step.value
         elif isinstance(step, do.SetClockRate):
@@ -159,6 +166,7 @@ class World(Simulation):
                 self._remove_address(director, address)
             case do.Reload():
                 self.report(director, events.Reconfigured(self._local(director), director.config))
+                self._update_checks(director, HealthChecks.reload)
             case do.SetClockRate():
                 self._arm(director)
             case _:
@@ -186,6 +194,14 @@ class World(Simulation):
         self._feed(director, events.Started(self._local(director), masters))
         for (kind, name), value in {**director.initial_findings(), **director.findings}.items():
             self._feed(director, events.TrackerChanged(self._local(director), kind, name, value))
+        self._update_checks(director, HealthChecks.report_again)
+
+    def _update_checks(self, director: Director, update: Callable[[HealthChecks], None]) -> None:
+        """Update its health checks, or start them if they are needed."""
+        if director.name in self._checks:
+            update(self._checks[director.name])
+        elif director.config.tracked_pools:
+            self._checks[director.name] = HealthChecks(self, director, self.report)
 
     def _set_clock(self, director: Director) -> None:
         """Set the system time, as NTP does. Repeated every minute, because clocks run fast or slow."""
@@ -200,6 +216,8 @@ class World(Simulation):
     def _end(self, director: Director, why: str) -> None:
         if self._bfd is not None:
             self._bfd.stop(director, orderly=why == "stopped")
+        if checks := self._checks.pop(director.name, None):
+            checks.stop()
         director.router = director.stalled_until = None
         director.held.clear()
         director.refresh()
