@@ -10,10 +10,7 @@ import pytest
 from pyvrrp.core.vrrp.conditions import without_virtual
 from pyvrrp.core.vrrp.messages import InterfaceChanged, Reconfigured
 from pyvrrp.model.config import Config
-from pyvrrp.net import VRRP_GROUP6
-from tests.conformance.play import Director, director, instance, us, vip
-
-SIX = {"version": 3, "virtual_ipaddress": (vip("fe80::100/64"),), "mcast_dst_ip": VRRP_GROUP6}
+from tests.conformance.play import SIX, Director, director, instance, us
 
 
 def source(d: Director, *addresses: str) -> str | None:
