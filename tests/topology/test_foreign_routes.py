@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from pyvrrp.kernel.routing import LinuxRouting
-from tests.topology.test_reconciler import Director, block, director, host, master
+from tests.topology.inline_director import Director, block, director, host, master
 from tests.waiting import eventually
 
 __all__ = ["director", "host"]

@@ -44,7 +44,9 @@ def resources(names: str) -> list[Any]:
     return [RESOURCES[name] for name in names.split()]
 
 
-def reload(old: str, new: str, refusals: Iterable[str] = (), *, is_repair: bool = False) -> str:
+def reload(
+    old: str, new: str, refusals: Iterable[str] = (), *, is_repair: bool = False, error: int = errno.EINVAL
+) -> str:
     """Returns the requests, and what has failed. The kernel has `old`, and refuses each of `refusals` once."""
     calls, refusing = list[str](), list(refusals)
     before, after = resources(old), resources(new)
@@ -56,7 +58,7 @@ def reload(old: str, new: str, refusals: Iterable[str] = (), *, is_repair: bool 
             if text not in refusing:
                 return []
             refusing.remove(text)
-            return [(one, kernel_error(errno.EINVAL, verb)) for one in some]
+            return [(one, kernel_error(error, verb)) for one in some]
 
         return call
 
@@ -129,6 +131,18 @@ def test_only_the_last_refusal_counts(old: str, new: str, refusals: list[str], e
 )
 def test_repair(kernel: str, wanted: str, expected: str) -> None:
     assert reload(kernel, wanted, is_repair=True) == expected
+
+
+def test_an_address_that_has_gone_already_counts_as_removed() -> None:
+    assert reload("vip", "", ["remove vip"], error=errno.EADDRNOTAVAIL) == "remove vip"
+
+
+def test_an_edited_ipv6_address_is_updated_although_it_looks_right() -> None:
+    """The comparison with the kernel cannot see each edit, because lifetimes count down."""
+    new, updated = resources("flagged6"), list[object]()
+    kernel: Any = SimpleNamespace(compare=lambda *_: [(new[0], new[0])], update=lambda some: updated.extend(some) or [])
+    Reconciler(kernel, kernel, lambda: kernel, print).apply(new, [VIP6], new, is_repair=False)
+    assert updated == new
 
 
 def test_different_routes_to_one_destination_are_ambiguous() -> None:
