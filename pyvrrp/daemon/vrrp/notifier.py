@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.failed_scripts import FailedScript
-from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
 from pyvrrp.daemon.notifications import Notifications
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, SyncGroup, VrrpInstance
@@ -113,6 +113,8 @@ class VrrpNotifier:
             return
         if notify is not None:
             variables = {"VRRP_OLD_STATE": old_state, "VRRP_CAUSE": reason} if reason else None
+            if (kind, state) == (GROUP, "BACKUP") and self._config.vrrp_instances[0].is_stopping:  # all or none
+                variables = {"VRRP_CAUSE": Cause.STOP_DRAIN.value}
             source = f"{kind} {name}"
             self._notifications.state_changed(source)
             if script is not None:
