@@ -140,6 +140,11 @@ class BootedCopy:
         """Wait until a command succeeds."""
         self(f"end=$((SECONDS + {stretched(30):.0f})); until {script}; do [ $SECONDS -lt $end ]; sleep 0.1; done")
 
+    def move_cable(self, namespace: str, name: str) -> None:
+        """Move the other end of eth0 into a network namespace."""
+        move = ["ip", "link", "set", "peer", "netns", namespace, "name", name]
+        subprocess.run(["nsenter", "--target", self._first_process(), "--net", *move], check=True)
+
     def journal(self) -> str:
         return subprocess.run(self._enter("journalctl -q"), capture_output=True, text=True).stdout
 

@@ -1,0 +1,36 @@
+"""Two directors under the real systemd, which can shut down and boot again."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+from tests.packaging.director import Director, install_as_pip
+from tests.topology.net import Net
+
+SHUTDOWN = "systemctl start --no-block --job-mode=replace-irreversibly down.target"
+IS_DOWN = "systemctl is-active -q down.target"
+BOOT = "systemctl start multi-user.target"
+_UNITS = {
+    # Like reboot.target, it stops all services. But systemd continues.
+    "down.target": "[Unit]\nDefaultDependencies=no\nRequires=shutdown.target\nAfter=shutdown.target\n",
+    "cable.service": "[Unit]\nBefore=network-online.target\n[Install]\nWantedBy=multi-user.target\n[Service]\n"
+    "Type=oneshot\nRemainAfterExit=yes\nExecStart=ip link set eth0 up\nExecStop=ip link set eth0 down\n",
+    "haproxy.service.d/no-syslog.conf": "[Service]\nBindReadOnlyPaths=\n",
+}
+
+
+def boot_pair(stack: ExitStack, net: Net, directory: Path) -> list[Director]:
+    """Return 192.0.2.1 and 192.0.2.2, on the bridge br0. pyvrrp is installed, but does not run."""
+    directors = []
+    for number in (1, 2):
+        director = stack.enter_context(closing(Director(directory / f"copy{number}")))
+        director.move_cable(net.switch.namespace, f"d{number}")
+        net.switch.run_ip(f"link set d{number} master br0 up")
+        director(f"ip -4 address flush dev eth0; ip address add 192.0.2.{number}/24 dev eth0")
+        install_as_pip(director)
+        for name, text in _UNITS.items():
+            director.write(f"/etc/systemd/system/{name}", text)
+        director("rm -rf /var/lib/pyvrrp; /opt/pyvrrp/bin/pyvrrp install --yes; systemctl enable --now cable")
+        directors.append(director)
+    return directors
