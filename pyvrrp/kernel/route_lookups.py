@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import sys
 from contextlib import closing
-from ipaddress import IPv4Network, IPv6Network, ip_address
-from typing import Final
+from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from socket import IPPROTO_TCP
+from typing import Final, NamedTuple
 
+from pyvrrp.core.drain.routes import RouteEntry
 from pyvrrp.kernel.netlink import (
     NETLINK_ROUTE,
     Netlink,
@@ -24,7 +26,7 @@ from pyvrrp.kernel.route_messages import (
     RTM_GETRULE,
     RTMSG,
 )
-from pyvrrp.model.routing import MAIN, RouteType
+from pyvrrp.model.routing import RouteType
 from pyvrrp.net import AF_INET, AF_INET6, Address, family
 
 _LOOKUP_TABLE: Final = 0x1000
@@ -33,6 +35,19 @@ _FIB_MATCH: Final = 0x2000
 """RTM_F_FIB_MATCH: the kernel answers with the entry of the routing table."""
 _DOWN: Final = 0x11
 """RTNH_F_DEAD and RTNH_F_LINKDOWN."""
+_RTA_IIF, _RTA_MARK, _RTA_IP_PROTO, _RTA_SPORT = 3, 16, 27, 28
+_RTPROT_KERNEL: Final = 2
+
+
+class Packet(NamedTuple):
+    """What policy rules can match."""
+
+    destination: Address
+    source: Address | None = None
+    tcp_source_port: int = 0
+    mark: int = 0
+    input_device: int = 0
+    """0 for a packet of this machine."""
 
 
 def find_route(address: Address) -> tuple[int, Address | None]:
@@ -46,7 +61,16 @@ def find_route(address: Address) -> tuple[int, Address | None]:
 
 def look_up(address: Address, source: Address | None = None) -> tuple[int, Address | None, int]:
     """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
-    answer = _ask(address, source, _LOOKUP_TABLE if address.version == 4 else 0)
+    return _look_up(Packet(address, source))
+
+
+def next_hop(packet: Packet) -> tuple[int, Address | None]:
+    """`find_route` for a packet."""
+    return _look_up(packet)[:2]
+
+
+def _look_up(packet: Packet) -> tuple[int, Address | None, int]:
+    answer = _ask(packet, _LOOKUP_TABLE if packet.destination.version == 4 else 0)
     found = attributes(answer, RTMSG.size)
     device, table = (int.from_bytes(found.get(kind, b""), sys.byteorder) for kind in (RTA_OIF, RTA_TABLE))
     packed = found.get(RTA_GATEWAY)
@@ -55,36 +79,53 @@ def look_up(address: Address, source: Address | None = None) -> tuple[int, Addre
 
 def precedence(address: Address, source: Address) -> tuple[int, int]:
     """Return the prefix length and the metric of the route that `look_up` finds. Raises KernelError."""
-    answer = _ask(address, source, _FIB_MATCH)
-    return answer[1], int.from_bytes(attributes(answer, RTMSG.size).get(RTA_PRIORITY, b""), sys.byteorder)
+    entry = find_entry(Packet(address, source))
+    return entry.destination.prefixlen, entry.metric
 
 
-def _ask(address: Address, source: Address | None, flags: int) -> bytes:
+def find_entry(packet: Packet) -> RouteEntry:
+    """Return the route that the kernel uses for a packet. Raises KernelError."""
+    return _entry(_ask(packet, _FIB_MATCH | (_LOOKUP_TABLE if packet.destination.version == 4 else 0)))
+
+
+def _entry(body: bytes) -> RouteEntry:
+    found = attributes(body, RTMSG.size)
+    table, metric = (int.from_bytes(found.get(kind, b""), sys.byteorder) for kind in (RTA_TABLE, RTA_PRIORITY))
+    first, gateway = found.get(RTA_DST, bytes(4 if body[0] == AF_INET else 16)), found.get(RTA_GATEWAY)
+    destination = ip_network((first, body[1]), strict=False)
+    return RouteEntry(table, destination, metric, None if gateway is None else ip_address(gateway))
+
+
+def _ask(packet: Packet, flags: int) -> bytes:
+    address, source = packet.destination, packet.source
     length = address.max_prefixlen
     request = RTMSG.pack(family(address), length, 0 if source is None else length, 0, 0, 0, 0, 0, flags)
     request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
+    if packet.tcp_source_port:
+        request += attribute(_RTA_IP_PROTO, bytes([IPPROTO_TCP]))
+        request += attribute(_RTA_SPORT, packet.tcp_source_port.to_bytes(2, "big"))
+    for kind, number in ((_RTA_MARK, packet.mark), (_RTA_IIF, packet.input_device)):
+        request += attribute(kind, number.to_bytes(4, sys.byteorder)) if number else b""
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         return netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")[0]
 
 
-def routes_to(network: IPv4Network | IPv6Network) -> list[tuple[int, Address | None]]:
-    """Return the metric and the gateway of each usable route to exactly this network in the main table.
+def routes_to(network: IPv4Network | IPv6Network, table: int) -> list[RouteEntry]:
+    """Return the usable routes to exactly this network. Raises KernelError."""
+    bodies = _dump(family(network.network_address), RouteType.UNICAST)
+    usable = (body for body in bodies if body[1] == network.prefixlen and not RTMSG.unpack_from(body)[-1] & _DOWN)
+    return [entry for entry in map(_entry, usable) if (entry.table, entry.destination) == (table, network)]
 
-    Raises KernelError.
-    """
-    request = RTMSG.pack(family(network.network_address), 0, 0, 0, 0, 0, 0, 0, 0)
+
+def has_local_ranges() -> bool:
+    """Whether someone has added IPv4 routes of the type `local`. Raises KernelError."""
+    return any(RTMSG.unpack_from(body)[5] != _RTPROT_KERNEL for body in _dump(AF_INET, RouteType.LOCAL))
+
+
+def _dump(address_family: int, kind: RouteType) -> list[bytes]:
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        bodies = netlink.dump(RTM_GETROUTE, 0, request, "list routes")
-    routes = []
-    for body in bodies:
-        _, length, _, _, table, _, _, kind, flags = RTMSG.unpack_from(body)
-        if (length, table, kind) != (network.prefixlen, MAIN, RouteType.UNICAST) or flags & _DOWN:
-            continue
-        found = attributes(body, RTMSG.size)
-        if length == 0 or found.get(RTA_DST) == network.network_address.packed:
-            metric, gateway = int.from_bytes(found.get(RTA_PRIORITY, b""), sys.byteorder), found.get(RTA_GATEWAY)
-            routes.append((metric, None if gateway is None else ip_address(gateway)))
-    return routes
+        bodies = netlink.dump(RTM_GETROUTE, 0, RTMSG.pack(address_family, 0, 0, 0, 0, 0, 0, kind, 0), "list routes")
+    return [body for body in bodies if RTMSG.unpack_from(body)[7] == kind]  # kernels before 4.20 list all
 
 
 def destinations() -> list[tuple[Address, int]]:

@@ -5,15 +5,15 @@ from __future__ import annotations
 import socket
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
 from ipaddress import ip_address
 
 import pytest
 
 from pyvrrp.core.drain.rules import ForwardingTable, Path
-from pyvrrp.daemon.drain.survey import Link, Network, read_flows, read_offer
+from pyvrrp.daemon.drain.clients import read_flows
+from pyvrrp.daemon.drain.network import Device, Link, Network
+from pyvrrp.daemon.drain.survey import read_offer
 from pyvrrp.kernel.nftables import LinuxFirewall
-from pyvrrp.model.config import Config
 from tests.topology.echo import PORT, TIMEOUT, Echo, works
 from tests.topology.lab import VIP, Lab
 from tests.topology.listeners import Listeners
@@ -38,8 +38,8 @@ def send_to(lab: Lab, echo: Echo, name: str) -> None:
 
 
 def forward(lab: Lab, name: str, to: str, *, size: int = 100, seconds: int = 600) -> None:
-    path = Path(device="eth0", version=4, own_mac=lab.mac(name), virtual_macs=(), peer_mac=lab.mac(to), ports={})
-    table = ForwardingTable("0", [replace(path, ports={ip_address(VIP): [PORT, SOURCE_PORT]})], size)
+    path = Path(device="eth0", version=4, own_mac=lab.mac(name), peer_mac=lab.mac(to), vip_macs=(lab.mac(name),))
+    table = ForwardingTable("0", [path], {ip_address(VIP): [PORT, SOURCE_PORT]}, size)
     with inside(lab.hosts[name].namespace), closing(LinuxFirewall()) as firewall:
         firewall.apply(table.creation())
         firewall.apply(table.additions(read_flows([ip_address(VIP)])) + table.renewal(seconds))
@@ -102,7 +102,7 @@ def test_the_old_master_learns_the_path_mtu(lab: Lab, echo: Echo) -> None:
 
 
 def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
-    """As with Docker, a program listens on the published port, but NAT gets its connections."""
+    """A program listens on the port, but NAT sends its connections to another machine."""
     first, vip = lab.hosts["d1"], ip_address(VIP)
     first.set_sysctls("net.ipv4.ip_forward=1")
     nat = "chain first { type nat hook prerouting priority -100; tcp dport 8080 dnat to 192.0.2.2:80; };"
@@ -117,6 +117,7 @@ def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
         listeners.tcp(first, 25, address="127.0.0.1")
         assert sock.recv(2) == b"d2"
         with inside(first.namespace):
-            [service] = read_offer(Config(), Network(links={vip: Link(device="eth0", mac=lab.mac("d1"))}, senders=()))
+            network = Network(links={vip: Link(device="eth0")}, devices={"eth0": Device(mac=lab.mac("d1"))})
+            [service] = read_offer(network).services
             assert [flow.port for flow in read_flows([vip])] == [8080]
     assert service.ports == (PORT, 443)

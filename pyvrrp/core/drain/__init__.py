@@ -5,6 +5,8 @@ forwards the packets of all others to the old one.
 
 - `messages`: what the two directors send each other
 - `machines`: the state machine of each director
+- `accounting`: how many connections are open, have ended, or are lost
+- `routes`: which routes the old master loses
 - `ports`: which ports are forwarded
-- `rules`: the nftables table of the new master
+- `rules`: the nftables tables
 """

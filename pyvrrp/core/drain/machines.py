@@ -2,12 +2,17 @@
 
     old master                      new master
                       <- REQUESTED  only if a backup begins: `pyvrrp resume --drain`
-    OFFERED ->                      loads its rules
+    OFFERED ->                      sends probes
+    checks the path and  <- OFFERED
+    each connection
+    OFFERED, is_checked ->          loads its rules
     adds the VIPs to lo  <- READY
     READY ->
                  (the VIPs move)
     ACTIVE, connections ->  <- ACTIVE
     ENDED ->                        removes its rules
+
+Version 0.4.0 has no path test: as new master, it answers the first offer with READY.
 
 Neither one changes the state of a VRRP instance. Each ends by itself if the other director is silent.
 """
@@ -16,16 +21,33 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from typing import ClassVar, Final
 
-from pyvrrp.core.drain.messages import Message, Phase, Result, Role, Service, describe_count, describe_end, one_line
+from pyvrrp.core.drain.accounting import Account, Count, Forwarding
+from pyvrrp.core.drain.messages import (
+    MAX_SEGMENTS,
+    MAX_WARNINGS,
+    Message,
+    Phase,
+    Result,
+    Role,
+    Segment,
+    Service,
+    describe_count,
+    describe_end,
+    describe_totals,
+    one_line,
+)
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""
+PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
+"""How long the old master waits for a probe after the new master has reported that it was sent."""
+_MAX_PROBES: Final = 16 * MAX_SEGMENTS
 _MIN_PEER_TIMEOUT: Final[Micros] = 10 * SECOND
 _RECONNECT_TIME: Final[Micros] = 5 * SECOND
 """After a change of the master, the directors need this long at most to connect again."""
@@ -41,33 +63,53 @@ def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:
     return max([_MIN_PEER_TIMEOUT, *(instance.longest_takeover + _RECONNECT_TIME for instance in instances)])
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Terms:
+    """What is known when a drain begins."""
+
+    id: str
+    name: str
+    """The instance or the sync group."""
+    addresses: frozenset[str]
+    timeout: Micros
+    """See `peer_timeout`. It is also the lifetime of what the drain adds to the kernel."""
+    duration: Micros
+    is_requested: bool = False
+    """Whether another director has begun it."""
+    is_forced: bool = False
+    """Whether the VIPs move even if a port is closed on the new master."""
+    allows_loss: bool = False
+    """Whether the VIPs move even if some connections cannot be kept."""
+    actions: tuple[str, ...] = ()
+    """The lines of the configuration that may stop a program when this director becomes a backup."""
+
+
+def describe_action(action: str) -> str:
+    if action.startswith("run_unit "):
+        return one_line(f"{action}: the old master stops this unit at the handover, so its connections break")
+    return one_line(f"{action} runs on the old master at the handover. If it stops a program, its connections break")
+
+
 class Drain(ABC):
     """What both state machines have."""
 
     role: ClassVar[Role]
 
-    def __init__(self, at: Micros, *, drain_id: str, name: str, addresses: Collection[str], timeout: Micros) -> None:
-        self.id = drain_id
-        self.name = name
-        """The instance or the sync group."""
-        self.addresses = frozenset(addresses)
-        self.timeout = timeout
-        """See `peer_timeout`. It is also the lifetime of what the drain adds to the kernel."""
+    def __init__(self, at: Micros, terms: Terms) -> None:
+        self.terms = terms
+        self.id, self.name, self.addresses, self.duration = terms.id, terms.name, terms.addresses, terms.duration
         self.phase = Phase.OFFERED
         self.since = at
         """When the phase began."""
         self.moved_at: Micros | None = None
         """When the VIPs moved; None until then."""
-        self.duration: Micros = 0
         self.peer = ""
         """The address of the other director."""
-        self.senders: tuple[str, ...] = ()
-        """See `Message.senders`."""
-        self.is_requested = False
-        """Whether this is the drain of an old master that another director has begun."""
-        self.is_forced = False
-        """Whether the VIPs move even if a port is closed on the new master."""
-        self.connections = 0
+        self.is_checked = False
+        self.connections = self.lost = 0
+        self.ended: int | None = None
+        self.warnings: tuple[str, ...] = ()
+        self._senders: tuple[str, ...] = ()
         self.result: Result | None = None
         self.reason = ""
         self._peer_addresses: set[str] = set()
@@ -90,7 +132,7 @@ class Drain(ABC):
             role=self.role,
             phase=self.phase,
             duration=self.duration,
-            senders=self.senders,
+            senders=self._senders,
             connections=self.connections,
             result=self.result,
             reason=self.reason,
@@ -111,13 +153,19 @@ class Drain(ABC):
         self.result, self.reason = result, one_line(reason)
         if self.moved_at is not None:  # a stranger can cause the earlier phases, so they are not logged
             level = Level.INFO if result in (Result.FINISHED, Result.RETURNED) else Level.WARNING
-            self._log(level, f"drain ended: {describe_end(result, self.old_master, self.connections, self.reason)}")
+            text = describe_end(result, self.old_master, self.connections, self.reason)
+            if self.ended is not None:
+                text += f" ({describe_totals(result, ended=self.ended, left=self.connections, lost=self.lost)})"
+            self._log(level, f"drain ended: {text}")
+
+    def rename(self, name: str) -> None:
+        self.name = name
 
     def give_way(self, at: Micros, newer: Drain) -> bool:
         """End for a newer drain of the same VIPs in the same direction. Returns False if that one must end instead."""
         if self.moved_at is not None:  # the newer drain shows that the old master is master again
             self.end(at, Result.RETURNED)
-        elif self.role is Role.NEW or (self.is_requested and not newer.is_requested):
+        elif self.role is Role.NEW or (self.terms.is_requested and not newer.terms.is_requested):
             self.end(at, Result.ABORTED, "another drain has begun")
         return self.has_ended
 
@@ -134,23 +182,30 @@ class Drain(ABC):
         self._logs.append(log_event(level, note))
 
     def _is_peer_silent(self, at: Micros) -> bool:
-        return at - self._heard_at >= self.timeout
+        return at - self._heard_at >= self.terms.timeout
 
 
 class OldMaster(Drain):
-    """The caller sets `connections`."""
+    """The caller passes on the probes that arrive, and calls `count` regularly as soon as there is `forwarding`."""
 
     role = Role.OLD
 
-    def __init__(self, at: Micros, *, drain_id: str, name: str, addresses: Collection[str], timeout: Micros) -> None:
-        super().__init__(at, drain_id=drain_id, name=name, addresses=addresses, timeout=timeout)
-        self.services: tuple[Service, ...] = ()
+    def __init__(self, at: Micros, terms: Terms) -> None:
+        super().__init__(at, terms)
+        self.account = Account(" and ".join(dict.fromkeys(action.split()[0] for action in terms.actions)))
+        self.forwarding: Forwarding | None = None
+        """None until the path test has passed."""
+        self._services: tuple[Service, ...] = ()
         """Empty until `offer`."""
-        self.is_limited = True
-        """False during a failover test, which is going to take the VIPs back: then `duration` has no effect."""
+        self._segments: tuple[Segment, ...] = ()
+        self._is_limited = True
         self._backups: frozenset[str] = frozenset()
-        self._refusals: dict[str, str] = {}
-        self._accepted: list[str] = []
+        self._answers: dict[str, Message] = {}
+        """The last answer of each backup to the offer."""
+        self._answered_at: Micros | None = None
+        self._probes: set[int] = set()
+        self._counted_at = at
+        self._logged_warnings = 0
         self._forwarded_at: Micros | None = None
         """When the new master first reported that it forwards."""
         self._master_at: Micros | None = None
@@ -158,7 +213,15 @@ class OldMaster(Drain):
 
     @property
     def message(self) -> Message:
-        return replace(super().message, services=self.services if self.phase is Phase.OFFERED else ())
+        message = replace(super().message, ended=self.ended, lost=self.lost, warnings=self.warnings)
+        if self.phase is not Phase.OFFERED:
+            return message
+        return replace(message, services=self._services, segments=self._segments, is_checked=self.is_checked)
+
+    @property
+    def knows_losses(self) -> bool:
+        """Whether the connections were counted after the handover. Until then, new ones arrive."""
+        return self.moved_at is not None and self._counted_at >= self.moved_at
 
     @property
     def keeps_addresses(self) -> bool:
@@ -171,21 +234,66 @@ class OldMaster(Drain):
         is_master = self.moved_at is None or self._master_at is not None
         return self.result in (Result.TIMEOUT, Result.ABORTED) and not is_master
 
-    def offer(self, at: Micros, services: Iterable[Service], backups: Collection[str], successor: str | None) -> None:
+    def offer(
+        self,
+        at: Micros,
+        services: Iterable[Service],
+        segments: Iterable[Segment],
+        *,
+        senders: Iterable[str],
+        backups: Collection[str],
+        successor: str | None,
+    ) -> None:
         """Wait for the answers of these backups. The successor must accept; if it is unknown, any one is enough."""
-        if self.is_forced:
+        if self.terms.is_forced:
             services = [replace(service, required=()) for service in services]
-        self.services, self._backups = tuple(services), frozenset(backups)
-        self.peer, self.since = successor or "", at
+        self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
+        self._backups, self.peer, self.since = frozenset(backups), successor or "", at
+
+    def limit_time(self, *, is_limited: bool) -> None:
+        """The duration has no effect during a failover test, which is going to take the VIPs back."""
+        self._is_limited = is_limited
+
+    def receive_probes(self, numbers: Iterable[int]) -> None:
+        if len(self._probes) < _MAX_PROBES:
+            self._probes.update(numbers)
+
+    def count(self, at: Micros, count: Count, *, began: Micros) -> None:
+        """`began`: when the caller began to count."""
+        if self.has_ended:
+            return
+        account, self._counted_at = self.account, began
+        account.add(at, count, has_moved=self.moved_at is not None)
+        self.connections, self.ended, self.lost = account.open, account.ended, account.lost
+        self._warn(*account.warnings)
+        if self.is_checked:
+            return
+        if self.lost:
+            text = f"{self.lost:,} of {describe_count(self.lost + self.connections)} cannot be kept: {account.causes}"
+            if not self.terms.allows_loss:
+                self.end(at, Result.ABORTED, f"{text}. To hand over anyway, add --force")
+                return
+            self._warn(text)
+        self._warn(*map(describe_action, self.terms.actions))
+        self.is_checked, self.since = True, at
+
+    def end(self, at: Micros, result: Result, reason: str = "") -> None:
+        if self.moved_at is not None and self.lost:
+            losses = f"the drain has lost {describe_count(self.lost)}: {self.account.causes}"
+            reason = f"{reason}; {losses}" if reason else losses
+            result = Result.ABORTED if result is Result.FINISHED else result
+        super().end(at, result, reason)
+
+    def _warn(self, *texts: str) -> None:
+        self.warnings = tuple(dict.fromkeys((*self.warnings, *map(one_line, texts))))[:MAX_WARNINGS]
 
     def receive(self, at: Micros, peer: str, message: Message) -> None:
         if message.role is not Role.NEW:
             return
         if self.phase is Phase.OFFERED and peer in self._backups:
-            if message.phase is Phase.ENDED:
-                self._refusals[peer] = message.reason
-            elif message.phase is Phase.READY and peer not in self._accepted:
-                self._accepted.append(peer)
+            if message.phase in (Phase.READY, Phase.ENDED) or message.probes is not None:
+                self._answers[peer] = message
+            if message.phase is Phase.READY and peer not in self._peer_addresses:
                 self._peer_addresses |= {peer, *message.senders}
         elif self.phase is Phase.READY and peer in self._peer_addresses:
             if message.phase is not Phase.ENDED:
@@ -218,32 +326,65 @@ class OldMaster(Drain):
         elif self.phase is Phase.ACTIVE:
             self._master_at = None
             self._update_active(at)
+        if self.moved_at is not None or (self.phase is Phase.READY and not self.terms.is_requested):
+            for text in self.warnings[self._logged_warnings :]:
+                self._log(Level.WARNING, f"drain: {text}")
+            self._logged_warnings = len(self.warnings)
 
     def _update_offer(self, at: Micros, *, is_master: bool) -> None:
         if not is_master:
             self.end(at, Result.ABORTED, "this director is no longer master")
             return
-        has_all_answers = self._backups <= {*self._accepted, *self._refusals}
-        if not self.services or not (has_all_answers or at - self.since >= ANSWER_TIMEOUT):
+        if self.is_checked:
+            has_all_answers = all(answer.phase is not Phase.OFFERED for answer in self._answers.values())
+        else:
+            has_all_answers = self._backups <= self._answers.keys()
+        if not self._services or not (has_all_answers or at - self.since >= ANSWER_TIMEOUT):
             return
-        self.peer = self.peer or next(iter([*self._accepted, *self._refusals, *sorted(self._backups)]))
-        if self.peer in self._refusals:
-            self.end(at, Result.ABORTED, f"{self.peer} refuses: {self._refusals[self.peer]}")
-        elif self.peer in self._accepted:
+        willing = (peer for peer, answer in self._answers.items() if answer.phase is not Phase.ENDED)
+        self.peer = self.peer or next(iter([*willing, *self._answers, *sorted(self._backups)]))
+        if (answer := self._answers.get(self.peer)) is None:
+            self.end(at, Result.ABORTED, _NO_ANSWER.format(self.peer))
+        elif answer.phase is Phase.ENDED:
+            self.end(at, Result.ABORTED, f"{self.peer} refuses: {answer.reason}")
+        elif self.forwarding is None:
+            self._test_path(at, answer)
+        elif self.is_checked and answer.phase is Phase.READY:
             self._enter(at, Phase.READY)
             self._heard_at = at
+        elif self.is_checked:
+            self.end(at, Result.ABORTED, f"{self.peer} has not loaded its nftables rules in time")
+
+    def _test_path(self, at: Micros, answer: Message) -> None:
+        if self._answered_at is None:
+            self._answered_at = at
+        required = [index for index, segment in enumerate(self._segments) if segment.vips]
+        if answer.probes is None:
+            self._warn(f"the path was not tested, because {self.peer} has an older version of pyvrrp")
+            arrived = dict.fromkeys(required, True)
         else:
-            self.end(at, Result.ABORTED, _NO_ANSWER.format(self.peer))
+            probes = enumerate(answer.probes[: len(self._segments)])
+            arrived = {index: number in self._probes for index, number in probes if number}
+        if not all(arrived.values()) and at - self._answered_at < PROBE_TIMEOUT:
+            return
+        if failed := [self._segments[index].device for index in required if not arrived.get(index)]:
+            cause = f"the path test failed: packets that {self.peer} forwards do not arrive on {failed[0]}"
+            fix = "Both directors must be in one network, and the switch must accept any source address from them"
+            self.end(at, Result.ABORTED, f"{cause}. {fix} (port security, IP filter)")
+            return
+        addresses = frozenset((self.peer, *answer.senders, *answer.own_addresses))
+        self.forwarding = Forwarding(peer=self.peer, peer_addresses=addresses, segments=arrived)
 
     def _update_active(self, at: Micros) -> None:
         assert self.moved_at is not None
         is_settled = self._forwarded_at is not None and at - self._forwarded_at >= SETTLE_TIME
-        if not self.connections and (is_settled or self._is_peer_silent(at)):
+        is_counted = self._forwarded_at is not None and self._counted_at - self._forwarded_at >= SETTLE_TIME
+        if not self.connections and (is_counted or self._is_peer_silent(at)):
             self.end(at, Result.FINISHED)
         elif self._is_peer_silent(at):
             self.end(at, Result.ABORTED, f"{self.peer} no longer forwards packets")
-        elif is_settled and self.is_limited and at - self.moved_at >= self.duration:
-            self.end(at, Result.TIMEOUT)
+        elif is_settled and self._is_limited and at - self.moved_at >= self.duration:
+            self.end(at, Result.TIMEOUT if self.connections else Result.FINISHED)
 
 
 class NewMaster(Drain):
@@ -251,18 +392,23 @@ class NewMaster(Drain):
 
     role = Role.NEW
 
-    def __init__(self, at: Micros, *, drain_id: str, name: str, addresses: Collection[str], timeout: Micros) -> None:
-        super().__init__(at, drain_id=drain_id, name=name, addresses=addresses, timeout=timeout)
+    def __init__(self, at: Micros, terms: Terms) -> None:
+        super().__init__(at, terms)
         self.is_peer_ready = False
+        self._probes: tuple[int, ...] | None = None
+        self._own_addresses: tuple[str, ...] = ()
 
     @property
     def message(self) -> Message:
-        addresses = tuple(sorted(self.addresses)) if self.phase is Phase.REQUESTED else ()
-        return replace(super().message, addresses=addresses)
+        if self.phase is Phase.REQUESTED:
+            return replace(super().message, addresses=tuple(sorted(self.addresses)), allows_loss=self.terms.allows_loss)
+        if self.phase is Phase.OFFERED:
+            return replace(super().message, probes=self._probes, own_addresses=self._own_addresses)
+        return super().message
 
-    def request(self, at: Micros, master: str, duration: Micros) -> None:
+    def request(self, at: Micros, master: str) -> None:
         """Ask the master for an offer, because this director is going to preempt it."""
-        self.peer, self.duration, self._peer_addresses = master, duration, {master}
+        self.peer, self._peer_addresses = master, {master}
         self._enter(at, Phase.REQUESTED)
 
     def claim_offer(self, peer: str) -> bool:
@@ -273,13 +419,18 @@ class NewMaster(Drain):
         return True
 
     def take_offer(self, at: Micros, peer: str, offer: Message, masters: Collection[str]) -> None:
-        """`masters`: the addresses from which the present master of the VIPs advertises. Call `rules_loaded` next."""
+        """`masters`: the addresses from which the present master of the VIPs advertises. Call `answer` next."""
         if peer not in masters:
             self.end(at, Result.ABORTED, f"it has not received advertisements of {peer} for these addresses")
             return
         self.peer, self.duration, self.connections = peer, offer.duration, offer.connections
         self._peer_addresses, self._heard_at = {peer, *offer.senders}, at
+        self.is_checked |= offer.is_checked or offer.segments is None
         self._enter(at, Phase.OFFERED)
+
+    def answer(self, *, probes: Iterable[int], senders: Iterable[str], own_addresses: Iterable[str]) -> None:
+        """The probes were sent. Wait for `is_checked`, load the rules, and call `rules_loaded`."""
+        self._probes, self._senders, self._own_addresses = tuple(probes), tuple(senders), tuple(own_addresses)
 
     def obstacle(self, successors: Collection[str]) -> str:
         """Say why this director cannot hand over to one of these now; empty if it can.
@@ -304,8 +455,10 @@ class NewMaster(Drain):
             return
         self._heard_at, self.connections = at, message.connections
         self.is_peer_ready = message.phase in (Phase.READY, Phase.ACTIVE)
+        self.is_checked |= message.is_checked or self.is_peer_ready
+        self.ended, self.lost, self.warnings = message.ended, message.lost, message.warnings
         if message.phase is Phase.ENDED:
-            verb = "refuses" if self.phase is Phase.REQUESTED else "reports"
+            verb = "refuses" if self.phase in (Phase.REQUESTED, Phase.OFFERED) else "reports"
             reason = f"{self.peer} {verb}: {message.reason}" if message.reason else ""
             self.end(at, message.result or Result.ABORTED, reason)
 

@@ -10,10 +10,11 @@ from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
+from pyvrrp.core.drain.machines import describe_action
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
 from pyvrrp.core.drain.rules import REQUIREMENTS, sample_table
 from pyvrrp.daemon.commands import failover
-from pyvrrp.daemon.drain.survey import check_instances
+from pyvrrp.daemon.drain.survey import backup_actions, check_instances
 from pyvrrp.daemon.processes.helper_process import shielded
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.nftables import LinuxFirewall
@@ -99,7 +100,7 @@ class RoundTrip:
     async def hand_over(self, instances: Sequence[VrrpInstance]) -> None:
         """Prepare the handover. Raises BadRequestError."""
         self._there = await self._drains.hand_over(instances, self._duration, force=self._force)
-        self._there.is_limited = False
+        self._there.limit_time(is_limited=False)
 
     async def take_back(self, instances: Sequence[VrrpInstance]) -> None:
         """Prepare the way back. The test takes the VIPs back even if this fails."""
@@ -113,9 +114,11 @@ class RoundTrip:
         there, back = self._there, self._back
         if there is None:
             return None, ""
-        there.is_limited = True
+        there.limit_time(is_limited=True)
         if there.must_reset and there.connections:
             self._problem = f"this director has lost {describe_count(there.connections)}: {there.reason}"
+        elif there.moved_at is not None and there.lost:
+            self._problem = f"this director has lost {describe_count(there.lost)}: {there.account.causes}"
         for drain in (there, back):
             if drain is not None and drain.moved_at is None:
                 self._drains.abort(drain, "the VIPs have not moved")
@@ -138,6 +141,14 @@ async def _shielded(daemon: Daemon, work: Coroutine[Any, Any, JSON]) -> JSON:
     """Run a command to its end, even if the client disconnects."""
     task: asyncio.Task[JSON] = daemon.services.run_later(work)
     return await shielded(task)
+
+
+def list_warnings(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
+    """What the client prints before the handover. The command that follows refuses a wrong name."""
+    config, name = running.config, arguments.get("name")
+    names = next((group.members for group in config.vrrp_sync_groups if group.name == name), (name,))
+    instances = [instance for instance in config.vrrp_instances if instance.name in names]
+    return list(map(describe_action, backup_actions(config, instances))) if instances else []
 
 
 async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
@@ -187,7 +198,7 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         if obstacle:
             raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
-        drain = await drains.take_over(instances, duration, force=False)
+        drain = await drains.take_over(instances, duration, force=arguments.get("force") is True)
     try:
         resumed = await failover.resume(running, arguments)
     except BaseException:

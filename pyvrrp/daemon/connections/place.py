@@ -10,6 +10,7 @@ from pyvrrp.model.auth_hmac import HmacMode
 from pyvrrp.model.dhcp import DhcpAddress
 
 if TYPE_CHECKING:
+    from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
 
 
@@ -51,6 +52,8 @@ class DirectorPlace:
     """The VIP through which the other directors reach the Internet, with its prefix length."""
     messages: tuple[tuple[str, str], ...] = ()
     """What the other directors should know: topics and texts."""
+    devices: tuple[str, ...] = ()
+    """See `vrrp_devices`."""
 
 
 def find_place(
@@ -104,3 +107,11 @@ def find_place(
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:
     return None if instance is None or instance.options is None else instance.options.dhcp_address
+
+
+def vrrp_devices(config: Config) -> tuple[str, ...]:
+    """The devices of all instances and of their VIPs."""
+    names = {instance.interface for instance in config.vrrp_instances}
+    for instance in config.vrrp_instances:
+        names.update((vip.dev for vip in instance.addresses), (vmac.parent for vmac in instance.vmacs))
+    return tuple(sorted(names))

@@ -3,6 +3,10 @@
 It runs in the supervisor, and is imported at the first drain.
 
 - `drains`: runs the state machines, and exchanges their messages
-- `survey`: reads the devices, ports and connections of this machine
+- `records`: one record for each drain, and what it needs in the kernel
+- `network`: reads the devices and addresses
+- `survey`: checks the configuration, and finds the ports and segments for the offer
+- `clients`: counts and resets connections, and finds those that cannot be kept
+- `probes`: the path test
 - `changes`: changes the kernel
 """

@@ -7,30 +7,36 @@ daemon removes the rest after a crash.
 from __future__ import annotations
 
 import errno
+import os
 from collections.abc import Collection, Iterable, Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Final
 
-from pyvrrp.core.drain.rules import ForwardingTable, removal
+from pyvrrp.core.drain.rules import ForwardingTable, arp_filter, removal
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.addresses import change_addresses, encode_add, encode_remove
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, NLM_F_CREATE, NLM_F_REPLACE, Message, Netlink
 from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.route_lookups import has_local_ranges
 from pyvrrp.kernel.saved_settings import DRAIN, SavedSettings
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.addresses import Scope, VirtualAddress
 from pyvrrp.net import Address
 
 _LOOPBACK: Final = "lo"
-_ADDRESS, _TABLE, _SYSCTL = "address ", "table ", "net/"
+_ADDRESS, _TABLE, _ARP_TABLE, _SYSCTL = "address ", "table ", "arp table ", "net/"
 """The prefixes of the saved entries."""
 _ARP_SETTINGS: Final = {"arp_ignore": (1, "3"), "arp_announce": (2, "2")}
 """By name: the lowest sufficient value, and the value that is set otherwise.
 
 The VIPs on lo have the scope host. With these values, the kernel answers no ARP request for them, and never uses them
 as the sender of a request. It still answers for all other addresses. IPv6 needs no setting.
+
+With arp_ignore, it does not answer for the ranges of `ip route add local` either. A machine with such a range gets an
+nftables filter instead. The setting is better elsewhere: it follows the VIP at once, and survives `nft flush ruleset`.
 """
 
 
@@ -41,6 +47,8 @@ class KernelChanges:
         self._saved = SavedSettings(suffix=DRAIN)
         self._sysctls = LinuxSysctls()
         self._firewall: LinuxFirewall | None = None
+        self._needs_filter: bool | None = None
+        """None while no IPv4 VIP is on lo."""
 
     def remove_left(self) -> None:
         """Undo the changes of daemons that were killed."""
@@ -48,10 +56,18 @@ class KernelChanges:
         self.keep_addresses({}, 0)
         self.keep_tables(())
 
-    def keep_addresses(self, devices: Mapping[Address, Collection[str]], seconds: int) -> None:
-        """Have these VIPs on lo for this long, and remove the others. `devices`: where their clients are."""
+    def keep_addresses(
+        self, devices: Mapping[Address, Collection[str]], seconds: int, held: Collection[Address] = ()
+    ) -> None:
+        """Have these VIPs on lo for this long, and remove the others.
+
+        `devices`: where their clients are. `held`: those of which this director is the master.
+        """
         ipv4_devices = {name for vip, names in devices.items() if vip.version == 4 for name in names}
-        settings = {path for device in ipv4_devices for path in self._hide_from_arp(device)}
+        hidden = [vip for vip in devices if vip.version == 4 and vip not in held]
+        has_filter = bool(ipv4_devices) and self._filter_arp(hidden, seconds)
+        names = ["arp_announce"] if has_filter else list(_ARP_SETTINGS)
+        settings = {self._hide_from_arp(device, name) for device in ipv4_devices for name in names}
         ours = {ip_address(name.removeprefix(_ADDRESS)) for name in self._entries(_ADDRESS)}
         with closing(Netlink(NETLINK_ROUTE)) as netlink:
             present = {entry.address for entry in rt.dump_addresses(netlink, netlink.device_index(_LOOPBACK))}
@@ -68,25 +84,41 @@ class KernelChanges:
             if self._sysctls.read(path) == _ARP_SETTINGS[path.rpartition("/")[2]][1]:
                 self._sysctls.write(path, self._saved.entries[path])
             self._saved.forget(path)
+        if not ipv4_devices:
+            self._needs_filter = None
+        for entry in () if has_filter else self._entries(_ARP_TABLE):
+            self._saved.forget(entry)
+            with suppress(KernelError):  # the kernel has refused the table too
+                self.run(removal(entry.removeprefix(_ARP_TABLE), "arp"))
 
-    def _hide_from_arp(self, device: str) -> list[str]:
-        """Returns the paths of the settings."""
-        paths = []
-        for name, (sufficient, value) in _ARP_SETTINGS.items():
-            path = f"net/ipv4/conf/{device}/{name}"
-            own, common = self._sysctls.read(path), self._sysctls.read(f"net/ipv4/conf/all/{name}")
-            if own is not None and max(int(own), int(common or 0)) < sufficient:
-                self._saved.save(path, own)
-                try:
-                    self._sysctls.write(path, value)
-                except BaseException:
-                    self._saved.forget(path)
-                    raise
-            paths.append(path)
-        return paths
+    def _filter_arp(self, vips: Iterable[Address], seconds: int) -> bool:
+        """Returns False if the filter is not needed, or not possible."""
+        if self._needs_filter is None:
+            self._needs_filter = has_local_ranges()
+        if self._needs_filter:
+            name = f"pyvrrp_drain_{os.getpid()}"
+            self._saved.save(f"{_ARP_TABLE}{name}", "")
+            try:
+                self.run(arp_filter(name, vips, seconds))
+            except KernelError:
+                self._needs_filter = False
+        return self._needs_filter
+
+    def _hide_from_arp(self, device: str, name: str) -> str:
+        """Returns the path of the setting."""
+        path, (sufficient, value) = f"net/ipv4/conf/{device}/{name}", _ARP_SETTINGS[name]
+        own, common = self._sysctls.read(path), self._sysctls.read(f"net/ipv4/conf/all/{name}")
+        if own is not None and max(int(own), int(common or 0)) < sufficient:
+            self._saved.save(path, own)
+            try:
+                self._sysctls.write(path, value)
+            except BaseException:
+                self._saved.forget(path)
+                raise
+        return path
 
     def create_table(self, table: ForwardingTable) -> None:
-        self.run("list tables")  # without nftables, nothing must be saved
+        self.run("")  # without the library, nothing must be saved
         self._saved.save(f"{_TABLE}{table.name}", "")
         self.run(table.creation())
 

@@ -3,32 +3,25 @@
 from __future__ import annotations
 
 import asyncio
-import json
-import math
-from collections.abc import Callable, Collection, Coroutine, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import replace
 from functools import partial
-from ipaddress import ip_address
 from secrets import token_hex
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Final, Protocol
 
-from pyvrrp.core.drain.machines import Drain, NewMaster, OldMaster, peer_timeout
-from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Result, Role, Service
-from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
-from pyvrrp.core.notes import Level
-from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
+from pyvrrp.core.drain.machines import PROBE_TIMEOUT, Drain, NewMaster, OldMaster, Terms, peer_timeout
+from pyvrrp.core.drain.messages import MAX_OWN_ADDRESSES, Heartbeat, Message, Phase, Result, Role, Service
+from pyvrrp.core.drain.rules import ForwardingTable
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.connections.messages import DRAINS
-from pyvrrp.daemon.drain import survey
-from pyvrrp.daemon.drain.changes import KernelChanges
-from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.tcp_sockets import TcpSocket, read_tcp_sockets, reset
-from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.daemon.drain import probes, survey
+from pyvrrp.daemon.drain.network import Network, read_network
+from pyvrrp.daemon.drain.records import Records, read_in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.status import DrainSnapshot
-from pyvrrp.units import MINUTE, SECOND, Micros, seconds
+from pyvrrp.units import MINUTE, SECOND, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.events.history import History
@@ -36,20 +29,16 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.processes.workers import Workers
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
-    from pyvrrp.net import Address
 
-_T = TypeVar("_T")
-_D = TypeVar("_D", bound=Drain)
 _TICK_SECONDS: Final = 0.25
 _POLL_SECONDS: Final = 0.02
 _HEARTBEAT: Final[Micros] = SECOND
 """The time between two heartbeats, and between two renewals in the kernel."""
-_COUNTING: Final = Throttle(factor=10, maximum=3.0)
-_CHILD_TIMEOUT_SECONDS: Final = 20.0
+_PROBE_INTERVAL: Final[Micros] = SECOND // 4
 _KEEP_ENDED: Final[Micros] = MINUTE
 """How long the status and the heartbeats have a drain that has ended."""
-_MAX_DRAINS: Final = 32
-"""Maximum number of drains that other directors can begin in this time."""
+_MAX_ATTEMPTS: Final = 32
+"""In this time, other directors can begin this many drains that do not move a VIP, and one more for each instance."""
 
 
 class Directors(Protocol):
@@ -66,46 +55,45 @@ class Directors(Protocol):
 class Drains:
     def __init__(self, link: Directors, workers: Workers, history: History, log: Log) -> None:
         self._link, self._workers, self._history, self._log = link, workers, history, log
-        self._kernel = KernelChanges()
-        self._drains: dict[str, Drain] = {}
-        """By id, the oldest first."""
-        self._networks: dict[str, survey.Network] = {}
-        self._tables: dict[str, ForwardingTable] = {}
-        self._loading: set[str] = set()
-        """The drains whose tables do not have the connections of this director yet."""
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._records = Records(log, self.update)
         self._timer: asyncio.TimerHandle | None = None
         self._published: tuple[Message, ...] = ()
-        self._kept: dict[Address, frozenset[str]] = {}
-        """The VIPs on lo, and the devices of their clients."""
+        self._refused: tuple[Message, ...] = ()
+        """The last answers to drains beyond the limit, which have no record."""
         self._heartbeat_at: Micros = 0
-        self._count_at: Micros = 0
-        self._snapshot: bytes | None = None
+        self._states: Sequence[InstanceSnapshot] = ()
         self._own_vips: frozenset[str] = frozenset()
-        """The VIPs of which this director is the master in that snapshot."""
+        """The VIPs of which this director is the master in those states."""
 
     @property
     def snapshots(self) -> tuple[DrainSnapshot, ...]:
-        return tuple(map(_snapshot, self._drains.values()))
+        return tuple(_snapshot(record.drain) for record in self._records)
 
     # Commands
 
-    async def hand_over(self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool) -> OldMaster:
-        """Prepare both directors before this master gives up mastership. Raises BadRequestError."""
-        drain = self._add(OldMaster, token_hex(8), instances)
-        drain.duration, drain.is_forced = duration, force
+    async def hand_over(
+        self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool, allow_loss: bool = False
+    ) -> OldMaster:
+        """Prepare both directors before this master gives up mastership. Raises BadRequestError.
+
+        `allow_loss`: also if some connections cannot be kept. `force`: that, and also if the backup lacks a port.
+        """
+        terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
+        drain = OldMaster(monotonic(), terms)
+        self._records.add(drain)
         await self._offer(drain, self._link.directors, self._link.successor(instances[0].name))
         await self._wait_until(drain, lambda: drain.phase is not Phase.OFFERED)
         return drain
 
-    async def take_over(self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool) -> NewMaster:
-        """Prepare both directors before this backup preempts. Raises BadRequestError."""
-        vips = survey.drained_addresses(instances)
-        states = await self._read_states()
-        drain = self._add(NewMaster, token_hex(8), instances)
-        drain.is_forced = force
-        with self._aborting(drain):
-            drain.request(monotonic(), self._masters(states, vips)[0], duration)
+    async def take_over(
+        self, instances: Sequence[VrrpInstance], duration: Micros, *, force: bool, allow_loss: bool = False
+    ) -> NewMaster:
+        """Prepare both directors before this backup preempts. See `hand_over`."""
+        terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
+        master = self._masters(await self._read_states(), terms.addresses)[0]
+        drain = NewMaster(monotonic(), terms)
+        drain.request(monotonic(), master)
+        self._records.add(drain)
         self.update()
         await self._wait_until(drain, lambda: drain.is_peer_ready)
         return drain
@@ -124,7 +112,7 @@ class Drains:
         self.update()
 
     def abort_all(self, reason: str) -> None:
-        for drain in self._drains.values():
+        for drain in self._running():
             drain.end(monotonic(), Result.ABORTED, reason)
         self.update()
 
@@ -132,12 +120,12 @@ class Drains:
         """Follow renamed instances, and end the drains of VIPs that a reload has removed."""
         for drain in self._running():
             if instances := _instances_with(config, drain.addresses):
-                drain.name = _name(config, instances[0])
+                drain.rename(_name(config, instances[0]))
             if not drain.addresses <= survey.drained_addresses(instances):
                 self.abort(drain, "a reload has removed a VIP")
 
     async def _wait_until(self, drain: Drain, condition: Callable[[], bool]) -> None:
-        with self._aborting(drain):
+        with self._records.aborting(drain):
             while not (drain.has_ended or condition()):  # noqa: ASYNC110 - the machines have their own timeouts
                 await asyncio.sleep(_POLL_SECONDS)
         if drain.has_ended:
@@ -150,119 +138,130 @@ class Drains:
             heartbeat = from_json(Heartbeat, parse_json(text), lenient=True)
         except ValueError:
             return
-        for message in heartbeat.messages[-2 * _MAX_DRAINS :]:
+        for message in heartbeat.messages[-4 * self._max_attempts :]:
             if _is_known(message) and message.is_valid:
                 self._receive(peer, message)
         self.update()
 
     def _receive(self, peer: str, message: Message) -> None:
-        drain, now = self._drains.get(message.id), monotonic()
+        drain, now = self._records.find(message.id), monotonic()
         is_offer = message.role is Role.OLD and message.phase is Phase.OFFERED and bool(message.services)
         vips = {service.address for service in message.services} if is_offer else set(message.addresses)
         if isinstance(drain, NewMaster) and is_offer and drain.claim_offer(peer):
-            self._start(self._accept(drain, peer, message, override="resume without --drain"))
+            self._records.start(self._accept(drain, peer, message))
         if drain is not None:
             drain.receive(now, peer, message)
-        elif len(self._drains) >= _MAX_DRAINS:
             return
-        elif is_offer:
-            offered = self._add_for_peer(NewMaster, message.id, vips)
-            self._start(self._accept(offered, peer, message, override="add --force"))
-        elif message.role is Role.NEW and message.phase is Phase.REQUESTED:
-            requested = self._add_for_peer(OldMaster, message.id, vips)
-            requested.is_requested, requested.duration = True, message.duration
-            self._start(self._offer(requested, (peer,), peer))
+        if not is_offer and (message.role, message.phase) != (Role.NEW, Phase.REQUESTED):
+            return
+        instances = _instances_with(self._link.config, vips)
+        terms = self._terms(instances, message.duration)
+        terms = replace(
+            terms, id=message.id, addresses=terms.addresses & vips, is_requested=True, allows_loss=message.allows_loss
+        )
+        begun = NewMaster(now, terms) if is_offer else OldMaster(now, terms)
+        if self._is_over_limit(peer):
+            begun.end(now, Result.ABORTED, f"{self._max_attempts} drains have failed within a minute: try again later")
+            self._refused = tuple(dict.fromkeys((*self._refused, begun.message)))[-_MAX_ATTEMPTS:]
+            return
+        self._records.add(begun)
+        if missing := vips - terms.addresses:
+            begun.end(now, Result.ABORTED, f"no instance there has the VIP {min(missing)}")
+        elif isinstance(begun, NewMaster):
+            self._records.start(self._accept(begun, peer, message))
+        else:
+            self._records.start(self._offer(begun, (peer,), peer))
 
-    def _start(self, work: Coroutine[Any, Any, None]) -> None:
-        task = asyncio.get_running_loop().create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._tasks.discard)
+    @property
+    def _max_attempts(self) -> int:
+        return _MAX_ATTEMPTS + len(self._link.config.vrrp_instances)
+
+    def _is_over_limit(self, peer: str) -> bool:
+        """A master that this director follows has twice the limit, so that strangers cannot block it."""
+        attempts = sum(record.drain.terms.is_requested and record.drain.moved_at is None for record in self._records)
+        is_followed = any(state.master_address == peer for state in self._workers.instances())
+        return attempts >= self._max_attempts * (2 if is_followed else 1)
 
     # Preparations
 
-    def _add(self, kind: type[_D], drain_id: str, instances: Sequence[VrrpInstance]) -> _D:
-        name = _name(self._link.config, instances[0]) if instances else ""
-        vips = survey.drained_addresses(instances)
-        drain = kind(monotonic(), drain_id=drain_id, name=name, addresses=vips, timeout=peer_timeout(instances))
-        self._drains[drain_id] = drain
-        return drain
-
-    def _add_for_peer(self, kind: type[_D], drain_id: str, vips: Collection[str]) -> _D:
-        drain = self._add(kind, drain_id, _instances_with(self._link.config, vips))
-        if missing := sorted(set(vips) - drain.addresses):
-            drain.end(monotonic(), Result.ABORTED, f"no instance there has the VIP {missing[0]}")
-        drain.addresses = drain.addresses.intersection(vips)
-        return drain
-
-    @contextmanager
-    def _aborting(self, drain: Drain) -> Iterator[None]:
-        """End the drain with the cause of an error."""
-        try:
-            yield
-        except (BadRequestError, KernelError, OSError) as error:
-            drain.end(monotonic(), Result.ABORTED, reason_of(error))
-        except BaseException:
-            self.abort(drain, "the command was interrupted")
-            raise
+    def _terms(self, instances: Sequence[VrrpInstance], duration: Micros) -> Terms:
+        return Terms(
+            id=token_hex(8),
+            name=_name(self._link.config, instances[0]) if instances else "",
+            addresses=survey.drained_addresses(instances),
+            timeout=peer_timeout(instances),
+            duration=duration,
+            actions=survey.backup_actions(self._link.config, instances),
+        )
 
     async def _offer(self, drain: OldMaster, backups: Sequence[str], successor: str | None) -> None:
-        with self._aborting(drain):
+        with self._records.aborting(drain):
             states = await self._read_states()
             self._check_successors(drain, backups if successor is None else [successor])
             if drain.has_ended:
                 return
             for state in _states_with(states, drain.addresses):
-                if state.state != "MASTER":
+                if not state.is_master:
                     raise BadRequestError(f"{state.name} is {state.state}, not MASTER")
-            network = self._read_network(drain, states)
+            record = self._records.of(drain)
+            network = record.network = self._read_network(drain, states)
             self._replace_others(drain)
-            services = await _in_child(partial(survey.read_offer, self._link.config, network))
-            drain.offer(monotonic(), services, backups, successor)
-            self._count_at = 0
-        self.update()
+            offer = record.offer = await read_in_child(partial(survey.read_offer, network))
+            if not drain.has_ended:
+                record.receiver = probes.Receiver(drain.id)
+                drain.offer(
+                    monotonic(),
+                    offer.services,
+                    offer.segments,
+                    senders=network.senders,
+                    backups=backups,
+                    successor=successor,
+                )
 
-    async def _accept(self, drain: NewMaster, peer: str, offer: Message, *, override: str) -> None:
-        """`override`: how the operator can hand over to a closed port."""
-        with self._aborting(drain):
+    async def _accept(self, drain: NewMaster, peer: str, offer: Message) -> None:
+        with self._records.aborting(drain):
             states = await self._read_states()
             if not drain.has_ended:
                 drain.take_offer(monotonic(), peer, offer, self._masters(states, drain.addresses))
-            services = [service for service in offer.services if service.address in drain.addresses]
-            if not (drain.has_ended or drain.is_forced):
-                await self._check_ports(services, override)
-            if not drain.has_ended:
+            services = [service for service in offer.services if service.address in drain.addresses and service.ports]
+            if not (drain.has_ended or drain.terms.is_forced):
+                await self._check_ports(services)
+            if drain.has_ended:
+                return
+            if offer.segments is None:
                 survey.check_neighbor(peer)
-                links = self._read_network(drain, states).links
-                paths = survey.find_paths(links, services)
-                self._replace_others(drain)
-                if paths:
-                    self._tables[drain.id] = ForwardingTable(drain.id, paths)
-                    await self._load(drain)
-                drain.rules_loaded(monotonic())
-        self.update()
+            record = self._records.of(drain)
+            record.network = self._read_network(drain, states)
+            plan = probes.Plan(record.network, services, offer.segments)
+            self._replace_others(drain)
+            await self._send_probes(drain, record.network, plan)
+            if plan.paths:
+                await self._records.load(record, ForwardingTable(drain.id, plan.paths, plan.ports))
+            drain.rules_loaded(monotonic())
 
-    async def _check_ports(self, services: Sequence[Service], override: str) -> None:
+    async def _send_probes(self, drain: NewMaster, network: Network, plan: probes.Plan) -> None:
+        """Return when the master has checked the path and its connections. Raises BadRequestError if it refuses."""
+        others = network.addresses.difference(network.links)
+        own = sorted(others, key=lambda address: (address.is_link_local, address in network.virtual))
+        drain.answer(probes=plan.numbers, senders=network.senders, own_addresses=map(str, own[:MAX_OWN_ADDRESSES]))
+
+        def is_over(end: Micros) -> bool:
+            return drain.is_checked or monotonic() >= end
+
+        for _ in range(PROBE_TIMEOUT // _PROBE_INTERVAL):
+            if not drain.is_checked:
+                plan.send(drain.id)
+                self.update()
+                await self._wait_until(drain, partial(is_over, monotonic() + _PROBE_INTERVAL))
+        await self._wait_until(drain, lambda: drain.is_checked)
+
+    async def _check_ports(self, services: Sequence[Service]) -> None:
         """Raise BadRequestError if this director would refuse new connections that the master accepts."""
         if not any(service.required for service in services):
             return
-        if closed := await _in_child(partial(survey.find_closed_port, self._link.config, services)):
+        if closed := await read_in_child(partial(survey.find_closed_port, self._link.config, services)):
             cause = f"{closed} has open connections on the master, but nothing listens on it on the backup"
-            raise BadRequestError(f"{cause}: start its program, or {override}")
-
-    async def _load(self, drain: Drain) -> None:
-        """Create the table, add the connections of this director, and then let it forward."""
-        table = self._tables[drain.id]
-        self._loading.add(drain.id)
-        with self._aborting(drain):
-            try:
-                self._kernel.create_table(table)
-            except KernelError as error:
-                raise BadRequestError(f"it needs {REQUIREMENTS}: {error}") from error
-            vips = [vip for path in table.paths for vip in path.ports]
-            flows = await _in_child(partial(survey.read_flows, vips))
-            if not drain.has_ended:
-                self._kernel.run(table.additions(flows) + table.renewal(_lifetime(drain)))
-        self._loading.discard(drain.id)
+            raise BadRequestError(f"{cause}: start its program, or add --force")
 
     def _check_successors(self, drain: OldMaster, successors: Collection[str]) -> None:
         """Raise BadRequestError if the handover would break an earlier drain of the same VIPs."""
@@ -280,13 +279,12 @@ class Drains:
             if not other.give_way(monotonic(), drain):
                 raise BadRequestError(f"another drain of {other.name} has just begun")
 
-    def _read_network(self, drain: Drain, states: Sequence[InstanceSnapshot]) -> survey.Network:
+    def _read_network(self, drain: Drain, states: Sequence[InstanceSnapshot]) -> Network:
         config = self._link.config
         survey.check_instances(_instances_with(config, drain.addresses))
-        network = survey.read_network(config, _states_with(states, drain.addresses), drain.addresses)
+        network = read_network(config, _states_with(states, drain.addresses), drain.addresses)
         if len(network.links) < len(drain.addresses):
             raise BadRequestError("a reload is in progress")
-        self._networks[drain.id], drain.senders = network, network.senders
         return network
 
     def _masters(self, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> list[str]:
@@ -308,37 +306,38 @@ class Drains:
         return [state.master_address for state in (*followed, *own) if state.master_address is not None]
 
     async def _read_states(self) -> Sequence[InstanceSnapshot]:
-        snapshot = await self._workers.read_snapshot("vrrp")
-        if snapshot is None:
+        if not (states := await self._workers.read_instances()):
             raise BadRequestError("the VRRP worker does not answer")
-        return from_json(VrrpSnapshot, json.loads(snapshot), lenient=True).instances
+        return states
 
     # Reconciliation
 
     def _running(self) -> list[Drain]:
-        return [drain for drain in self._drains.values() if not drain.has_ended]
+        return [record.drain for record in self._records if not record.drain.has_ended]
 
     def update(self) -> None:
         """Let the machines decide, change the kernel, and then inform the other directors."""
         if self._timer is not None:
             self._timer.cancel()
-        if not self._drains:
+        if not self._records:
+            self._refused = ()
             return
         self._timer = asyncio.get_running_loop().call_later(_TICK_SECONDS, self.update)
         now, own_vips = monotonic(), self._read_own_vips()
-        if now >= self._count_at:
-            self._count()
+        self._records.read_probes()
         for drain in self._running():
             drain.update(now, is_master=not own_vips.isdisjoint(drain.addresses))
         is_due = now >= self._heartbeat_at and bool(self._running())
-        self._change_kernel(renew=is_due)
-        for drain in list(self._drains.values()):
+        self._records.reconcile(own_vips, renew=is_due)
+        for drain in [record.drain for record in self._records]:
             for line in drain.take_logs():
                 self._log(line.level, line.text)
                 self._history.add([line.note] if line.note else [])
             if drain.has_ended and now - drain.since >= _KEEP_ENDED:
-                del self._drains[drain.id]
-        messages = tuple(drain.message for drain in self._drains.values())
+                self._records.remove(drain)
+        # A director reads only the last messages of a long heartbeat, so running drains come last.
+        drains = sorted((record.drain for record in self._records), key=lambda d: (not d.has_ended, d.since))
+        messages = (*self._refused, *(drain.message for drain in drains))
         if is_due or messages != self._published:
             self._published = messages
             self._link.publish({DRAINS: to_json_text(Heartbeat(number=now, messages=messages))})
@@ -346,95 +345,12 @@ class Drains:
             self._heartbeat_at = now + _HEARTBEAT
 
     def _read_own_vips(self) -> frozenset[str]:
-        snapshot = self._workers.snapshot("vrrp")
-        if snapshot is not None and snapshot != self._snapshot:
+        states = self._workers.instances()
+        if states and states is not self._states:
             # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
-            self._snapshot = snapshot
-            vips = (vip for instance in json.loads(snapshot)["instances"] for vip in instance["addresses"])
-            self._own_vips = frozenset(vip["address"].partition("/")[0] for vip in vips if vip["present"])
+            self._states = states
+            self._own_vips = frozenset(vip.ip for state in states for vip in state.addresses if vip.present)
         return self._own_vips
-
-    def _count(self) -> None:
-        """Count the open connections of this director."""
-        timer = CpuTimer()
-        for drain in self._running():
-            if isinstance(drain, OldMaster) and drain.services:
-                with suppress(KernelError):  # the last number stays
-                    drain.connections = sum(found.is_open for found in _sockets(drain))
-        self._count_at = monotonic() + round(SECOND * max(_TICK_SECONDS, _COUNTING.pause(timer.seconds())))
-
-    def _change_kernel(self, *, renew: bool) -> None:
-        for drain in (self._drains[drain_id] for drain_id in list(self._networks)):
-            if drain.has_ended:
-                del self._networks[drain.id]
-                if isinstance(drain, OldMaster) and drain.must_reset:
-                    with self._logging(drain.name):
-                        reset(_sockets(drain))  # first, because a reset is sent from the VIP
-        self._keep_addresses(renew=renew)
-        running = {drain.id: drain for drain in self._running()}
-        if self._tables.keys() - running.keys():
-            self._tables = {drain_id: table for drain_id, table in self._tables.items() if drain_id in running}
-            with self._logging("drain"):
-                self._kernel.keep_tables([table.name for table in self._tables.values()])
-        if renew:
-            for drain_id in self._tables.keys() - self._loading:
-                self._renew_table(running[drain_id])
-
-    def _keep_addresses(self, *, renew: bool) -> None:
-        wanted: dict[Address, frozenset[str]] = {}
-        keepers = []
-        for drain in self._running():
-            if isinstance(drain, OldMaster) and drain.keeps_addresses:
-                links = self._networks[drain.id].links
-            elif drain.phase is Phase.READY and drain.moved_at is None:
-                # Its first advertisement draws the frames for a virtual MAC address here, before it has added the VIPs.
-                links = {vip: link for vip, link in self._networks[drain.id].links.items() if link.virtual_mac}
-            else:
-                continue
-            wanted |= {vip: link.arp_devices for vip, link in links.items()}
-            keepers += [drain] if links else []
-        if wanted == self._kept and not (renew and wanted):
-            return
-        self._kept = wanted
-        try:
-            self._kernel.keep_addresses(wanted, max(map(_lifetime, keepers), default=0))
-        except KernelError as error:
-            self._log(Level.ERROR, f"drain: {error}")
-            for drain in keepers:
-                drain.end(monotonic(), Result.ABORTED, str(error))
-
-    def _renew_table(self, drain: Drain) -> None:
-        table = self._tables[drain.id]
-        try:
-            self._kernel.run(table.renewal(_lifetime(drain)))
-        except KernelError:
-            text = f"another program has removed the nftables table {table.name}: creating it again"
-            self._log(Level.WARNING, f"({drain.name}) {text}")
-            self._loading.add(drain.id)
-            self._start(self._reload(drain))
-
-    async def _reload(self, drain: Drain) -> None:
-        if drain.id in self._tables:
-            await self._load(drain)
-
-    @contextmanager
-    def _logging(self, subject: str) -> Iterator[None]:
-        try:
-            yield
-        except KernelError as error:
-            self._log(Level.ERROR, f"({subject}) {error}")
-
-
-async def _in_child(read: Callable[[], _T]) -> _T:
-    """Call `read` in a child process. Raises BadRequestError or OSError."""
-
-    def run() -> _T:
-        try:
-            return read()
-        except KernelError as error:  # it cannot be pickled
-            raise BadRequestError(str(error)) from None
-
-    return await in_child(run, _CHILD_TIMEOUT_SECONDS)
 
 
 def _is_known(message: Message) -> bool:
@@ -442,22 +358,12 @@ def _is_known(message: Message) -> bool:
     return message.role in list(Role) and message.phase in list(Phase) and message.result in (None, *Result)
 
 
-def _lifetime(drain: Drain) -> int:
-    return math.ceil(seconds(drain.timeout))
-
-
-def _sockets(drain: OldMaster) -> list[TcpSocket]:
-    """Return the connections whose packets the new master forwards. Raises KernelError."""
-    ports = {ip_address(service.address): frozenset(service.ports) for service in drain.services}
-    return [found for found in read_tcp_sockets(ports) if found.port in ports[found.address]]
-
-
 def _instances_with(config: Config, vips: Collection[str]) -> list[VrrpInstance]:
     return [i for i in config.vrrp_instances if not survey.drained_addresses([i]).isdisjoint(vips)]
 
 
 def _states_with(states: Sequence[InstanceSnapshot], vips: Collection[str]) -> list[InstanceSnapshot]:
-    return [state for state in states if any(vip.address.partition("/")[0] in vips for vip in state.addresses)]
+    return [state for state in states if any(vip.ip in vips for vip in state.addresses)]
 
 
 def _name(config: Config, instance: VrrpInstance) -> str:
@@ -476,4 +382,7 @@ def _snapshot(drain: Drain) -> DrainSnapshot:
         duration=drain.duration,
         result=drain.result,
         reason=drain.reason,
+        ended=drain.ended,
+        lost=drain.lost,
+        warnings=drain.warnings,
     )

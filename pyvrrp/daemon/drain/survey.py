@@ -1,39 +1,26 @@
-"""Reads what a drain must know of this machine: its devices, its ports and its connections.
+"""Checks whether the configuration allows a drain, and finds the ports and segments that the old master offers.
 
-The supervisor calls `read_offer`, `find_closed_port` and `read_flows` in a child process, because they can take long.
+The supervisor calls `read_offer` and `find_closed_port` in a child process, because they can take long.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import closing, suppress
-from dataclasses import dataclass
-from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface
-from itertools import islice
+from collections.abc import Iterable, Iterator, Sequence
+from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SENDERS, Service
+from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SEGMENTS, Segment, Service
 from pyvrrp.core.drain.ports import (
-    Flow,
-    LostRoute,
     balanced_ports,
     local_ports,
-    lost_routes,
-    missing_route,
     required_ports,
 )
-from pyvrrp.core.drain.rules import Path
-from pyvrrp.core.vrrp.firewall import is_writable_name
 from pyvrrp.daemon.connections.director_link import PORT
-from pyvrrp.errors import KernelError
-from pyvrrp.kernel import conntrack, ipvs_connections
-from pyvrrp.kernel import rtnetlink as rt
+from pyvrrp.daemon.drain.clients import Answers, Client, Offer, read_clients, read_listeners, translated_flows
+from pyvrrp.daemon.drain.network import Network
 from pyvrrp.kernel.listeners import read_sockets
-from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.route_lookups import find_route, precedence, routes_to
-from pyvrrp.kernel.tcp_sockets import check_reset, read_tcp_sockets
-from pyvrrp.kernel.vmacs import LinuxVmacs
-from pyvrrp.model.vmac import DeviceKind
+from pyvrrp.kernel.route_lookups import find_route
+from pyvrrp.kernel.tcp_sockets import check_reset
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.master_actions import master_actions
@@ -41,33 +28,14 @@ from pyvrrp.observe.ports import EPHEMERAL
 from pyvrrp.observe.script_texts import read_script
 
 if TYPE_CHECKING:
-    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
-    from pyvrrp.model.vrrp import VrrpInstance
+    from pyvrrp.model.scripts import Command
+    from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 
-_MAC_LENGTH: Final = 6
-_MAX_ROUTE_LOOKUPS: Final = 1000
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Link:
-    """Where the frames for a VIP arrive."""
-
-    device: str
-    """For a VMAC, its parent."""
-    mac: str
-    virtual_mac: str | None = None
-    arp_devices: frozenset[str] = frozenset()
-    """All devices in that network. Each one would answer ARP requests for an address on lo."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Network:
-    links: Mapping[Address, Link]
-    """By VIP."""
-    senders: tuple[str, ...]
-    """See `Message.senders`."""
-    lost_routes: tuple[LostRoute, ...] = ()
+_SAMPLES: Final = 4
+"""How many addresses and clients a segment names."""
+_MAX_IDLE_SEGMENTS: Final = 16
+"""Maximum number of devices of other instances in an offer, if no client comes through them yet."""
 
 
 def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
@@ -92,77 +60,75 @@ def check_instances(instances: Sequence[VrrpInstance]) -> None:
 
 
 def check_neighbor(peer: str) -> None:
-    """Raise BadRequestError if a router is between the directors, and KernelError if the route cannot be read."""
+    """For a master that cannot test the path: raise BadRequestError if it is behind a router. Raises KernelError."""
     address = ip_address(peer)
     if not address.is_link_local and (gateway := find_route(address)[1]) is not None:
         raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
 
 
-def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> Network:
-    """Read the devices of these VIPs. `states` has their instances.
-
-    Raises BadRequestError if a device does not allow a drain, and KernelError if the devices cannot be read.
-    """
-    with closing(LinuxVmacs()) as vmacs, closing(Netlink(NETLINK_ROUTE)) as netlink:
-        devices, addresses = vmacs.dump(), rt.dump_addresses(netlink)
-    virtual = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
-    own = [entry for entry in addresses if entry.address not in virtual]
-    interfaces = [(entry.index, ip_interface((entry.address, entry.prefix_length))) for entry in own]
-    names = {device.index: name for name, device in devices.items()}
-    networks: dict[tuple[int, int], set[IPv4Network | IPv6Network]] = {}
-    members: dict[IPv4Network | IPv6Network, set[str]] = {}
-    for index, interface in interfaces:
-        networks.setdefault((index, interface.version), set()).add(interface.network)
-        members.setdefault(interface.network, set()).add(names.get(index, ""))
-    vrfs = {device.index for device in devices.values() if device.kind == "vrf"}
-    parents = {_main(vmac.parent) for instance in config.vrrp_instances for vmac in instance.vmacs}
-    links = {}
-    for vip in (vip for state in states for vip in state.addresses):
-        address, name = ip_interface(vip.address).ip, _main(vip.dev)
-        if str(address) not in vips:
-            continue
-        holder = devices.get(name)
-        if holder is not None and holder.kind in list(DeviceKind) and holder.parent in parents and name not in parents:
-            name = holder.parent
-        device = devices.get(name)
-        if holder is None or device is None or not is_writable_name(name):
-            raise BadRequestError(f"the device {name} of {address} does not exist, or nftables refuses its name")
-        if len(device.mac) != _MAC_LENGTH or not any(device.mac):
-            raise BadRequestError(f"the device {name} of {address} is not an Ethernet device")
-        if device.master in vrfs:
-            raise BadRequestError(f"the device {name} of {address} is in a VRF")
-        if (device.index, address.version) not in networks:
-            raise BadRequestError(f"{name} has no own IPv{address.version} address, so a backup cannot reach clients")
-        virtual_mac = None if holder.mac == device.mac else holder.mac.hex(":")
-        arp_devices = frozenset(
-            other for network in networks[device.index, address.version] for other in members[network]
-        )
-        links[address] = Link(device=name, mac=device.mac.hex(":"), virtual_mac=virtual_mac, arp_devices=arp_devices)
-    linked = (i.interface for i in config.vrrp_instances if i.options and i.options.keep_connections)
-    indexes = {rt.device_index(name) for name in linked}
-    senders = [str(entry.address) for entry in own if entry.index in indexes]
-    moving = {state.name for state in states}
-    lost = lost_routes(
-        (i for i in config.vrrp_instances if i.name in moving), (interface for _, interface in interfaces)
-    )
-    return Network(links=links, senders=tuple(senders[:MAX_SENDERS]), lost_routes=tuple(lost))
+def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[str, ...]:
+    """See `Terms.actions`."""
+    names, actions = {instance.name for instance in instances}, []
+    groups = [group for group in config.vrrp_sync_groups if not names.isdisjoint(group.members)]
+    blocks: list[VrrpInstance | SyncGroup] = [*instances, *groups]
+    scripts: list[tuple[str, Command | None]] = []
+    for block in blocks:
+        if block.notify:
+            scripts += [("notify_backup", block.notify.notify_backup), ("notify", block.notify.notify)]
+        if block.options:
+            actions += [f"run_unit {unit}" for unit in block.options.run_unit]
+    if fifos := config.global_defs.fifos:
+        scripts.append(("notify_fifo_script", fifos.notify_fifo_script))
+        scripts.append(("vrrp_notify_fifo_script", fifos.vrrp_notify_fifo_script))
+    # Arguments may have secrets, and the other directors get this text.
+    actions += [f"{keyword} {script.words[0]}" for keyword, script in scripts if script]
+    return tuple(dict.fromkeys(actions))
 
 
-def _main(device: str) -> str:
-    return rt.main_name(device) or device
-
-
-def read_offer(config: Config, network: Network) -> list[Service]:
-    """Return the ports of local programs on each VIP. Raises BadRequestError, KernelError or OSError."""
-    links = network.links
-    sockets = read_tcp_sockets(links)
+def read_offer(network: Network) -> Offer:
+    """Raises BadRequestError, KernelError or OSError."""
+    clients = [client for client in read_clients(network) if not client.is_masqueraded]
     check_reset()
-    _check_routes((found.flow for found in sockets if found.is_open), network.lost_routes)
-    connected = _ports_by_vip((found.address, found.port) for found in sockets)
-    in_use = _ports_by_vip((found.address, found.port) for found in sockets if found.is_open)
-    listeners = [listener for listener in read_sockets().by_inode.values() if listener.protocol == "tcp"]
-    translated = _ports_by_vip((flow.vip, flow.port) for flow in _translated_flows(links))
-    balanced = balanced_ports(config)
+    services = _services(network, clients)
+    versions = sorted({ip_address(service.address).version for service in services if service.ports})
+    segments = [segment for version in versions for segment in _segments(network, clients, version)]
+    if len(segments) > MAX_SEGMENTS:
+        raise BadRequestError(f"the VIPs and their clients are in more than {MAX_SEGMENTS:,} networks")
+    return Offer(services, segments)
+
+
+def _segments(network: Network, clients: Iterable[Client], version: int) -> Iterator[Segment]:
+    """The networks with the VIPs, with their clients, and with other instances."""
+    vips: dict[str, list[str]] = {}
+    for vip, link in network.links.items():
+        if vip.version == version:
+            vips.setdefault(link.device, []).append(str(vip))
+    answers = Answers(network)
+    is_neighbor: dict[str, dict[Address, bool]] = {}
+    for client in clients:
+        if client.flow.vip.version == version and (hop := answers.hop(client)) is not None:
+            is_neighbor.setdefault(hop[0], {})[client.flow.client] = hop[1] is None
+    idle = sorted(network.vrrp_devices.intersection(network.devices))[:_MAX_IDLE_SEGMENTS]
+    for name in dict.fromkeys((*vips, *is_neighbor, *idle)):
+        if (device := network.devices.get(name)) is not None and (name in vips or device.addresses):
+            found = is_neighbor.get(name, {})
+            yield Segment(
+                device=name,
+                version=version,
+                mac=device.mac,
+                vips=tuple(vips.get(name, ())),
+                addresses=tuple(map(str, device.addresses[:_SAMPLES])),
+                # Remote clients first: a switch may accept the addresses of its own network only.
+                clients=tuple(map(str, sorted(found, key=found.__getitem__)[:_SAMPLES])),
+            )
+
+
+def _services(network: Network, clients: Sequence[Client]) -> list[Service]:
+    """The ports of local programs and containers on each VIP."""
+    links, balanced, listeners = network.links, network.balanced, read_listeners().values()
+    connected = _ports_by_vip(client.flow[2:] for client in clients)
+    in_use = _ports_by_vip(client.flow[2:] for client in clients if client.is_open)
+    translated = _ports_by_vip(flow[2:] for flow in translated_flows(links))
     services = []
     for vip, link in links.items():
         accepting = [listener for listener in listeners if listener.accepts(vip)]
@@ -178,7 +144,7 @@ def read_offer(config: Config, network: Network) -> list[Service]:
             in_use=in_use.get(vip, set()).intersection(ports),
             ephemeral=EPHEMERAL,
         )
-        services.append(Service(address=str(vip), mac=link.mac, ports=ports, required=required))
+        services.append(Service(address=str(vip), mac=network.devices[link.device].mac, ports=ports, required=required))
     if sum(len(service.ports) for service in services) > MAX_PORTS:
         raise BadRequestError(f"local programs use more than {MAX_PORTS:,} ports of the VIPs")
     return services
@@ -200,71 +166,8 @@ def find_closed_port(config: Config, services: Iterable[Service]) -> str:
     return ""
 
 
-def _check_routes(flows: Iterable[Flow], lost: Collection[LostRoute]) -> None:
-    """BadRequestError if this director could no longer answer a client after the handover."""
-    destinations = {route.destination for route in lost if route.destination.num_addresses > 1}
-    clients = {flow.client: flow.vip for flow in flows} if destinations else {}
-    for client, vip in islice(clients.items(), _MAX_ROUTE_LOOKUPS):
-        try:
-            used = ip_interface((client, precedence(client, vip)[0])).network
-        except KernelError:  # there is no route even now
-            continue
-        if used not in destinations:
-            continue
-        if missing := missing_route(used, routes_to(used), lost):
-            cause = f"the client {client} needs the route to {used}, which only the master has"
-            raise BadRequestError(f"{cause}: give each director {missing}")
-        destinations.remove(used)
-
-
 def _ports_by_vip(endpoints: Iterable[tuple[Address, int]]) -> dict[Address, set[int]]:
     found: dict[Address, set[int]] = {}
     for address, port in endpoints:
         found.setdefault(address, set()).add(port)
     return found
-
-
-def find_paths(links: Mapping[Address, Link], services: Iterable[Service]) -> list[Path]:
-    """Return the ways to the old master. Raises BadRequestError if both directors have the same MAC address."""
-    groups: dict[tuple[str, int, str, str], dict[Address, Sequence[int]]] = {}
-    for service in (service for service in services if service.ports):
-        vip = ip_address(service.address)
-        link = links[vip]
-        if service.mac in (link.mac, link.virtual_mac):
-            raise BadRequestError(f"both directors have the MAC address {service.mac} on {link.device}")
-        groups.setdefault((link.device, vip.version, link.mac, service.mac), {})[vip] = service.ports
-    return [
-        Path(
-            device=device,
-            version=version,
-            own_mac=own_mac,
-            virtual_macs=tuple(sorted(set(filter(None, (links[vip].virtual_mac for vip in ports))))),
-            peer_mac=peer_mac,
-            ports=ports,
-        )
-        for (device, version, own_mac, peer_mac), ports in groups.items()
-    ]
-
-
-def read_flows(vips: Collection[Address]) -> list[Flow]:
-    """Return the connections to these VIPs that this director serves, translates or balances. Raises KernelError."""
-    return [*(found.flow for found in read_tcp_sockets(vips)), *_translated_flows(vips)]
-
-
-def _translated_flows(vips: Collection[Address]) -> Iterator[Flow]:
-    """The connections of NAT and IPVS, also the copies of those of the master."""
-    wanted = {vip.packed: vip for vip in vips}
-    bodies: list[bytes] = []
-    with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
-        bodies = table.read()
-    for connection in filter(None, map(conntrack.parse, bodies)):
-        if connection.protocol != conntrack.TCP:
-            continue
-        for way, other in ((connection.there, connection.back), (connection.back, connection.there)):
-            is_translated = (way.destination, way.destination_port) != (other.source, other.source_port)
-            if is_translated and way.destination in wanted:
-                yield Flow(ip_address(way.source), way.source_port, wanted[way.destination], way.destination_port)
-    for line in ipvs_connections.read():
-        protocol, client, client_port, virtual, port = line.decode().replace(":", "").split()[:5]
-        if protocol == "TCP" and (vip := wanted.get(bytes.fromhex(virtual.strip("[]")))) is not None:
-            yield Flow(ip_address(bytes.fromhex(client.strip("[]"))), int(client_port, 16), vip, int(port, 16))

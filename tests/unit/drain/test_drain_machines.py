@@ -3,11 +3,22 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import ip_address
+from typing import Any
 
 import pytest
 
-from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, SETTLE_TIME, NewMaster, OldMaster, peer_timeout
-from pyvrrp.core.drain.messages import MAX_DURATION, Message, Phase, Result, Role, Service
+from pyvrrp.core.drain.accounting import Count
+from pyvrrp.core.drain.machines import (
+    ANSWER_TIMEOUT,
+    SETTLE_TIME,
+    NewMaster,
+    OldMaster,
+    Terms,
+    peer_timeout,
+)
+from pyvrrp.core.drain.messages import MAX_DURATION, Message, Phase, Result, Role, Segment, Service
+from pyvrrp.core.drain.ports import Flow
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import MINUTE, SECOND, Micros
 
@@ -15,25 +26,31 @@ OLD, NEW, STRANGER, VIP = "192.0.2.1", "192.0.2.2", "192.0.2.66", "192.0.2.10"
 ID = "0123456789abcdef"
 TIMEOUT = 10 * SECOND
 SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
+SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,))
+PORT, PROBE = (ip_address(VIP), 80), 7
+LOST = {Flow(ip_address(NEW), 40000, *PORT): "the client runs there"}
 
 
 class Pair:
-    def __init__(self, duration: Micros = MINUTE) -> None:
+    def __init__(self, duration: Micros = MINUTE, **more: Any) -> None:
         self.now = 0
-        self.old = OldMaster(0, drain_id=ID, name="web", addresses=[VIP], timeout=TIMEOUT)
-        self.new = NewMaster(0, drain_id=ID, name="web", addresses=[VIP], timeout=TIMEOUT)
-        self.old.duration, self.old.connections = duration, 3
+        terms = Terms(id=ID, name="web", addresses=frozenset([VIP]), timeout=TIMEOUT, duration=duration, **more)
+        self.old, self.new = OldMaster(0, terms), NewMaster(0, terms)
+        self.connections, self.lost, self.listeners = 3, {}, frozenset({1})
         self.masters = {OLD}
         self.is_connected = True
 
     def offer(self, backups: tuple[str, ...] = (NEW,), successor: str | None = NEW) -> Pair:
-        self.old.offer(self.now, [SERVICE], backups, successor)
+        self.old.offer(
+            self.now, [SERVICE], [SEGMENT], senders=(OLD, "192.0.2.11"), backups=backups, successor=successor
+        )
         return self
 
-    def accept(self) -> Pair:
+    def accept(self, arrived: int = PROBE) -> Pair:
         self.new.take_offer(self.now, OLD, self.old.message, [OLD])
-        self.new.rules_loaded(self.now)
-        return self.run(2 * SECOND)
+        self.new.answer(probes=[PROBE], senders=(), own_addresses=())
+        self.old.receive_probes([arrived])
+        return self.run(5 * SECOND)
 
     def hand_over(self) -> Pair:
         self.masters = {NEW}
@@ -42,6 +59,13 @@ class Pair:
     def run(self, time: Micros) -> Pair:
         for _ in range(time // SECOND):
             self.now += SECOND
+            if self.old.forwarding:
+                kept = {PORT: self.connections} if self.connections else {}
+                listeners = dict.fromkeys(kept, self.listeners) if self.listeners else {}
+                count = Count(kept=kept, lost=self.lost, listeners=listeners, all_listeners=self.listeners)
+                self.old.count(self.now, count, began=self.now)
+            if self.new.is_checked:
+                self.new.rules_loaded(self.now)
             if self.is_connected:
                 self.old.receive(self.now, NEW, self.new.message)
                 self.new.receive(self.now, OLD, self.old.message)
@@ -61,24 +85,24 @@ def logged(drain: OldMaster | NewMaster) -> list[str]:
 def test_it_ends_with_the_last_connection() -> None:
     pair = draining().run(30 * SECOND)
     assert (pair.old.phase, pair.new.phase, pair.old.keeps_addresses) == (Phase.ACTIVE, Phase.ACTIVE, True)
-    pair.old.connections = 0
+    pair.connections = 0
     pair.run(2 * SECOND)
     assert (pair.old.result, pair.new.result) == (Result.FINISHED, Result.FINISHED)
     assert not pair.old.keeps_addresses
     assert not pair.old.must_reset
     assert logged(pair.old) == [
         "(web) drain began: this director serves its 3 open connections for up to 1m00s",
-        "(web) drain ended: the last connection to this director has ended",
+        "(web) drain ended: the last connection to this director has ended (3 ended, 0 reset, 0 lost)",
     ]
     assert logged(pair.new) == [
         f"(web) drain began: forwarding the packets of 3 open connections to {OLD}",
-        f"(web) drain ended: the last connection to {OLD} has ended",
+        f"(web) drain ended: the last connection to {OLD} has ended (3 ended, 0 reset, 0 lost)",
     ]
 
 
 def test_the_old_master_serves_until_the_clients_have_moved() -> None:
     pair = Pair().offer().accept()
-    pair.old.connections, pair.masters = 0, set()
+    pair.connections, pair.masters = 0, set()
     assert pair.run(4 * SECOND).old.keeps_addresses
     assert pair.hand_over().old.keeps_addresses
     assert pair.run(SETTLE_TIME).old.result is Result.FINISHED
@@ -89,14 +113,14 @@ def test_the_rest_is_reset_after_the_duration() -> None:
     assert not pair.old.has_ended
     pair.run(2 * SECOND)
     assert (pair.old.result, pair.new.result, pair.old.must_reset) == (Result.TIMEOUT, Result.TIMEOUT, True)
-    assert logged(pair.new)[-1] == f"(web) drain ended: the time is over: {OLD} has reset 3 open connections"
+    assert logged(pair.new)[-1].endswith(f"over: {OLD} has reset 3 open connections (0 ended, 3 reset, 0 lost)")
 
 
 def test_a_failover_test_suspends_the_duration() -> None:
     pair = draining()
-    pair.old.is_limited = False
+    pair.old.limit_time(is_limited=False)
     assert not pair.run(2 * MINUTE).old.has_ended
-    pair.old.is_limited = True
+    pair.old.limit_time(is_limited=True)
     assert pair.run(SECOND).old.result is Result.TIMEOUT
 
 
@@ -181,19 +205,18 @@ def test_a_stranger_neither_ends_nor_prolongs_a_drain() -> None:
 def test_the_successor_must_accept(successor: str | None, phase: Phase) -> None:
     pair = Pair().offer((NEW, STRANGER), successor)
     pair.old.receive(0, STRANGER, Message(id=ID, role=Role.NEW, phase=Phase.READY))
-    assert pair.run(ANSWER_TIMEOUT).old.phase is phase
+    assert pair.run(ANSWER_TIMEOUT + SECOND).old.phase is phase
 
 
 def test_a_director_may_connect_again_from_another_of_its_addresses() -> None:
     pair = Pair().offer()
-    pair.old.senders = (OLD, "192.0.2.11")
     pair.accept().hand_over().new.receive(pair.now, "192.0.2.11", replace(pair.old.message, connections=7))
     assert pair.new.connections == 7
 
 
 def test_the_way_back_waits_for_the_preemption() -> None:
     pair = Pair()
-    pair.new.request(0, OLD, MINUTE)
+    pair.new.request(0, OLD)
     assert pair.new.message.addresses == (VIP,)
     assert not pair.new.claim_offer(STRANGER)
     assert pair.new.claim_offer(OLD)
@@ -211,7 +234,7 @@ def test_a_backup_that_never_preempts_is_forgotten() -> None:
 def test_a_request_to_an_older_version_ends() -> None:
     pair = Pair()
     pair.is_connected = False
-    pair.new.request(0, OLD, MINUTE)
+    pair.new.request(0, OLD)
     assert "same version" in pair.run(ANSWER_TIMEOUT).new.reason
 
 
@@ -220,8 +243,7 @@ def test_a_request_to_an_older_version_ends() -> None:
     [(False, False, False), (False, True, False), (True, True, False), (True, False, True)],
 )
 def test_only_the_operator_replaces_a_request(is_requested: bool, is_newer_requested: bool, gives_way: bool) -> None:
-    first, newer = Pair().offer().accept().old, Pair().old
-    first.is_requested, newer.is_requested = is_requested, is_newer_requested
+    first, newer = Pair(is_requested=is_requested).offer().accept().old, Pair(is_requested=is_newer_requested).old
     assert first.give_way(0, newer) is gives_way
 
 
@@ -237,6 +259,14 @@ def test_only_the_operator_replaces_a_request(is_requested: bool, is_newer_reque
         {"addresses": ("web",)},
         {"duration": MAX_DURATION + 1},
         {"connections": -1},
+        {"lost": -1},
+        {"warnings": ("two\nlines",)},
+        {"own_addresses": ("web",)},
+        {"segments": (replace(SEGMENT, mac="}"),)},
+        {"segments": (replace(SEGMENT, version=5),)},
+        {"segments": (replace(SEGMENT, clients=("2001:db8::1",)),)},
+        {"segments": (replace(SEGMENT, addresses=("192.0.2.1/33",)),)},
+        {"segments": (SEGMENT,) * 1025},
         {"reason": "one\nforged log line"},
     ],
 )
@@ -254,5 +284,64 @@ def test_a_third_director_must_wait_for_the_end_of_a_drain() -> None:
     assert pair.new.obstacle([OLD, third]) == (
         f"{OLD} would lose 3 open connections if {third} took over now: wait until its drain has ended"
     )
-    pair.old.connections = 0
+    pair.connections = 0
     assert pair.run(SECOND).new.obstacle([third]) == ""
+
+
+def test_a_failed_path_test_refuses_even_with_force() -> None:
+    pair = Pair(is_forced=True, allows_loss=True).offer().accept(arrived=PROBE + 1)
+    assert pair.old.reason.startswith(f"the path test failed: packets that {NEW} forwards do not arrive on eth0")
+    assert (pair.new.has_ended, pair.new.is_checked) == (True, False)
+
+
+def test_a_director_without_the_path_test_is_accepted_with_a_warning() -> None:
+    pair = Pair().offer()
+    pair.old.receive(0, NEW, Message(id=ID, role=Role.NEW, phase=Phase.READY))
+    pair.is_connected = False
+    assert pair.run(2 * SECOND).old.phase is Phase.READY
+    assert pair.old.warnings == (f"the path was not tested, because {NEW} has an older version of pyvrrp",)
+
+
+def test_a_connection_that_cannot_be_kept_refuses_before_the_rules_are_loaded() -> None:
+    pair = Pair()
+    pair.lost = LOST
+    assert pair.offer().accept().new.reason == (
+        f"{OLD} refuses: 1 of 4 open connections cannot be kept: the client runs there."
+        " To hand over anyway, add --force"
+    )
+    assert (pair.new.is_checked, pair.old.must_reset) == (False, False)
+
+
+@pytest.mark.parametrize("is_late", [False, True])
+def test_a_drain_with_a_loss_is_no_success(is_late: bool) -> None:
+    pair = Pair(allows_loss=not is_late)
+    pair.lost = {} if is_late else LOST
+    pair.offer().accept().lost = LOST
+    pair.hand_over()
+    pair.connections, pair.lost = 0, {}
+    pair.run(5 * SECOND)
+    assert (pair.new.result, pair.new.ended, pair.new.lost, pair.old.must_reset) == (Result.ABORTED, 3, 1, True)
+
+
+@pytest.mark.parametrize(
+    ("actions", "delay", "result"),
+    [
+        (("notify_backup /stop",), 0, Result.ABORTED),
+        (("notify_backup /stop",), 3 * SECOND, Result.FINISHED),  # a soft stop
+        ((), 0, Result.FINISHED),
+    ],
+)
+def test_a_listener_that_goes_with_its_connections(actions: tuple[str, ...], delay: Micros, result: Result) -> None:
+    pair = Pair(actions=actions).offer().accept()
+    assert sum("notify_backup /stop runs" in line for line in logged(pair.old)) == len(actions)
+    pair.hand_over().listeners = frozenset()
+    pair.run(delay).connections = 0
+    assert pair.run(5 * SECOND).old.result is result
+    assert ("closed its listener" in "".join(logged(pair.old))) == (not delay)
+
+
+def test_an_old_count_does_not_end_it() -> None:
+    pair = draining()
+    pair.old.count(pair.now + SETTLE_TIME, Count(), began=pair.now)
+    pair.old.update(pair.now + SETTLE_TIME, is_master=False)
+    assert not pair.old.has_ended

@@ -8,12 +8,13 @@ import json
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
 from types import SimpleNamespace
-from unittest.mock import MagicMock
+from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
 from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Role, Service
-from pyvrrp.daemon.drain import drains, survey
+from pyvrrp.daemon.drain import drains, records, survey
+from pyvrrp.daemon.drain.network import Device, Link, Network
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -28,24 +29,23 @@ OFFER = Message(id="0" * 16, role=Role.OLD, phase=Phase.OFFERED, services=(SERVI
 
 class Backup:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        async def read_states() -> list[SimpleNamespace]:
-            vips = [SimpleNamespace(address=f"{VIP}/24")]
-            return [SimpleNamespace(name="web", state="BACKUP", master_address=MASTER, addresses=vips)]
-
-        async def no_flows(_: object) -> list[object]:
-            return []
-
+        vips = [SimpleNamespace(ip=VIP, present=False)]
+        states = [SimpleNamespace(name="web", state="BACKUP", master_address=MASTER, addresses=vips)]
         self.kernel, self.published = MagicMock(), {}
-        links = {ip_address(VIP): survey.Link(device="eth0", mac="02:00:00:00:00:02")}
-        monkeypatch.setattr(drains, "KernelChanges", lambda: self.kernel)
-        monkeypatch.setattr(drains, "_in_child", no_flows)
+        network = Network(
+            links={ip_address(VIP): Link(device="eth0")}, devices={"eth0": Device(mac="02:00:00:00:00:02")}
+        )
+        monkeypatch.setattr(records, "KernelChanges", lambda: self.kernel)
+        monkeypatch.setattr(records, "read_in_child", AsyncMock(return_value=""))
         monkeypatch.setattr(survey, "check_neighbor", lambda _: None)
-        monkeypatch.setattr(survey, "read_network", lambda *_: survey.Network(links=links, senders=()))
+        monkeypatch.setattr(drains, "read_network", lambda *_: network)
         vip = VirtualAddress(interface=ip_interface(f"{VIP}/24"), dev="eth0")
-        instance = VrrpInstance(name="web", interface="eth0", virtual_router_id=1, virtual_ipaddress=(vip,))
+        self.instance = instance = VrrpInstance(
+            name="web", interface="eth0", virtual_router_id=1, virtual_ipaddress=(vip,)
+        )
         link = SimpleNamespace(config=Config(vrrp_instances=(instance,)), publish=self.published.update)
-        self.drains = drains.Drains(link, SimpleNamespace(snapshot=lambda _: None), MagicMock(), MagicMock())
-        monkeypatch.setattr(self.drains, "_read_states", read_states)
+        workers = SimpleNamespace(instances=lambda: states, read_instances=AsyncMock(return_value=states))
+        self.drains = drains.Drains(link, workers, MagicMock(), MagicMock())
 
     def answers(self, peer: str, *messages: Message | str) -> list[tuple[str, str]]:
         """The phase and the reason of each drain after these messages."""
@@ -88,7 +88,7 @@ def test_a_stranger_cannot_replace_the_drain_of_the_master(backup: Backup) -> No
     backup.answers(MASTER, OFFER)
     theirs = replace(OFFER, services=(replace(SERVICE, mac="02:00:00:00:00:66"),))
     answers = backup.answers(STRANGER, theirs, replace(theirs, id="1" * 16), replace(OFFER, phase=Phase.ENDED))
-    assert [phase for phase, _ in answers] == ["ready", "ended"]
+    assert [phase for phase, _ in answers] == ["ended", "ready"]
     backup.kernel.create_table.assert_called_once()
 
 
@@ -125,4 +125,23 @@ def test_damaged_messages_are_ignored(backup: Backup) -> None:
 
 
 def test_the_number_of_drains_is_limited(backup: Backup) -> None:
-    assert len(backup.answers(STRANGER, *(replace(OFFER, id=f"{number:016x}") for number in range(100)))) == 32
+    answers = backup.answers(STRANGER, *(replace(OFFER, id=f"{number:016x}") for number in range(1, 100)))
+    assert (len(backup.drains.snapshots), len(answers)) == (33, 65)
+    assert answers[0] == ("ended", "33 drains have failed within a minute: try again later")
+    assert backup.answers(MASTER, OFFER)[-1] == ("ready", "")
+
+
+@pytest.mark.parametrize(
+    ("change", "name", "reason"),
+    [({"name": "shop"}, "shop", ""), ({"virtual_ipaddress": ()}, "web", "a reload has removed a VIP")],
+)
+def test_a_reload_ends_a_drain_only_with_its_vip(
+    backup: Backup, change: dict[str, object], name: str, reason: str
+) -> None:
+    async def reload() -> None:
+        backup.drains.configure(Config(vrrp_instances=(replace(backup.instance, **change),)))
+
+    backup.answers(MASTER, OFFER)
+    asyncio.run(reload())
+    assert [(drain.name, drain.reason) for drain in backup.drains.snapshots] == [(name, reason)]
+    assert backup.kernel.keep_tables.called == bool(reason)

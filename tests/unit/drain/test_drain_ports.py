@@ -9,8 +9,9 @@ import pytest
 
 from pyvrrp.api import read_config
 from pyvrrp.core.drain.messages import Service
-from pyvrrp.core.drain.ports import balanced_ports, local_ports, lost_routes, missing_route, required_ports
-from pyvrrp.daemon.drain import survey
+from pyvrrp.core.drain.ports import balanced_ports, local_ports, required_ports
+from pyvrrp.core.drain.routes import MasterRouting, RouteEntry
+from pyvrrp.daemon.drain import clients, survey
 from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.conntrack import Conntrack
@@ -33,7 +34,7 @@ def instance(more: str = "", vips: str = "192.0.2.10") -> str:
     [
         ({"listening": [443, 80, 80]}, (80, 443)),
         ({"connected": [80]}, (80,)),  # a soft stop has closed the listening socket
-        ({"listening": [80, 8080], "translated": [8080]}, (80,)),  # the published port of a container
+        ({"listening": [80, 8080], "translated": [8080]}, (80,)),  # NAT to another machine
         ({"listening": [80], "translated": [80], "connected": [80]}, (80,)),  # NAT for some clients only
         ({"listening": [22, 80], "balanced": [80]}, (22,)),
         ({"listening": [22, 80], "balanced": [0]}, ()),
@@ -77,31 +78,38 @@ def test_balanced_ports_are_those_of_tcp(tmp_path: Path) -> None:
     assert balanced_ports(config(tmp_path, text)) == {ip_address("192.0.2.10"): {80}}
 
 
-def test_routes_that_only_the_master_has(tmp_path: Path) -> None:
-    routes = "virtual_routes {\ndefault via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 table 7\n}"
-    instances = config(tmp_path, instance(routes, "192.0.2.10/24\n203.0.113.2/29")).vrrp_instances
-    lost = lost_routes(instances, [ip_interface("192.0.2.1/24")])
-    assert [str(route.destination) for route in lost] == ["203.0.113.0/29", "0.0.0.0/0"]
-
-
 @pytest.mark.parametrize(
-    ("destination", "present", "missing"),
+    ("table", "destination", "metric", "gateway", "is_lost"),
     [
-        ("0.0.0.0/0", {0: "203.0.113.1"}, "a static route to 0.0.0.0/0 with a higher metric"),
-        ("0.0.0.0/0", {0: "203.0.113.1", 100: "192.0.2.9"}, ""),
-        ("0.0.0.0/0", {0: "203.0.113.1", 100: "203.0.113.3"}, "a static route to 0.0.0.0/0 with a higher metric"),
-        ("10.0.0.0/8", {0: "192.0.2.8", 50: "192.0.2.9"}, ""),
-        ("::/0", {1024: "fe80::1"}, "a static route to ::/0 with a higher metric"),
-        ("::/0", {1024: "fe80::1", 2000: "fe80::2"}, ""),
-        ("203.0.113.0/29", {}, "an own address in that network"),
+        (254, "0.0.0.0/0", 0, "203.0.113.1", True),
+        (254, "0.0.0.0/0", 100, "192.0.2.9", False),
+        (254, "0.0.0.0/0", 100, "203.0.113.3", True),
+        (7, "10.0.0.0/8", 50, "192.0.2.9", True),
+        (7, "10.0.0.0/8", 0, "192.0.2.9", False),
+        (254, "10.0.0.0/8", 50, "192.0.2.9", False),
+        (254, "::/0", 1024, "fe80::1", True),
+        (254, "::/0", 2000, "fe80::2", False),
+        (254, "203.0.113.0/29", 0, None, True),
+        (254, "192.0.2.0/24", 0, None, False),
     ],
 )
-def test_another_route_may_stay(tmp_path: Path, destination: str, present: dict[int, str], missing: str) -> None:
-    routes = "default via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 metric 50\n::/0 via fe80::1 dev eth0"
+def test_routes_that_only_the_master_has(
+    tmp_path: Path, *, table: int, destination: str, metric: int, gateway: str | None, is_lost: bool
+) -> None:
+    routes = "default via 203.0.113.1\n10.0.0.0/8 via 192.0.2.9 metric 50 table 7\n::/0 via fe80::1 dev eth0"
     text = instance(f"virtual_routes {{\n{routes}\n}}", "192.0.2.10/24\n203.0.113.2/29")
-    lost = list(lost_routes(config(tmp_path, text).vrrp_instances, [ip_interface("192.0.2.1/24")]))
-    found = [(metric, ip_address(gateway)) for metric, gateway in present.items()]
-    assert missing_route(ip_network(destination), found, lost) == missing
+    routing = MasterRouting.of(config(tmp_path, text).vrrp_instances, [ip_interface("192.0.2.1/24")])
+    route = RouteEntry(table, ip_network(destination), metric, gateway and ip_address(gateway))
+    assert routing.has_route(route) is is_lost
+
+
+def test_the_scripts_of_a_handover_are_named_without_their_arguments(tmp_path: Path) -> None:
+    text = instance('notify_master /bin/true\nnotify_backup "/bin/false secret"\nrun_unit haproxy.service')
+    found = config(tmp_path, text)
+    assert survey.backup_actions(found, found.vrrp_instances) == (
+        "run_unit haproxy.service",
+        "notify_backup /bin/false",
+    )
 
 
 def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -114,8 +122,8 @@ def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.Monkey
     ]
     monkeypatch.setattr(ipvs_connections, "read", lambda: [line.encode() for line in lines])
     monkeypatch.setattr(Conntrack, "read", lambda _: [])
-    monkeypatch.setattr(survey, "read_tcp_sockets", lambda _: [])
-    flows = survey.read_flows([ip_address("192.0.2.10"), ip_address("2001:db8::a")])
+    monkeypatch.setattr(clients, "read_tcp_sockets", lambda _: [])
+    flows = clients.read_flows([ip_address("192.0.2.10"), ip_address("2001:db8::a")])
     assert [" ".join(map(str, flow)) for flow in flows] == [
         "192.0.2.50 54321 192.0.2.10 80",
         "2001:db8::32 54321 2001:db8::a 443",

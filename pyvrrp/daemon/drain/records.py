@@ -1,0 +1,236 @@
+"""Keeps one record for each drain, makes the kernel match the records, and counts their connections."""
+
+from __future__ import annotations
+
+import asyncio
+import math
+from collections.abc import Callable, Collection, Coroutine, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final, TypeVar
+
+from pyvrrp.core.drain.accounting import Count
+from pyvrrp.core.drain.machines import Drain, OldMaster
+from pyvrrp.core.drain.messages import Phase, Result
+from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
+from pyvrrp.core.notes import Level
+from pyvrrp.daemon.drain import clients
+from pyvrrp.daemon.drain.changes import KernelChanges
+from pyvrrp.daemon.drain.network import Link, Network
+from pyvrrp.daemon.drain.probes import Receiver
+from pyvrrp.errors import KernelError, reason_of
+from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.timer import monotonic
+from pyvrrp.net import Address
+from pyvrrp.observe.control import BadRequestError
+from pyvrrp.units import SECOND, Micros, seconds
+
+if TYPE_CHECKING:
+    from pyvrrp.daemon.log import Log
+
+_T = TypeVar("_T")
+_COUNTING: Final = Throttle(factor=10, minimum=0.4, maximum=3.0)
+_CHILD_TIMEOUT_SECONDS: Final = 20.0
+
+
+@dataclass(slots=True)
+class Record:
+    """A state machine, and what it has on this machine."""
+
+    drain: Drain
+    network: Network = field(default_factory=Network)
+    offer: clients.Offer | None = None
+    """Of an old master, until its end."""
+    receiver: Receiver | None = None
+    """Of an old master, during the path test."""
+    table: ForwardingTable | None = None
+    """Of a new master, until its end."""
+    is_reading: bool = False
+    """Whether a child process reads the connections, for the table or for a count."""
+    count_at: Micros = 0
+    counted_phase: Phase | None = None
+
+    @property
+    def lifetime(self) -> int:
+        """Seconds until its changes in the kernel expire."""
+        return math.ceil(seconds(self.drain.terms.timeout))
+
+    @property
+    def kept_links(self) -> dict[Address, Link]:
+        """The VIPs that must be on lo."""
+        drain, links = self.drain, self.network.links
+        if isinstance(drain, OldMaster):
+            return dict(links) if drain.keeps_addresses else {}
+        if drain.phase is Phase.READY and drain.moved_at is None:
+            # Its first advertisement draws the frames for a virtual MAC address here, before it has added the VIPs.
+            return {vip: link for vip, link in links.items() if link.virtual_mac}
+        return {}
+
+
+class Records:
+    def __init__(self, log: Log, update: Callable[[], None]) -> None:
+        """`update` is called when a state machine may have changed."""
+        self._log, self._update = log, update
+        self._kernel = KernelChanges()
+        self._by_id: dict[str, Record] = {}
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._kept: tuple[dict[Address, frozenset[str]], set[Address]] = {}, set()
+        """The last VIPs for `KernelChanges.keep_addresses`."""
+
+    def __iter__(self) -> Iterator[Record]:
+        """The oldest first."""
+        return iter(self._by_id.values())
+
+    def __len__(self) -> int:
+        return len(self._by_id)
+
+    def add(self, drain: Drain) -> None:
+        self._by_id[drain.id] = Record(drain)
+
+    def remove(self, drain: Drain) -> None:
+        del self._by_id[drain.id]
+
+    def of(self, drain: Drain) -> Record:
+        return self._by_id[drain.id]
+
+    def find(self, drain_id: str) -> Drain | None:
+        return self._by_id[drain_id].drain if drain_id in self._by_id else None
+
+    def start(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.get_running_loop().create_task(work)
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+
+    @contextmanager
+    def aborting(self, drain: Drain) -> Iterator[None]:
+        """Run a step of a drain. An error ends the drain with its cause."""
+        try:
+            yield
+        except (BadRequestError, KernelError, OSError) as error:
+            drain.end(monotonic(), Result.ABORTED, reason_of(error))
+        except BaseException:
+            drain.end(monotonic(), Result.ABORTED, "the command was interrupted")
+            raise
+        finally:
+            self._update()
+
+    def read_probes(self) -> None:
+        for record in self:
+            if record.receiver is not None and isinstance(record.drain, OldMaster):
+                record.drain.receive_probes(record.receiver.read())
+
+    def reconcile(self, own_vips: Collection[str], *, renew: bool) -> None:
+        """`own_vips`: those of which this director is the master. `renew`: also renew what would expire."""
+        for record in self:
+            if isinstance(record.drain, OldMaster):
+                self._serve(record, record.drain)  # first, because a reset is sent from the VIP
+        self._keep_addresses(own_vips, renew=renew)
+        if ended := [record for record in self if record.table and record.drain.has_ended]:
+            for record in ended:
+                record.table = None
+            with self._logging("drain"):
+                self._kernel.keep_tables([record.table.name for record in self if record.table])
+        for record in self:
+            if renew and record.table and not record.is_reading:
+                self._renew_table(record, record.table)
+
+    # The old master
+
+    def _serve(self, record: Record, drain: OldMaster) -> None:
+        if record.receiver is not None and (drain.forwarding or drain.has_ended):
+            record.receiver.close()
+            record.receiver = None
+        if (offer := record.offer) is None:
+            return
+        is_due = monotonic() >= record.count_at or (
+            drain.phase is Phase.ACTIVE and record.counted_phase is not Phase.ACTIVE
+        )
+        if drain.has_ended:
+            record.offer = None
+            if drain.must_reset:
+                with self._logging(drain.name):
+                    clients.reset(record.network, offer, drain.account.lost_flows, with_nat=drain.account.has_nat)
+        elif drain.forwarding and is_due and not record.is_reading:
+            record.is_reading, record.counted_phase = True, drain.phase
+            self.start(self._count(record, drain, offer))
+
+    async def _count(self, record: Record, drain: OldMaster, offer: clients.Offer) -> None:
+        def read() -> tuple[Count, float]:
+            timer, account = CpuTimer(), drain.account
+            lost = {} if drain.moved_at is None else account.lost_flows
+            forwarding = None if drain.knows_losses else drain.forwarding
+            with_nat = account.has_nat or not drain.knows_losses
+            return clients.count(record.network, offer, forwarding, lost, with_nat=with_nat), timer.seconds()
+
+        began, cpu_seconds = monotonic(), 0.0
+        try:
+            count, cpu_seconds = await read_in_child(read)
+        except (BadRequestError, OSError) as error:
+            if not drain.is_checked:  # later, the last number stays
+                drain.end(monotonic(), Result.ABORTED, reason_of(error))
+        else:
+            drain.count(monotonic(), count, began=began)
+        finally:
+            pause = _COUNTING.pause(cpu_seconds * sum(other.offer is not None for other in self))
+            record.is_reading, record.count_at = False, monotonic() + round(SECOND * pause)
+        self._update()
+
+    def _keep_addresses(self, own_vips: Collection[str], *, renew: bool) -> None:
+        keepers = [record for record in self if record.kept_links]
+        wanted = {vip: link.arp_devices for record in keepers for vip, link in record.kept_links.items()}
+        held = {vip for vip in wanted if str(vip) in own_vips}
+        if (wanted, held) == self._kept and not (renew and wanted):
+            return
+        self._kept = wanted, held
+        try:
+            self._kernel.keep_addresses(wanted, max((record.lifetime for record in keepers), default=0), held)
+        except KernelError as error:
+            self._log(Level.ERROR, f"drain: {error}")
+            for record in keepers:
+                record.drain.end(monotonic(), Result.ABORTED, str(error))
+
+    # The new master
+
+    async def load(self, record: Record, table: ForwardingTable) -> None:
+        """Create the table, add the connections of this director, and then let it forward."""
+        if record.drain.has_ended:
+            return
+        record.table, record.is_reading = table, True
+        with self.aborting(record.drain):
+            try:
+                self._kernel.create_table(table)
+            except KernelError as error:
+                raise BadRequestError(f"it needs {REQUIREMENTS}: {error}") from error
+            additions = await read_in_child(lambda: table.additions(clients.read_flows(table.ports)))
+            if not record.drain.has_ended:
+                self._kernel.run(additions + table.renewal(record.lifetime))
+        record.is_reading = False
+
+    def _renew_table(self, record: Record, table: ForwardingTable) -> None:
+        try:
+            self._kernel.run(table.renewal(record.lifetime))
+        except KernelError:
+            text = f"another program has removed the nftables table {table.name}: creating it again"
+            self._log(Level.WARNING, f"({record.drain.name}) {text}")
+            record.is_reading = True
+            self.start(self.load(record, table))
+
+    @contextmanager
+    def _logging(self, subject: str) -> Iterator[None]:
+        try:
+            yield
+        except KernelError as error:
+            self._log(Level.ERROR, f"({subject}) {error}")
+
+
+async def read_in_child(read: Callable[[], _T]) -> _T:
+    """Call `read` in a child process. Raises BadRequestError or OSError."""
+
+    def run() -> _T:
+        try:
+            return read()
+        except KernelError as error:  # it cannot be pickled
+            raise BadRequestError(str(error)) from None
+
+    return await in_child(run, _CHILD_TIMEOUT_SECONDS)
