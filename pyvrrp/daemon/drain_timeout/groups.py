@@ -18,7 +18,7 @@ class Group(NamedTuple):
 
     @property
     def timeout(self) -> Micros:
-        return max(instance.drain_timeout for instance in self.instances)
+        return max(instance.drain_timeout or 0 for instance in self.instances)
 
     def states(self, by_name: Mapping[str, InstanceSnapshot]) -> list[InstanceSnapshot]:
         return [by_name[instance.name] for instance in self.instances if instance.name in by_name]

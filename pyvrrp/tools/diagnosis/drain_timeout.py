@@ -23,7 +23,7 @@ def impossible_drains(case: Case) -> Iterator[ConfigProblem]:
 
     is_connected = any(instance.options and instance.options.keep_connections for instance in case.instances)
     for group in groups:
-        line = case.line(max(group.instances, key=lambda instance: instance.drain_timeout), "drain_timeout")
+        line = case.line(max(group.instances, key=lambda instance: instance.drain_timeout or 0), "drain_timeout")
         effect = "a stop breaks the open connections"
         if not is_connected:
             fix = "write `keep_connections` into the instance, on all directors"
