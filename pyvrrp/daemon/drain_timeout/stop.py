@@ -16,8 +16,6 @@ from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
-from pyvrrp.daemon.commands.failover import follows_master
-from pyvrrp.daemon.commands.failover_drain import connected_drains
 from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
@@ -84,6 +82,8 @@ class StopDrain:
         return ready
 
     async def _offer(self, group: Group, ready: set[str]) -> None:
+        from pyvrrp.daemon.commands.failover_drain import connected_drains  # a stop without a drain must be quick
+
         try:
             drains = await connected_drains(self._daemon, group.instances)
             await drains.hand_over(group.instances, group.timeout, force=True)  # the VIPs move in any case
@@ -135,7 +135,7 @@ class StopDrain:
             state = self._states.get(instance.name)
             if state is None or state.state != "BACKUP":
                 return False
-            if state.master_priority == 0 or (state.cause is Cause.STOP_DRAIN and not follows_master(state)):
+            if state.master_priority == 0 or (state.cause is Cause.STOP_DRAIN and state.master_priority is None):
                 limit = handover_time(instance.version, instance.advert_int)
             else:
                 limit = max(instance.longest_takeover, master_timeout(state.master_advert_int))
@@ -145,7 +145,7 @@ class StopDrain:
 
     def _own_drains(self) -> set[str]:
         """The names of the groups whose connections are draining here."""
-        drains = () if self._link is None else self._link.drains.snapshots
+        drains = () if self._link is None else self._link.drain_snapshots
         return {drain.name for drain in drains if drain.role == Role.OLD and drain.result is None}
 
     def _draining_backups(self, groups: Iterable[Group]) -> set[str]:
