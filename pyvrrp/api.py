@@ -313,14 +313,22 @@ def failover_test(
 
 
 def resume(
-    name: str, *, drain: Micros | timedelta | None = None, socket: StrPath | None = None, netns: str | None = None
+    name: str,
+    *,
+    drain: Micros | timedelta | None = None,
+    force: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
 ) -> bool:
     """Let the instance or sync group `name` take part in elections again. Returns False if it already did.
 
     With `drain`, it returns after this director has preempted, if it does. The open TCP connections of the other
-    director then continue for this long at most: see `wait_for_drain`.
+    director then continue for this long at most: see `wait_for_drain`. With `force`, the drain begins even if it
+    cannot keep all of them, or if a port is closed here.
     """
-    result = _run("resume", _with_drain({"name": name}, drain), socket, netns)
+    result = _run(
+        "resume", _with_drain({"name": name, "force": True} if force else {"name": name}, drain), socket, netns
+    )
     return _read(bool, result.get("resumed") if isinstance(result, dict) else result)
 
 

@@ -71,6 +71,7 @@ def failover(
         name = _only_name(status) if name is None else name
         if not force:
             check_successor(status, name)
+    warned = () if drain is None else _warn_of_scripts(name, socket, netns)
     result = call("failover", {"name": name, "force": force, "drain": drain}, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
@@ -95,16 +96,27 @@ def failover(
         case _:
             reason = f"see pyvrrp show {quote(name)}"
             say(f"{name} is not running here: {reason}. When it runs again, it stays backup {until}")
-    return _wait_for_drain(result.get("drain"), socket, netns)
+    return _wait_for_drain(result.get("drain"), socket, netns, warned)
 
 
-def _wait_for_drain(drain_id: object, socket: str | None, netns: str | None) -> int:
+def _warn_of_scripts(name: str, socket: str | None, netns: str | None) -> Sequence[str]:
+    """Print what runs at the handover, and return it."""
+    from pyvrrp.cli.failover_drain import print_warnings
+
+    try:
+        warnings = call("failover-warnings", {"name": name}, socket=socket, netns=netns)
+    except RefusedError:  # the daemon is older, or refuses the handover too
+        return ()
+    return print_warnings(from_json(tuple[str, ...], warnings))
+
+
+def _wait_for_drain(drain_id: object, socket: str | None, netns: str | None, warned: Sequence[str] = ()) -> int:
     """Returns the exit status."""
     if not isinstance(drain_id, str):
         return 0
     from pyvrrp.cli.failover_drain import wait_for_drain
 
-    return wait_for_drain(find_daemon(path=socket, netns=netns, part=DAEMON).path, drain_id)
+    return wait_for_drain(find_daemon(path=socket, netns=netns, part=DAEMON).path, drain_id, warned)
 
 
 @prints_errors
@@ -140,6 +152,7 @@ def try_failover(
         name == (instance.sync_group or instance.name) for instance in status.instances if instance.state == "MASTER"
     ):
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
+    warned = () if drain is None else _warn_of_scripts(name, daemon.path, None)
     try:
         report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check, drain=drain, force=force)
     except KeyboardInterrupt:
@@ -151,7 +164,7 @@ def try_failover(
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
     print_report(report, name)
-    drain_status = _wait_for_drain(report.drain, daemon.path, None)
+    drain_status = _wait_for_drain(report.drain, daemon.path, None, warned)
     return drain_status if report.ending is Ending.PASSED else REFUSED
 
 
@@ -170,12 +183,21 @@ def _named_ports(ports: Sequence[str]) -> list[str] | None:
 
 @prints_errors
 def resume(
-    name: str | None = None, *, drain: Micros | None = None, socket: str | None = None, netns: str | None = None
+    name: str | None = None,
+    *,
+    drain: Micros | None = None,
+    force: bool = False,
+    socket: str | None = None,
+    netns: str | None = None,
 ) -> int:
     """End a failover of an instance or a sync group; None: of the only one. Returns the exit status."""
     _check_duration(drain)
+    if force and drain is None:
+        raise UsageError("--force needs --drain")
     name = _only_name(_status(socket, netns)) if name is None else name
-    result = call("resume", {"name": name, "drain": drain}, socket=socket, netns=netns)
+    result = call(
+        "resume", {"name": name, "drain": drain, **({"force": True} if force else {})}, socket=socket, netns=netns
+    )
     ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
     if ended and drain is not None and drain_id is None:

@@ -37,12 +37,18 @@ def send_to(lab: Lab, echo: Echo, name: str) -> None:
     echo.client.run_ip(f"neighbor replace {VIP} lladdr {lab.mac(name)} dev eth0")
 
 
-def forward(lab: Lab, name: str, to: str, *, size: int = 100, seconds: int = 600) -> None:
-    path = Path(device="eth0", version=4, own_mac=lab.mac(name), peer_mac=lab.mac(to), vip_macs=(lab.mac(name),))
-    table = ForwardingTable("0", [path], {ip_address(VIP): [PORT, SOURCE_PORT]}, size)
+def forward(lab: Lab, name: str, to: str, *, size: int = 100, seconds: int = 600, vip: str = VIP) -> None:
+    path = Path(
+        device="eth0",
+        version=ip_address(vip).version,
+        own_mac=lab.mac(name),
+        peer_mac=lab.mac(to),
+        vip_macs=(lab.mac(name),),
+    )
+    table = ForwardingTable("0", [path], {ip_address(vip): [PORT, SOURCE_PORT]}, size)
     with inside(lab.hosts[name].namespace), closing(LinuxFirewall()) as firewall:
         firewall.apply(table.creation())
-        firewall.apply(table.additions(read_flows([ip_address(VIP)])) + table.renewal(seconds))
+        firewall.apply(table.additions(read_flows(table.ports)) + table.renewal(seconds))
 
 
 def test_new_connections_work_if_the_set_is_full(lab: Lab, echo: Echo) -> None:
@@ -121,3 +127,28 @@ def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
             [service] = read_offer(network).services
             assert [flow.port for flow in read_flows([vip])] == [8080]
     assert service.ports == (PORT, 443)
+
+
+@pytest.mark.parametrize("vip", [VIP, "2001:db8::100"])
+def test_later_fragments_follow_the_first_one(lab: Lab, echo: Echo, vip: str) -> None:
+    from scapy.layers.inet import IP, TCP, fragment
+    from scapy.layers.inet6 import IPv6, IPv6ExtHdrFragment, fragment6
+    from scapy.layers.l2 import Ether
+
+    for host in lab.hosts.values():
+        host.run_ip("address add 2001:db8::100/128 dev lo nodad")
+    forward(lab, "d2", "d1", vip=vip)
+    with inside(echo.client.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_RAW) as raw:
+        for number, flags in enumerate("ASA", 1):  # an old connection, a new one, and an old one
+            segment = TCP(sport=30_000 + number, dport=PORT, flags=flags) / bytes(3000)
+            if vip == VIP:
+                parts = fragment(IP(src="192.0.2.50", dst=vip, id=number) / segment, 1280)
+            else:
+                parts = fragment6(IPv6(src="2001:db8::3", dst=vip) / IPv6ExtHdrFragment(id=number) / segment, 1280)
+            for part in parts:
+                raw.sendto(bytes(Ether(src="02:00:00:00:99:01", dst=lab.mac("d2")) / part), ("eth0", 0))
+
+    def has_joined(name: str, packets: int) -> bool:
+        return f"ReasmOKs {packets} " in " ".join(lab.hosts[name].run("nstat", "-as").split())
+
+    lab.until(lambda: has_joined("d1", 2) and has_joined("d2", 1), what="each director gets its whole packets")

@@ -55,6 +55,7 @@ _HANDOVER_TIMEOUT: Final[Micros] = 20 * MINUTE
 """How long a master waits until the backup preempts. preempt_delay can be 1,000 seconds."""
 SETTLE_TIME: Final[Micros] = 2 * SECOND
 """A director counts as the master after this time. Until then, some clients still send to the other one."""
+_NOT_TESTED: Final = "the path was not tested, because {} has an older version of pyvrrp"
 _NO_ANSWER: Final = "{} does not answer. It needs the same version of pyvrrp as this director"
 
 
@@ -115,6 +116,7 @@ class Drain(ABC):
         self._peer_addresses: set[str] = set()
         """Messages from other addresses are ignored."""
         self._heard_at = at
+        self._logged_warnings = 0
         self._logs: list[Log] = []
 
     @property
@@ -181,6 +183,11 @@ class Drain(ABC):
         note = Note(kind=Kind.CONNECTIONS, subject=self.name, text=text, after=((Kind.STATE, self.name),))
         self._logs.append(log_event(level, note))
 
+    def _log_warnings(self) -> None:
+        for text in self.warnings[self._logged_warnings :]:
+            self._log(Level.WARNING, f"drain: {text}")
+        self._logged_warnings = max(self._logged_warnings, len(self.warnings))
+
     def _is_peer_silent(self, at: Micros) -> bool:
         return at - self._heard_at >= self.terms.timeout
 
@@ -205,7 +212,6 @@ class OldMaster(Drain):
         self._answered_at: Micros | None = None
         self._probes: set[int] = set()
         self._counted_at = at
-        self._logged_warnings = 0
         self._forwarded_at: Micros | None = None
         """When the new master first reported that it forwards."""
         self._master_at: Micros | None = None
@@ -327,9 +333,7 @@ class OldMaster(Drain):
             self._master_at = None
             self._update_active(at)
         if self.moved_at is not None or (self.phase is Phase.READY and not self.terms.is_requested):
-            for text in self.warnings[self._logged_warnings :]:
-                self._log(Level.WARNING, f"drain: {text}")
-            self._logged_warnings = len(self.warnings)
+            self._log_warnings()
 
     def _update_offer(self, at: Micros, *, is_master: bool) -> None:
         if not is_master:
@@ -360,7 +364,7 @@ class OldMaster(Drain):
             self._answered_at = at
         required = [index for index, segment in enumerate(self._segments) if segment.vips]
         if answer.probes is None:
-            self._warn(f"the path was not tested, because {self.peer} has an older version of pyvrrp")
+            self._warn(_NOT_TESTED.format(self.peer))
             arrived = dict.fromkeys(required, True)
         else:
             probes = enumerate(answer.probes[: len(self._segments)])
@@ -426,6 +430,8 @@ class NewMaster(Drain):
         self.peer, self.duration, self.connections = peer, offer.duration, offer.connections
         self._peer_addresses, self._heard_at = {peer, *offer.senders}, at
         self.is_checked |= offer.is_checked or offer.segments is None
+        if offer.segments is None:
+            self.warnings = (f"{_NOT_TESTED.format(peer)}, which may also lose connections without a report",)
         self._enter(at, Phase.OFFERED)
 
     def answer(self, *, probes: Iterable[int], senders: Iterable[str], own_addresses: Iterable[str]) -> None:
@@ -456,7 +462,9 @@ class NewMaster(Drain):
         self._heard_at, self.connections = at, message.connections
         self.is_peer_ready = message.phase in (Phase.READY, Phase.ACTIVE)
         self.is_checked |= message.is_checked or self.is_peer_ready
-        self.ended, self.lost, self.warnings = message.ended, message.lost, message.warnings
+        self.ended, self.lost, self.warnings = message.ended, message.lost, message.warnings or self.warnings
+        if self.is_peer_ready and not self.terms.is_requested:
+            self._log_warnings()
         if message.phase is Phase.ENDED:
             verb = "refuses" if self.phase in (Phase.REQUESTED, Phase.OFFERED) else "reports"
             reason = f"{self.peer} {verb}: {message.reason}" if message.reason else ""

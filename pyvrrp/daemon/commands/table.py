@@ -130,7 +130,16 @@ async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
     return await failover.run(daemon.running, arguments)
 
 
-@_command("resume", {"name": str, "drain": int}, is_volatile=lambda given: given.get("drain") is not None)
+@_command("failover-warnings", {"name": str}, is_event=_never)
+async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import failover_drain
+
+    return failover_drain.list_warnings(daemon.running, arguments)
+
+
+@_command(
+    "resume", {"name": str, "force": bool, "drain": int}, is_volatile=lambda given: given.get("drain") is not None
+)
 async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
         from pyvrrp.daemon.commands import failover_drain

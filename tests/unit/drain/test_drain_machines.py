@@ -333,7 +333,8 @@ def test_a_drain_with_a_loss_is_no_success(is_late: bool) -> None:
 )
 def test_a_listener_that_goes_with_its_connections(actions: tuple[str, ...], delay: Micros, result: Result) -> None:
     pair = Pair(actions=actions).offer().accept()
-    assert sum("notify_backup /stop runs" in line for line in logged(pair.old)) == len(actions)
+    for drain in (pair.old, pair.new):
+        assert sum("notify_backup /stop runs" in line for line in logged(drain)) == len(actions)
     pair.hand_over().listeners = frozenset()
     pair.run(delay).connections = 0
     assert pair.run(5 * SECOND).old.result is result
