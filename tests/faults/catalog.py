@@ -283,6 +283,10 @@ FAULTS = (
     fault("mute", "nothing that the master sends arrives for 10 s", bad_cable(10, loss=1, directions="out")),
     fault("intruder", "another machine has the virtual address by mistake for 3 s", lambda s: s.intrude(3)),
     fault("cut-off", "the master is cut off from backup and client for 10 s", lambda s: s.cut_off("d1", 10)),
+    guest("pool", "the master is cut off from its real servers for 60 s; `track_virtual_servers`",
+          lambda s: s.lose_servers("d1", 60), Needs(reference=True)),
+    guest("pool-retries", "the same with `retry 3`, as in `examples/lvs-nat`",
+          lambda s: s.lose_servers("d1", 60), Needs(reference=True, retries=3)),
     # Two faults at once
     fault("memory-and-kill", "no free memory for 10 s, and `kill -9` of the master's VRRP process",
           lasting(10, both(lambda s: s.exhaust_memory("d1"), kill_vrrp), lambda s: s.relieve("d1"))),

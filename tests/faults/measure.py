@@ -74,14 +74,14 @@ def _settle(stage: Stage, fault: Fault, began: float) -> float | None:
     """Wait until nothing has been wrong for some time, and d1 has the address again. Returns when it began, or None."""
     mended = time.monotonic()
     incomplete = began
-    returned = ("d2",) if fault.ends_alone else ("d1",)
+    returned = [("d1",), ("d2",)] if fault.needs.reference else [("d2",) if fault.ends_alone else ("d1",)]
     while (now := time.monotonic()) < mended + PATIENCE:
         if not fault.is_whole(stage):
             incomplete = now
         spans = stage.watch.spans(began, now)
         wrong = [span.end for span in spans if len(span.owners) != 1 and span.end - span.begin > BRIEF]
         last = max(began, incomplete, *wrong, *_interruptions(stage.watch.lost(began)))
-        if now - max(last, mended) > CALM and stage.watch.owners() == returned:
+        if now - max(last, mended) > CALM and stage.watch.owners() in returned:
             return last - began
         time.sleep(0.2)
     return None

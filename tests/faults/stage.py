@@ -23,7 +23,7 @@ from pathlib import Path
 
 from tests.faults.cable import Cable, Quality
 from tests.faults.watch import PORT, Watch
-from tests.topology.daemons import PROGRAMS
+from tests.topology.daemons import OURS, PROGRAMS
 from tests.topology.lab import VIP, instance
 from tests.topology.net import Host, Net, inside
 from tests.topology.silent_disk import silent
@@ -61,6 +61,13 @@ virtual_server {VIP} {PORT} {{
     }}
 }}
 """
+SERVER, GATEWAY = "10.0.0.21", "10.0.0.254"
+REFERENCE_SERVICE = (
+    SERVICE.replace("ADDRESS", SERVER)
+    .replace("delay_loop 1", "delay_loop 6\n    retry RETRIES\n    delay_before_retry 3")
+    .replace("connect_timeout 1", "connect_timeout 3")
+)
+"""With the timings of examples/lvs-nat."""
 SCRIPT = """#!/bin/sh
 # Hangs as soon as there is a file with the name of its argument.
 [ ! -e "DIRECTORY/$1" ] || exec sleep 1000
@@ -80,6 +87,10 @@ class Needs:
     OTHER that of the other one."""
     balanced: bool = False
     """The client's connections go through IPVS."""
+    reference: bool = False
+    """As examples/lvs-nat: nopreempt, and real servers behind eth1. pyvrrpd also has track_virtual_servers."""
+    retries: int = 1
+    """Of the checks of these servers."""
     bonded: bool = False
     """eth0 is a bond of two cables."""
     syslog: bool = False
@@ -127,7 +138,10 @@ class Stage:
             self._held = self._stack.enter_context(contextlib.ExitStack())
             for name in PRIORITIES:
                 shutil.copy(script, self.directory / "far" / self.address(name))
-            self.watch = Watch(self.hosts, self.client, VIP, SERVER_PORTS if needs.balanced else [PORT])
+            server = self._add_server_network() if needs.reference else None
+            self.watch = Watch(
+                self.hosts, self.client, VIP, SERVER_PORTS if needs.balanced or server else [PORT], server
+            )
             self._stack.callback(self.watch.close)
             self._stack = self._stack.pop_all()
 
@@ -166,6 +180,18 @@ class Stage:
         host.set_link("eth0", up=True)
         host.add_address("eth0", f"{self.address(name)}/24")
 
+    def _add_server_network(self) -> Host:
+        """Connect eth1 of the directors to a new host for the real servers."""
+        self.net.add_bridge("br1")
+        server = self.net.add_host("server")
+        for host, address in ((self.hosts["d1"], "10.0.0.1"), (self.hosts["d2"], "10.0.0.2"), (server, SERVER)):
+            self.net.plug(host, "eth1", "br1")
+            host.set_link("eth1", up=True)
+            host.add_address("eth1", f"{address}/24")
+            host.run("sysctl", "-qw", "net.ipv4.ip_forward=1")
+        server.run("ip", "route", "add", "default", "via", GATEWAY)
+        return server
+
     def _start_silent_servers(self) -> None:
         """A mail server and a name server that never answer, at the address of the client."""
         with inside(self.client.namespace):
@@ -200,9 +226,13 @@ class Stage:
     def configuration(self, name: str) -> str:
         other = next(each for each in PRIORITIES if each != name)
         more = "\n    ".join([*EXTRA_LINES, self.needs.instance, self.needs.master if name == "d1" else ""])
+        if self.needs.reference:
+            more += f"\nnopreempt\nvirtual_ipaddress_excluded {{\n{GATEWAY}/24 dev eth1\n}}"
+            more += "\ntrack_virtual_servers" if self.program == OURS else ""
         text = (
             "global_defs {\n    script_user root\n}\n"
             + (SERVICE if self.needs.balanced else "")
+            + (REFERENCE_SERVICE.replace("RETRIES", str(self.needs.retries)) if self.needs.reference else "")
             + self.needs.others
             + _without_replaced(instance(priority=PRIORITIES[name], version=2, interval=1, more=more))
         )
@@ -251,6 +281,8 @@ class Stage:
         """d1 serves the client, and d2 is ready to take over."""
         for name in PRIORITIES:
             self.start(name)
+            if self.needs.reference:  # with nopreempt, the first master stays
+                self.until(self.watch.owners, "d1 is master")
         self.until(lambda: "Entering BACKUP STATE" in self.log("d2"), "d2 is backup")
         self.until(lambda: self.watch.owners() == ("d1",) and self.watch.is_served(4), "d1 serves the client")
 
@@ -409,6 +441,13 @@ class Stage:
     def fail_server(self) -> None:
         """One of the two real servers ends."""
         self.watch.failing.add(SERVER_PORTS[1])
+
+    def lose_servers(self, name: str, seconds: float) -> None:
+        """The switch drops the frames between the director and the real servers. Its link stays up."""
+        port = self.net.port(self.hosts[name], "eth1")
+        self.net.switch.run_ip(f"link set dev {port} nomaster")
+        self.wait(seconds)
+        self.net.switch.run_ip(f"link set dev {port} master br1")
 
     def cut_off(self, name: str, seconds: float) -> None:
         """Cut the director off from all hosts with its link up. Reconnect it shortly before its next advertisement."""

@@ -67,8 +67,15 @@ class _Owner:
 
 
 class Watch:
-    def __init__(self, directors: Mapping[str, Host], client: Host, address: str, ports: Collection[int]) -> None:
-        """`ports`: where the directors answer. IPVS may lead PORT to them."""
+    def __init__(
+        self,
+        directors: Mapping[str, Host],
+        client: Host,
+        address: str,
+        ports: Collection[int],
+        server: Host | None = None,
+    ) -> None:
+        """`ports`: where the directors answer, or `server` in their place. IPVS may lead PORT to them."""
         self._client = client
         self._address = address
         self._owners = {name: _Owner(host, address, "eth0") for name, host in directors.items()}
@@ -76,7 +83,7 @@ class Watch:
         self.failing: set[int] = set()
         """Ports at which nobody answers any more."""
         self._listeners: dict[socket.socket, int] = {}
-        for name, host in directors.items():
+        for name, host in (directors if server is None else {"server": server}).items():
             for port in ports:
                 with inside(host.namespace):
                     listener = socket.create_server(("0.0.0.0", port), backlog=64)
