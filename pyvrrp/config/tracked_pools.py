@@ -99,7 +99,8 @@ def build_tracked_pools(config: Config, root: Statement, problems: Problems) -> 
         if line is None:
             continue
         unusable = [member for member in members if member.is_owner or member.priority <= CANNOT_SERVE_PRIORITY]
-        warnings = _priority_warnings(unusable) if unusable else _gaps(virtuals, marks if len(groups) > 1 else ())
+        gaps = _gaps(virtuals, marks if len(groups) > 1 else ())
+        warnings = _priority_warnings(unusable) if unusable else (*gaps, *_weight_warnings(members))
         for message, effect, fix in warnings:
             problems.warning(line, message, effect, suggestion=fix)
         if not unusable and (covered := [virtual for virtual in virtuals if not virtual.ha_suspend]):
@@ -113,6 +114,14 @@ def _priority_warnings(instances: Iterable[VrrpInstance]) -> Iterator[tuple[str,
         why = "is never lowered" if instance.is_owner else "tells other directors that this one cannot serve"
         fix = f"use a priority from {CANNOT_SERVE_PRIORITY + 1} to 254"
         yield f"priority {instance.priority} of {instance.name} {why}", _NO_EFFECT, fix
+
+
+def _weight_warnings(instances: Iterable[VrrpInstance]) -> Iterator[tuple[str, str, str]]:
+    for instance in instances:
+        weights = (-tracked.weight if tracked.reverse else tracked.weight for _, tracked in instance.tracked)
+        if instance.priority + sum(weight for weight in weights if weight < 0) <= CANNOT_SERVE_PRIORITY:
+            message = f"trackers can lower the priority of {instance.name} to {CANNOT_SERVE_PRIORITY} or less"
+            yield message, "this director then counts as one that cannot serve", "use smaller weights"
 
 
 def _gaps(virtuals: Sequence[VirtualServer], marks: Sequence[VirtualServer]) -> Iterator[tuple[str, str, str]]:

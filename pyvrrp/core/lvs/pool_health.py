@@ -6,7 +6,7 @@ Draining, the sorry server and `fail_open` have no influence.
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
@@ -71,7 +71,7 @@ class _Group:
 
     instances: tuple[str, ...]
     keys: list[ServiceKey]
-    counts: Counter[Health]
+    counts: dict[Health, int]
 
     @property
     def health(self) -> Health:
@@ -89,10 +89,10 @@ class PoolHealth:
         self._weights: dict[ServiceKey, _Weights] = {}
         self._health: dict[ServiceKey, Health] = {}
         self._groups: list[_Group] = []
-        self._groups_of: defaultdict[ServiceKey, list[_Group]] = defaultdict(list)
+        self._groups_of: dict[ServiceKey, list[_Group]] = {}
         by_name: defaultdict[str, list[_Group]] = defaultdict(list)
         for pools in tracked:
-            self._groups.append(_Group(pools.instances, [], Counter()))
+            self._groups.append(_Group(pools.instances, [], dict.fromkeys(Health, 0)))
             for name in pools.virtual_servers:
                 by_name[name].append(self._groups[-1])
         for virtual in virtuals:

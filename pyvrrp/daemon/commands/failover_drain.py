@@ -18,8 +18,10 @@ from pyvrrp.daemon.drain.survey import backup_actions, check_instances
 from pyvrrp.daemon.processes.helper_process import shielded
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import describe_failures, fault
+from pyvrrp.observe.pool_tracker import describe_pools, is_ready
 from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
@@ -223,6 +225,8 @@ def find_obstacle(states: Iterable[InstanceSnapshot]) -> str:
             return f"this director has a fault ({fault(state, trackers=True)})"
         if state.master_address is None:
             return f"{state.name} has no master"
+        if (pools := state.track_virtual_servers) is not None and not is_ready(pools):
+            return f"this director cannot take over yet ({describe_pools(pools, monotonic())})"
         if state.failed_trackers and (state.resumed_priority or 0) <= (state.master_priority or 0):
             return f"{describe_failures(state.failed_trackers, 'here')}, so this director cannot take over yet"
     return ""
