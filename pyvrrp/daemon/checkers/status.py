@@ -17,13 +17,15 @@ from typing import Final
 from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table
+from pyvrrp.core.lvs.pool_health import health_of
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
+from pyvrrp.model.tracked_pools import Health
 from pyvrrp.net import Address
 from pyvrrp.observe.codec import to_json_chunks, to_json_text
-from pyvrrp.observe.control import DIFFERENCES, HEALTH, METRICS, OVERVIEW, SERVICES, name_in
+from pyvrrp.observe.control import DIFFERENCES, HEALTH, METRICS, OVERVIEW, POOL_HEALTH, SERVICES, name_in
 
 _STEP: Final = 32
 """Maximum number of real servers that are written, and of services that are read, at a time."""
@@ -70,6 +72,15 @@ def pieces(
 
     parts = _virtual_servers(balancer, chosen, is_wanted, read, part)
     yield from to_json_chunks(summary, **{"metrics" if part == METRICS else "virtual_servers": parts})
+
+
+def pool_health(balancer: Balancer, unforwarded: Collection[ServiceKey]) -> Iterator[str]:
+    """The part POOL_HEALTH. `unforwarded`: the virtual servers with NAT for which forwarding is off."""
+    found = {}
+    for virtual in balancer.virtual_servers():
+        found[virtual.name] = Health.LOST if virtual.key in unforwarded else health_of(virtual)
+        yield ""
+    yield json.dumps({POOL_HEALTH: found})
 
 
 def _virtual_servers(

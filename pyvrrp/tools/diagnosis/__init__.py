@@ -20,7 +20,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | settings that prevent a failover; checks that only a master can pass | `failover`, `master_only` |
 | settings with which drain_timeout cannot work | `drain_timeout` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
-| virtual servers; the routes to real servers | `virtual_servers`, `routes` |
+| virtual servers; the routes to real servers; master-only pools | `virtual_servers`, `routes`, `master_pools` |
 | **Examinations of the machine, for doctor** | |
 | interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |

@@ -75,6 +75,7 @@ CHECKS: Final = {
         "ipvs": "The kernel lacks IPVS or one of its modules.",
         "kube-proxy": "kube-proxy would remove the virtual servers.",
         "quorum": "Too few real servers are up.",
+        "lost-pool": "The master cannot serve a virtual server, but the backup can.",
         "real-server-route": "There is no route to a real server, or DR would have to pass a router.",
         "real-server-gateway": "NAT real servers have no VIP in their network to use as their gateway.",
         "real-server-answers": "Clients get no answer from a real server.",
