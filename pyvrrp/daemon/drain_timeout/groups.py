@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable, Hashable, Iterable, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -11,10 +11,19 @@ if TYPE_CHECKING:
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.units import Micros
 
+MAX_SEPARATE: Final = 4
+"""With more groups, similar ones share a drain. Each drain costs child processes, messages and an nftables table."""
+
 
 class Group(NamedTuple):
     name: str
     instances: list[VrrpInstance]
+    others: int = 0
+    """The number of further groups whose instances it has (`merged`)."""
+
+    @property
+    def title(self) -> str:
+        return f"{self.name} and {self.others} more" if self.others else self.name
 
     @property
     def timeout(self) -> Micros:
@@ -32,3 +41,26 @@ def draining_groups(config: Config) -> list[Group]:
         name = group_of.get(instance.name, instance.name)
         groups.setdefault((name, instance.name in group_of), Group(name, [])).instances.append(instance)
     return [group for group in groups.values() if group.timeout]
+
+
+def merged(groups: Iterable[Group], key: Callable[[Group], Hashable]) -> list[Group]:
+    """Join the groups with the same timeout and key. Like its drain, the result has the name of the first one."""
+    similar: dict[Hashable, list[Group]] = {}
+    for group in groups:
+        similar.setdefault((group.timeout, refusal(group), key(group)), []).append(group)
+    return [
+        Group(found[0].name, [instance for group in found for instance in group.instances], len(found) - 1)
+        for found in similar.values()
+    ]
+
+
+def refusal(group: Group) -> str:
+    """Say why its configuration allows no drain; empty if it does."""
+    from pyvrrp.daemon.drain.survey import check_instances  # both take long to load
+    from pyvrrp.observe.control import BadRequestError
+
+    try:
+        check_instances(group.instances)
+    except BadRequestError as error:
+        return str(error)
+    return ""

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
-from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups
+from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, draining_groups, merged
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import own_addresses
@@ -33,8 +33,8 @@ class _Attempt:
     """The drain of a group that is going to preempt."""
 
     def __init__(self, daemon: Daemon, group: Group) -> None:
-        self._daemon, self._group = daemon, group
-        self._due = monotonic() + max(instance.preempt_delay for instance in group.instances) - _LEAD_TIME
+        self._daemon, self.group = daemon, group
+        self._due = monotonic() + _delay(group) - _LEAD_TIME
         self._task: asyncio.Task[None] | None = None
         self._drain: NewMaster | None = None
         self.is_decided = False
@@ -53,7 +53,7 @@ class _Attempt:
     async def _prepare(self) -> None:
         from pyvrrp.daemon.commands.failover_drain import connected_drains  # a backup may never need it
 
-        group = self._group
+        group = self.group
         try:
             drains = await connected_drains(self._daemon, group.instances)
             # `pyvrrp resume --drain` may have prepared one.
@@ -77,8 +77,8 @@ class _Attempt:
         drain = self._drain
         if problem := self.problem or (drain is not None and drain.moved_at is None and drain.reason):
             text = f"preempted without a drain: {problem}"
-            self._daemon.log(Level.WARNING, f"({self._group.name}) {text}")
-            self._daemon.history.note(Kind.CONNECTIONS, self._group.name, text)
+            self._daemon.log(Level.WARNING, f"({self.group.title}) {text}")
+            self._daemon.history.note(Kind.CONNECTIONS, self.group.name, text)
 
 
 class FirstPreemption:
@@ -87,7 +87,7 @@ class FirstPreemption:
         self._pending = set(self._running.drain_flags.awaiting)
         """The instances that have not been master yet."""
         self._attempts: dict[str, _Attempt] = {}
-        """By the name of the group."""
+        """By instance."""
 
     async def run(self) -> None:
         """Return when each instance has been master."""
@@ -104,30 +104,42 @@ class FirstPreemption:
         """Return the instances that must wait."""
         by_name = {state.name: state for state in all_states}
         failures = self._master_failures([state for state in all_states if _preempts(state)])
-        former, self._attempts = self._attempts, {}
-        pending, awaiting = set[str](), set[str]()
-        for group in draining_groups(self._running.config):
+        groups = draining_groups(self._running.config)
+        pending, preempting = set[str](), list[Group]()
+        for group in groups:
             names = self._pending.intersection(instance.name for instance in group.instances)
             states = group.states(by_name)
-            if not names or any(state.is_master for state in states):
-                attempt = former.pop(group.name, None)
-                if attempt is not None and any(state.cause is Cause.HIGHER for state in states):
-                    attempt.log_preemption()
-                continue
-            pending |= names
-            if states and all(map(_preempts, states)):
-                attempt = former.pop(group.name) if group.name in former else _Attempt(self._daemon, group)
-                self._attempts[group.name] = attempt
-                if failure := next((failures[state.name] for state in states if state.name in failures), ""):
-                    attempt.cancel(failure)  # its clients are better off with a new connection
-                attempt.begin_if_due()
-                if attempt.is_decided:
-                    continue
-            awaiting |= names
-        for attempt in former.values():
-            attempt.cancel("the backup does not preempt")
+            if names and not any(state.is_master for state in states):
+                pending |= names
+                preempting += [group] if states and all(map(_preempts, states)) else []
         self._pending = pending
-        return awaiting
+        masters = {state.name: state.cause for state in all_states if state.is_master}
+        self._end_attempts({instance.name for group in preempting for instance in group.instances}, masters)
+
+        def failure(group: Group) -> str:
+            return next((failures[instance.name] for instance in group.instances if instance.name in failures), "")
+
+        new = [group for group in preempting if not any(i.name in self._attempts for i in group.instances)]
+        if len(groups) > MAX_SEPARATE:
+            new = merged(new, lambda g: (failure(g), _delay(g), g.states(by_name)[0].master_address))
+        for group in new:
+            self._attempts |= dict.fromkeys((i.name for i in group.instances), _Attempt(self._daemon, group))
+        for attempt in dict.fromkeys(self._attempts.values()):
+            if reason := failure(attempt.group):
+                attempt.cancel(reason)  # its clients are better off with a new connection
+            attempt.begin_if_due()
+        return pending - {name for name, attempt in self._attempts.items() if attempt.is_decided}
+
+    def _end_attempts(self, preempting: set[str], masters: dict[str, Cause]) -> None:
+        """End the attempts that no instance needs any more. `masters`: why each of them became master."""
+        former = self._attempts
+        self._attempts = {name: attempt for name, attempt in former.items() if name in preempting}
+        for attempt in set(former.values()).difference(self._attempts.values()):
+            names = {instance.name for instance in attempt.group.instances}
+            if any(masters.get(name) is Cause.HIGHER for name in names):
+                attempt.log_preemption()
+            if names.isdisjoint(masters):
+                attempt.cancel("the backup does not preempt")
 
     def _master_failures(self, states: Sequence[InstanceSnapshot]) -> dict[str, str]:
         """By instance: what fails on its master, and not here."""
@@ -150,3 +162,7 @@ class FirstPreemption:
 def _preempts(state: InstanceSnapshot) -> bool:
     priority = state.master_priority
     return state.state == "BACKUP" and state.preempt and priority is not None and priority < state.effective_priority
+
+
+def _delay(group: Group) -> Micros:
+    return max(instance.preempt_delay for instance in group.instances)

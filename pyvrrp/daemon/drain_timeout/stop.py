@@ -16,7 +16,7 @@ from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
-from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups
+from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, draining_groups, merged
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import candidates, master_timeout, own_addresses
@@ -46,9 +46,8 @@ class StopDrain:
         self._daemon.service_manager.extend_timeout(_PREPARATION + _HANDOVER)
         self._use_states(self._running.workers.instances())
         earlier = self._draining_backups(groups)
-        names = await self._prepare([group for group in groups if group.name not in earlier])
-        names |= self._draining_backups(groups)
-        draining = [group for group in groups if group.name in names]
+        ready = await self._prepare([group for group in groups if group.name not in earlier])
+        draining = list((self._draining_backups(groups) | ready).values())
         if not draining:
             return
         for group in draining:
@@ -64,9 +63,12 @@ class StopDrain:
         else:
             await self._wait(draining)
 
-    async def _prepare(self, groups: Sequence[Group]) -> set[str]:
-        """Return the names of the groups whose drains are ready for the handover."""
-        end, ready = monotonic() + _PREPARATION, set[str]()
+    async def _prepare(self, groups: Sequence[Group]) -> dict[str, Group]:
+        """Return the groups whose drains are ready for the handover, by name."""
+        if len(groups) > MAX_SEPARATE and (link := self._link) is not None:
+            known = self._refusals()
+            groups = merged(groups, lambda g: self._obstacle(g, known) or link.successor(g.instances[0].name))
+        end, ready = monotonic() + _PREPARATION, dict[str, Group]()
         async with asyncio.TaskGroup() as tasks:
             pending = {tasks.create_task(self._offer(group, ready)): group for group in groups}
             while pending:
@@ -81,7 +83,7 @@ class StopDrain:
                 self._use_states(self._running.workers.instances())
         return ready
 
-    async def _offer(self, group: Group, ready: set[str]) -> None:
+    async def _offer(self, group: Group, ready: dict[str, Group]) -> None:
         from pyvrrp.daemon.commands.failover_drain import connected_drains  # a stop without a drain must be quick
 
         try:
@@ -90,7 +92,7 @@ class StopDrain:
         except BadRequestError as error:
             self._skip(group, str(error))
         else:
-            ready.add(group.name)
+            ready[group.name] = group
 
     def _obstacle(self, group: Group, refusals: dict[str, str]) -> str:
         """Say why a drain is not possible, as far as that is known without waiting."""
@@ -148,9 +150,10 @@ class StopDrain:
         drains = () if self._link is None else self._link.drain_snapshots
         return {drain.name for drain in drains if drain.role == Role.OLD and drain.result is None}
 
-    def _draining_backups(self, groups: Iterable[Group]) -> set[str]:
+    def _draining_backups(self, groups: Iterable[Group]) -> dict[str, Group]:
         """The groups that drain already, after `pyvrrp failover --drain` or a preemption."""
-        return self._own_drains().intersection(group.name for group in groups if not self._is_master(group))
+        running = self._own_drains()
+        return {group.name: group for group in groups if group.name in running and not self._is_master(group)}
 
     def _use_states(self, states: Iterable[InstanceSnapshot]) -> None:
         self._states = {state.name: state for state in states}
@@ -163,5 +166,5 @@ class StopDrain:
         self._log(group, f"stopping without a drain: {reason}", level)
 
     def _log(self, group: Group, text: str, level: Level = Level.INFO) -> None:
-        self._daemon.log(level, f"({group.name}) {text}")
+        self._daemon.log(level, f"({group.title}) {text}")
         self._daemon.history.note(Kind.CONNECTIONS, group.name, text)
