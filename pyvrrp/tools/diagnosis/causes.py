@@ -17,7 +17,7 @@ _CAUSES_HERE: Final = {
     "ports": _NOT_LISTENING,
 }
 """For the check of a symptom on this machine, those that explain it."""
-_CAUSES_THERE: Final = {REFUSED: ("tracker",), SILENT: ("tracker",)}
+_CAUSES_THERE: Final = dict.fromkeys((REFUSED, SILENT), ("tracker", "lost-pool"))
 
 
 def with_causes(shown: Iterable[ConfigProblem], stopped: Iterable[ConfigProblem]) -> list[ConfigProblem]:

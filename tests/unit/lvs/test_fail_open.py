@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from dataclasses import replace
 from typing import Any
+from unittest.mock import AsyncMock
 
 import pytest
 
 from pyvrrp.core.lvs.messages import Action, CheckFinished, ReportVirtualServer, StartCheck, TimePassed
+from pyvrrp.daemon.checkers.status import pieces
+from pyvrrp.daemon.commands.drain import without_server
 from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.model.config import Config
@@ -111,6 +114,13 @@ def test_drained_servers_keep_their_connections_and_get_no_new_ones(driver: Driv
     assert driver.weights == {A: 0, B: 3}
     driver.reload(apply_drain(pool(), {A: [], B: [], C: []}))
     assert driver.weights == {A: 0, B: 0, C: 0, str(SORRY.endpoint): 1}
+
+
+async def test_drain_warns_only_if_no_server_is_left(driver: Driver) -> None:
+    running = AsyncMock()
+    running.workers.read_snapshot.side_effect = lambda _, part: "".join(pieces(driver.balancer, lambda _: None, part))
+    assert not await without_server(running, apply_drain(pool(), {A: []}).virtual_servers)
+    assert await without_server(running, apply_drain(pool(), {A: [], B: [], C: []}).virtual_servers)
 
 
 def test_a_reload_turns_it_off_and_on(driver: Driver) -> None:
