@@ -43,12 +43,22 @@ PAGES='location = / {{ return 200 "{ANSWER}"; }} location / {{ root /run/www; }}
 echo "pid /run/web.pid; events {{}} http {{ access_log off; server {{ $PAGES }} }}" >/run/web.conf
 nginx -e /dev/null -c /run/web.conf >/dev/null
 """
+ADD_TLS = """
+openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=web -keyout web.pem.key -out web.pem
+echo '    bind 192.0.2.10:443 ssl crt /run/web.pem' >>/etc/haproxy/haproxy.cfg
+"""
+WRK = """
+echo 'function delay() return 500 end' >idle.lua
+echo $$ >wrk.pid
+exec wrk --threads 1 --connections 20 --duration 5m --timeout 1m --script idle.lua https://192.0.2.10/
+"""
+"""Its connections are idle most of the time."""
 
 
 @pytest.fixture
 def machines(tmp_path: Path, service: str) -> Iterator[Machines]:
     """The client is also both web servers."""
-    for program in (service, "nginx", "curl"):
+    for program in (service, "nginx", "curl", "wrk", "openssl"):
         if shutil.which(program, path="/usr/sbin:/usr/bin") is None:
             pytest.skip(f"needs {program}")
     with ExitStack() as stack:
@@ -72,10 +82,10 @@ def started(stack: ExitStack, command: list[str]) -> subprocess.Popen[str]:
 
 def page_for(service: str) -> str:
     """The steps of the page, with the changes that its section about nginx asks for."""
-    steps, _, rest = PAGE.partition("## nginx")
+    steps, _, rest = PAGE.partition("## Drain at each reboot")  # tests/packaging/test_reboot.py plays that
     if service == "nginx":
         configuration = re.compile(r"^cat >.*?^END$", re.DOTALL | re.MULTILINE)
-        steps = configuration.sub(configuration.findall(rest)[0], steps).replace("haproxy", "nginx")
+        steps = configuration.sub(configuration.findall(rest)[-1], steps).replace("haproxy", "nginx")
         steps = steps.replace("-USR1", "-QUIT")
     return steps
 
@@ -94,17 +104,21 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     def holders() -> list[str]:
         return [name for name in (FIRST, SECOND) if "192.0.2.10/" in machines.run(name, "ip address")]
 
+    def tls_connections(name: str) -> int:
+        return len(machines.run(name, "ss -Htn state established sport = 443").splitlines())
+
     def until_served_by(name: str, lasting: float = 0) -> None:
         def is_served() -> bool:
             return holders() == [name] and machines.run(CLIENT, f"{request.strip()} -s -m 2 || true") == ANSWER
 
         until(is_served, f"{name} serves the client", lasting=lasting, describe=lambda: show(FIRST) + show(SECOND))
 
-    def until_standby(master: str, *, ready: bool = True) -> None:
+    def until_standby(master: str, *, ready: bool = True, lasting: float = 0) -> None:
         command = machines.command(master, "pyvrrp status --takeover")
         until(
             lambda: (subprocess.run(command, capture_output=True, check=False).returncode == 0) is ready,
             f"{master} knows the state of the other director",
+            lasting=lasting,
             describe=lambda: show(master),
         )
 
@@ -128,6 +142,8 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     until_standby(FIRST)
     until_served_by(FIRST)
 
+    if service == "haproxy":
+        machines.play([FIRST, SECOND], ADD_TLS)
     workers = f"pid=$(cat /run/{service}.pid); cat /proc/$pid/task/$pid/children"
     before = set(machines.run(FIRST, workers).split())
     machines.run(FIRST, reload)
@@ -160,6 +176,8 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     with ExitStack() as stack:
         client = started(stack, machines.command(CLIENT, download))
         client.stdout.readline()
+        wrk = started(stack, machines.command(CLIENT, WRK)) if service == "haproxy" else None
+        until(lambda: wrk is None or tls_connections(FIRST) == 20, "wrk is connected", lasting=1)
         command = started(stack, machines.command(FIRST, drain))
         assert any("Draining" in line for line in command.stdout)
         machines.run(FIRST, soft_stop)
@@ -167,10 +185,16 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
         machines.run(CLIENT, "echo >/run/go")
         assert int(client.stdout.read()) + 1 == DOWNLOAD
         assert command.wait() == 0
+        if wrk is not None:
+            until(lambda: tls_connections(SECOND) == 20, "wrk has moved")
+            machines.run(CLIENT, "kill -INT $(cat wrk.pid)")
+            report = wrk.stdout.read()
+            assert re.search(r"\d\d requests in", report), report
+            assert not re.search("errors|Non-2xx", report), report
     until(lambda: "FAULT" in show(FIRST), f"{service} has ended")
     machines.play([FIRST], back)
-    until_standby(SECOND)
-    machines.run(SECOND, f"{drain}{resume}")
+    until_standby(SECOND, lasting=4)  # a report of closed ports can still be on its way
+    machines.play([SECOND], f"{drain}{resume}")
     until_served_by(FIRST)
     until_standby(FIRST)
 
