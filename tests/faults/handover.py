@@ -60,7 +60,7 @@ HEAD = (
     "| planned handover | open connections broken, of 30 | download | lost connections | longest silence |",
     "|---|---|---|---|---|",
 )
-_BEGIN, _END = "<!-- handover -->", "<!-- end -->"
+_END = "<!-- end -->"
 
 
 @dataclass
@@ -97,14 +97,14 @@ class Client:
     def __init__(self) -> None:
         self.outcome = Outcome()
 
-    async def run(self, rate: int, hand_over: Callable[[], object]) -> Outcome:
+    async def run(self, rate: int, hand_over: Callable[[], object], seconds: int = SECONDS) -> Outcome:
         began = time.monotonic()
         asyncio.get_running_loop().call_later(1, hand_over)
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._download())
             for _ in range(OPEN):
-                tasks.create_task(self._keep_alive(began + SECONDS))
-            while (passed := time.monotonic() - began) < SECONDS:
+                tasks.create_task(self._keep_alive(began + seconds))
+            while (passed := time.monotonic() - began) < seconds:
                 for _ in range(int(passed * rate) - self.outcome.opened):
                     self.outcome.opened += 1
                     tasks.create_task(self._short())
@@ -142,7 +142,7 @@ class Client:
             self.outcome.answered_at.append(time.monotonic())
 
 
-def _add_host(net: Net, name: str, address: str) -> Host:
+def add_host(net: Net, name: str, address: str) -> Host:
     host = net.add_host(name)
     net.plug(host, "eth0", "br0")
     host.set_link("eth0", up=True)
@@ -150,7 +150,7 @@ def _add_host(net: Net, name: str, address: str) -> Host:
     return host
 
 
-def _start(stack: ExitStack, host: Host, directory: Path, program: str, text: str) -> None:
+def start_server(stack: ExitStack, host: Host, directory: Path, program: str, text: str) -> None:
     """Start HAProxy or nginx, and wait until it listens."""
     conf = directory / f"{host.name}.{program}"
     if program == "nginx":
@@ -168,18 +168,24 @@ def _start(stack: ExitStack, host: Host, directory: Path, program: str, text: st
     until(listens, f"{program} listens on {host.name}")
 
 
+def start_backend(stack: ExitStack, seconds: int) -> tuple[Path, Net]:
+    """Create a directory, and a network with the web server for a client that runs this long."""
+    directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pyvrrp-handover.")))
+    (directory / "page").write_bytes(bytes(1000))
+    (directory / "download").write_bytes(bytes(DOWNLOAD_RATE * (seconds - 1)))
+    net = stack.enter_context(closing(Net()))
+    net.add_bridge("br0")
+    start_server(stack, add_host(net, "server", SERVER), directory, "nginx", BACKEND.replace("ROOT", str(directory)))
+    return directory, net
+
+
 def measure(proxy: str, program: str, rate: int) -> Outcome:
     with ExitStack() as stack:
-        directory = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="pyvrrp-handover.")))
-        (directory / "page").write_bytes(bytes(1000))
-        (directory / "download").write_bytes(bytes(DOWNLOAD_RATE * (SECONDS - 1)))
-        net = stack.enter_context(closing(Net()))
-        net.add_bridge("br0")
-        _start(stack, _add_host(net, "server", SERVER), directory, "nginx", BACKEND.replace("ROOT", str(directory)))
-        client, daemons = _add_host(net, "client", "192.0.2.9"), []
+        directory, net = start_backend(stack, SECONDS)
+        client, daemons = add_host(net, "client", "192.0.2.9"), []
         for number, priority in ((1, 150), (2, 100)):
-            host = _add_host(net, f"d{number}", f"192.0.2.{number}")
-            _start(stack, host, directory, proxy, PROXIES[proxy])
+            host = add_host(net, f"d{number}", f"192.0.2.{number}")
+            start_server(stack, host, directory, proxy, PROXIES[proxy])
             more = "keep_connections" if program == OURS else ""
             conf = instance(priority=priority, version=2, interval=1, more=more)
             daemons.append(stack.enter_context(Daemon(program, host, directory, conf)))
@@ -199,9 +205,10 @@ def measure(proxy: str, program: str, rate: int) -> Outcome:
         return outcome
 
 
-def write(page: Path, lines: list[str]) -> None:
-    before, rest = page.read_text().split(f"{_BEGIN}\n", 1)
-    page.write_text("\n".join([f"{before}{_BEGIN}", *lines, _END + rest.split(_END, 1)[1]]))
+def write(table: str, lines: list[str]) -> None:
+    page, begin = ROOT / "tests/faults/README.md", f"<!-- {table} -->"
+    before, rest = page.read_text().split(f"{begin}\n", 1)
+    page.write_text("\n".join([f"{before}{begin}", *lines, _END + rest.split(_END, 1)[1]]))
 
 
 def main() -> None:
@@ -223,7 +230,7 @@ def main() -> None:
         lines.append(f"| {NAMES[proxy]}, {options.rate:,} new connections a second | {cells} |")
     print("\n".join(lines))
     if options.write:
-        write(ROOT / "tests/faults/README.md", lines)
+        write("handover", lines)
 
 
 if __name__ == "__main__":
