@@ -201,6 +201,13 @@ def test_random_histories() -> None:
     assert counts["takeovers"] > 50
 
 
+@pytest.mark.parametrize(
+    "seed", [216, 5214], ids=["two backups with priority 3", "the priority returns in an election"]
+)
+def test_histories_that_found_a_fault(seed: int) -> None:
+    assert History(seed).play()["changes"]
+
+
 if __name__ == "__main__":
     number, first = map(int, sys.argv[1:])
     sys.stdout.write(f"{dict(play(range(first, first + number)))}\n")
