@@ -19,7 +19,7 @@ class Act:
     """It runs only if it is chosen."""
 
 
-PAIR = (
+_ANY_PAIR = (
     Act("election", "director1 starts, then director2", "election", vital=True),
     Act("pool", "the pools fill", "fill", vital=True),
     Act("traffic", "a client uses 192.0.2.10:15000", "balance", vital=True),
@@ -34,8 +34,14 @@ PAIR = (
     Act("power-on", "it boots again", "back"),
 )
 
+PAIR = (
+    *_ANY_PAIR,
+    Act("pool-lost", "the master loses its servers", "lose_pool"),
+    Act("pool-back", "it reaches them again", "regain_pool"),
+)
+
 MACHINES = (
-    *PAIR,
+    *_ANY_PAIR,
     Act("unplug", "the master's two public cables are pulled", "unplug"),
     Act("plug", "they are plugged in again", "plug"),
 )

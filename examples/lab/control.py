@@ -214,7 +214,7 @@ class LabControl:
         """The configuration of a director: the file of examples/lvs-nat, and what keepalived does not know."""
         text = (CONFIGURATIONS / host / "keepalived.conf").read_text()
         if self.runs_pyvrrpd():
-            text = text.replace("nopreempt\n", "nopreempt\nkeep_connections\n")
+            text = text.replace("nopreempt\n", "nopreempt\nkeep_connections\ntrack_virtual_servers\n")
         for slow, quick in _FAST.items() if self.fast else ():
             text = text.replace(slow, quick)
         configuration = Path(RUN, f"{host}.conf")

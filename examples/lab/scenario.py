@@ -16,10 +16,12 @@ from dataclasses import asdict, dataclass, replace
 import acts
 from acts import Act
 from control import RATE, LabControl
-from topology import DIRECTORS, PORT, REAL_SERVERS
+from topology import DIRECTORS, PORT, REAL_SERVERS, connect_servers
 
 PRIORITY = {"director1": 100, "director2": 90}
 ADVERT_INT = 1.0
+CHECK_TIMEOUT = 3
+RETRIES = 3
 REACTION = 0.1
 """Seconds of work, at most, until a director has reacted to an event and the lab has noticed it."""
 START = 60
@@ -310,6 +312,39 @@ class Scenario:
             )
         return Result(ok=ok, text=text, took=took, gap=gap, lost=lost)
 
+    async def lose_pool(self) -> Result:
+        """The master lives, but reaches no real server. `track_virtual_servers` moves the VIP in spite of nopreempt."""
+        if not self.lab.runs_pyvrrpd():
+            return Result(ok=True, text="skipped: keepalived has no track_virtual_servers")
+        self.gone = await self.master()
+        backup, since = other(self.gone), time.monotonic()
+        await connect_servers(self.gone, connected=False)
+        # The master waits until the backup would have noticed the same fault.
+        noticed = self.delay_loop + CHECK_TIMEOUT + RETRIES * (self.before_retry + CHECK_TIMEOUT)
+        hold = noticed + 1
+        due = self.limits(RETRIES * self.before_retry + hold, noticed + hold + takeover_time(backup)[1])
+        took = await self.holds(backup, due[1], since)
+        after = time.monotonic()
+        await self.settle()
+        gap, lost = self.client_losses(since)
+        served = self.lab.answers(after).keys() >= REAL_SERVERS.keys() and await self.lab.holders() == [backup]
+        text = f"{backup} takes over after {seconds(took)}; the client waited {seconds(gap)}, {lost} lost"
+        return Result(ok=between(took, due) and served, text=text, took=took, expected=due, gap=gap, lost=lost)
+
+    async def regain_pool(self) -> Result:
+        """The VIP must not go back."""
+        if not self.lab.runs_pyvrrpd():
+            return Result(ok=True, text="skipped: keepalived has no track_virtual_servers")
+        master, since = await self.master(), time.monotonic()
+        host = other(master)
+        await connect_servers(host, connected=True)
+        took = await self.pools(lambda pool: pool == BOTH, 20, since)
+        held = await self.steady(master, takeover_time(host)[1])
+        gap, lost = self.client_losses(since)
+        ok = took is not None and held and self.is_unaffected(gap, lost)
+        text = f"{host} has its pool after {seconds(took)}; the VIP is on {await self.where()}; {lost} lost"
+        return Result(ok=ok, text=text, took=took, gap=gap, lost=lost)
+
     async def server_down(self) -> Result:
         dead, left = REAL_SERVERS
         since = time.monotonic()
@@ -319,7 +354,7 @@ class Scenario:
         await self.settle()
         lost = self.lab.answers(since - 0.5)[None]
         names = self.lab.answers(after)
-        tries = 3 * self.before_retry
+        tries = RETRIES * self.before_retry
         # keepalived ignores nb_get_retry, so its number of attempts is unknown.
         expected = self.limits(tries, tries + self.delay_loop) if self.lab.runs_pyvrrpd() else None
         only = took is not None and set(names) == {left}

@@ -234,6 +234,13 @@ async def cut(host: str) -> None:
             await switch.link("del", index=index)
 
 
+async def connect_servers(host: str, *, connected: bool) -> None:
+    """Let the switch pass or drop the frames between a director and the real servers. The link stays up."""
+    async with opened(SWITCH) as switch:
+        bridge = await _index(switch, "private") if connected else 0
+        await switch.link("set", index=await _index(switch, port(host, "eth1")), master=bridge)
+
+
 def remove(host: str) -> None:
     """Remove a namespace. The kernel frees it when no process uses it."""
     with contextlib.suppress(FileNotFoundError):

@@ -27,7 +27,7 @@ Event = dict[str, Any]
 _STAMP = re.compile(r"^\w{3} \w{3} +\d+ [\d:]+ \d{4}: ")
 _TELLING = re.compile(
     r"Entering \w+ STATE|(Removing|Adding) service|Announcing|Withdrawing"
-    r"|failed|timeout|priority 0|sent 0|quorum|error|refused|cannot",
+    r"|failed|timeout|priority 0|sent 0|quorum|error|refused|cannot|can serve",
     re.IGNORECASE,
 )
 

@@ -70,19 +70,19 @@ def pyvrrp(host: str, *arguments: str, status: int | tuple[int, ...] = 0) -> str
 
 
 def operate_directors() -> None:
-    """Use the commands on the directors, as in daily work. director2 is master."""
-    assert "NC-MAIN-API-PUB" in pyvrrp("director1", "status", "--exit-code", status=10)
-    assert "BACKUP to MASTER" in pyvrrp("director2", "events", "--since", "1h")
+    """Use the commands on the directors, as in daily work. director1 is master."""
+    assert "NC-MAIN-API-PUB" in pyvrrp("director2", "status", "--exit-code", status=10)
+    assert "BACKUP to MASTER" in pyvrrp("director1", "events", "--since", "1h")
     server = "10.71.12.69:15000"
-    pyvrrp("director2", "drain", server, "--wait", "20s")
-    pyvrrp("director2", "undrain", server)
-    pyvrrp("director2", "failover", "NC-MAIN-API")
-    pyvrrp("director2", "resume", "NC-MAIN-API")
-    pyvrrp("director1", "restart")
-    assert "MASTER" in pyvrrp("director1", "status", "--exit-code")
-    assert "nothing changes" in pyvrrp("director2", "reload", "--plan")
+    pyvrrp("director1", "drain", server, "--wait", "20s")
+    pyvrrp("director1", "undrain", server)
+    pyvrrp("director1", "failover", "NC-MAIN-API")
+    pyvrrp("director1", "resume", "NC-MAIN-API")
+    pyvrrp("director2", "restart")
+    assert "MASTER" in pyvrrp("director2", "status", "--exit-code")
+    assert "nothing changes" in pyvrrp("director1", "reload", "--plan")
     # It depends on the machine whether doctor has something to say about its clock.
-    assert "connections break" not in pyvrrp("director1", "doctor", "--listen", "0", status=(0, 1))
+    assert "connections break" not in pyvrrp("director2", "doctor", "--listen", "0", status=(0, 1))
 
 
 def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
@@ -106,7 +106,7 @@ def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
     assert report["ok"]
     assert list(acts) == [
         *("election", "pool", "traffic", "test", "kill", "return"),
-        *("server-down", "server-up", "stop", "restart", "power-off", "power-on"),
+        *("server-down", "server-up", "stop", "restart", "power-off", "power-on", "pool-lost", "pool-back"),
     ]
     # Measured times must fit to each other and to the protocol.
     assert acts["test"]["took"] >= (256 - 90) / 256 - 0.01, "the skew time of director2"
@@ -116,6 +116,7 @@ def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
     assert acts["power-off"]["lost"] > 10 or report["slowness"] > 1, "on a slow machine, the client waits longer"
     assert acts["power-off"]["download"]["continued"]
     assert acts["power-off"]["download"]["pause"] > 1, "the download has noticed the failure"
+    assert acts["pool-lost"]["gap"] > acts["pool-lost"]["took"] / 2, "no client is served until the takeover"
     assert acts["stop"]["took"] < acts["kill"]["took"]
     assert min(report["client"]["by"].values()) > 100 / report["slowness"]
     assert report["left"] == []
