@@ -143,13 +143,13 @@ def _ipv4_changes(
     missing = [new for new in wanted if not contains(stored, new.parts)]
     outdated = list(_ipv4_outdated(wanted, unwanted, stored))
     was_first = bool(outdated) and outdated[0][0] is stored[0]
-    if is_complete and was_first:
+    removals = list(_ipv4_removals(outdated, wanted, stored))
+    if is_complete and was_first and len(outdated) == 1:  # another removal could change which route is first
         successors = [new for new in missing if new.overlaps(stored[0]) and not new.appends]
         if successors:
-            missing.remove(new := successors[-1])
-            yield _replacement(new, list(_ipv4_removals([outdated.pop(0)], (), stored)))
-            stored = [*new.parts, *stored[1:]]
-    removals = list(_ipv4_removals(outdated, wanted, stored))
+            yield _replacement(successors[-1], removals)
+            yield from (_addition(new, None) for new in missing if new is not successors[-1])
+            return
     additions = []
     for new in missing:
         # An edit of options must not take the traffic from the route in front.
@@ -181,8 +181,9 @@ def _ipv4_removals(
 ) -> Iterator[Step]:
     """Remove the outdated routes. A wanted route that a request would match is removed first, and added again."""
     left, removals, additions = list(stored), [], list[Step]()
+    neighbors = [*stored, *(new.parts[0] for new in wanted)]
     for part, owner in outdated:
-        message = RTM_DELROUTE, 0, part.removal(stored)
+        message = RTM_DELROUTE, 0, part.removal(neighbors)
         matched = [other for other in left[: left.index(part)] if part.removes(other)]
         own = [new for other in matched if (new := _owner(other, wanted))]
         if len(own) < len(matched):
@@ -219,10 +220,13 @@ def _ipv6_changes(
     had_route = any(old.has_version(part) for old in (*unwanted, *changed) for part in stored)
     for new in changed:
         others = [other for other in wanted if other is not new]
+        # The kernel refuses all hops if it has one of them, and an edited route may have some that it does not list.
+        found = (*stored, *new.parts) if any(new.has_hop_of(part) for part, _ in old_parts) else stored
         for part in new.parts:
             is_removed = any(part.is_version_of(old_part) for old_part, _ in old_parts)
-            if not is_removed and any(part.is_version_of(found) and not _owner(found, others) for found in stored):
-                yield _early(_ipv6_removal(part, new, stored))
+            is_there = not is_removed and any(part.is_version_of(one) and not _owner(one, others) for one in found)
+            if is_there and (removal := _ipv6_removal(part, new, stored)).phase is not Phase.BLOCKED:
+                yield _early(removal)
         yield _addition(new, NLM_F_CREATE if had_route else None)
 
 

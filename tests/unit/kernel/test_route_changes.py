@@ -111,11 +111,13 @@ def test_comparison(version: int, configured: str, kernel: str, is_same: bool) -
         (4, "+ A + B", "", "A, + A + B", "blocked"),
         (4, "A", "A src", "A src, A", "remove remove add"),
         (4, "A, A src", "", "A src, A", "remove remove"),
+        (4, "A src, + A + B", "A", "A src, + A + B, B dhcp", "remove remove add"),
         (6, "", "A", "dhcp + B + A", ""),
         (6, "A", "A mtu", "A", "replace"),
         (6, "A", "A mtu", "+ A + B", "remove add"),
         (6, "A", "A mtu", "dhcp + B + A", "remove add"),
         (6, "A", "+ A + B", "+ A + B", "remove remove add"),
+        (6, "A", "+ A + B", "", "remove remove add"),
         (6, "A", "eth0", "A, eth1 dhcp", "add remove"),
         (6, "eth0", "eth0 mtu", "eth0, eth1 dhcp", "replace"),
         (6, "eth0", "eth0 mtu", "eth1 dhcp, eth0", "remove add"),
@@ -151,6 +153,12 @@ def test_a_route_with_a_nexthop_object_is_never_ours(version: int, expected: str
     ours = route(version, "A")
     theirs = decode(ours.message[2] + attribute(rm.RTA_NH_ID, U32.pack(5)), is_rule=False, is_listed=True)
     assert verbs(route_changes((), [ours], theirs + ours.parts, is_complete=True)) == expected
+
+
+def test_a_removal_does_not_match_a_new_route_that_begins_with_its_hop() -> None:
+    steps = route_changes(routes(4, "+ A + B"), routes(4, "A"), listed(4, "A"), is_complete=False)
+    [removal] = (attributes(step.message[2], rm.RTMSG.size) for step in steps if step.phase is Phase.REMOVE)
+    assert removal.keys() & {rm.RTA_OIF, rm.RTA_GATEWAY, rm.RTA_MULTIPATH} == {rm.RTA_MULTIPATH}
 
 
 def test_an_ipv6_removal_names_metric_device_and_gateway() -> None:
