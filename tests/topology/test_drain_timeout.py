@@ -64,7 +64,7 @@ def test_no_client_notices_a_stop_and_a_start(pair: Pair, lab: Lab, tmp_path: Pa
     expected = {"web: drain before the stop", "group: drain before the stop"}
     lab.until(lambda: expected <= set(causes.read_text().splitlines()), what="the scripts know the cause")
     lab.reload("d1")
-    for command, arguments in (("resume", {"name": "both"}), ("restart", {})):
+    for command, arguments in (("resume", {"name": "both"}), ("failover-test", {"name": "both"}), ("restart", {})):
         with pytest.raises(ControlError, match="the daemon is stopping"):
             run_command(pair.socket("d1"), command, arguments)
     shown = " ".join(show("--socket", pair.socket("d1")).stdout.split())

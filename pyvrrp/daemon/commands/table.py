@@ -48,6 +48,8 @@ class Command(NamedTuple):
     """The type of each argument. A list contains strings. Times are microseconds."""
     is_volatile: _Condition
     """Whether a part of its effect is only in memory. Then it is refused during `pyvrrp restart`."""
+    disturbs_stop: _Condition
+    """Whether it is refused while the daemon stops, which takes long with `drain_timeout`."""
     is_event: _Condition
     """Whether `pyvrrp events` shows it. Some commands have events of their own."""
     describe: Callable[[str, Arguments], str]
@@ -95,11 +97,12 @@ def _command(
     arguments: Mapping[str, type],
     *,
     is_volatile: _Condition = _never,
+    disturbs_stop: _Condition = _never,
     is_event: _Condition = _always,
     describe: Callable[[str, Arguments], str] = command_line,
 ) -> Callable[[_Run], _Run]:
     def add(run: _Run) -> _Run:
-        COMMANDS[name] = Command(run, arguments, is_volatile, is_event, describe)
+        COMMANDS[name] = Command(run, arguments, is_volatile, disturbs_stop, is_event, describe)
         return run
 
     return add
@@ -119,7 +122,7 @@ async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
     return await drain.undrain(daemon.running, arguments)
 
 
-@_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always)
+@_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)
 async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
         from pyvrrp.daemon.commands import failover_drain
@@ -138,7 +141,10 @@ async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
 
 
 @_command(
-    "resume", {"name": str, "force": bool, "drain": int}, is_volatile=lambda given: given.get("drain") is not None
+    "resume",
+    {"name": str, "force": bool, "drain": int},
+    is_volatile=lambda given: given.get("drain") is not None,
+    disturbs_stop=_always,
 )
 async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
@@ -154,6 +160,7 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     "failover-test",
     {"name": str, "ports": list, "timeout": int, "check": str, "drain": int, "force": bool, "end": bool},
     is_volatile=_always,
+    disturbs_stop=lambda given: not given.get("end"),
     is_event=lambda given: not given.get("end"),
     describe=_test_line,
 )
@@ -182,7 +189,7 @@ async def _reload(daemon: Daemon, arguments: Arguments) -> JSON:
     return await reload.run(daemon.running, arguments)
 
 
-@_command("restart", {"plan": bool})
+@_command("restart", {"plan": bool}, disturbs_stop=_always)
 async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import restart
 
