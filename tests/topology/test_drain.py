@@ -297,7 +297,7 @@ def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.
     echo = pair.start(program="0.2.0")
     status, output = ended(pair.command("failover", "--drain", "5m"))
     assert (status, echo.server()) == (1, "d1")
-    assert "192.0.2.2 does not answer. It needs the same version of pyvrrp" in " ".join(output.split())
+    assert "192.0.2.2 does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer" in " ".join(output.split())
     assert ended(pair.command("failover"))[0] == 0
     assert echo.server() == "d2"
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import signal
+import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from pathlib import Path
@@ -14,7 +15,8 @@ from pyvrrp.observe.control import ControlError, run_command
 from tests.topology.daemons import OURS, show
 from tests.topology.drains import Pair, is_reset, traces
 from tests.topology.echo import works
-from tests.topology.lab import CALM, Lab, instance, sync_group
+from tests.topology.lab import CALM, VIP, Lab, instance, sync_group
+from tests.topology.net import inside
 
 pytestmark = pytest.mark.root
 
@@ -105,6 +107,32 @@ def test_many_instances_share_their_drains(pair: Pair, lab: Lab) -> None:
     lab.until(lambda: set(lab.daemons["d1"].states().values()) == {"MASTER"}, what="all instances have preempted")
     assert works(connection)
     assert "without a drain" not in lab.daemons["d1"].log()
+
+
+def test_a_stop_keeps_the_connections_that_it_can(pair: Pair, lab: Lab) -> None:
+    kept = pair.start(LONG).connect("d1")
+    with inside(lab.hosts["d2"].namespace):
+        lost = socket.create_connection(kept.getpeername(), 30)
+    with lost:
+        assert lost.recv(1)
+        begin_stop(pair)
+        assert works(kept)
+        kept.close()
+        until_stopped(lab, "d1", "the client runs on the next master")
+
+
+def test_a_preemption_that_waits_for_health_checks_drains_too(pair: Pair, lab: Lab) -> None:
+    server = 'real_server 192.0.2.21 81 {\nMISC_CHECK {\nmisc_path "/bin/sleep 3"\nmisc_timeout 20\nwarmup 0\n}\n}'
+    add_blocks(pair, f"virtual_server {VIP} 81 {{\nprotocol TCP\nlb_algo rr\nlb_kind DR\n{server}\n}}\n")
+    echo = pair.start(f"{LONG}\ntrack_virtual_servers")
+    lab.daemons["d1"].process.terminate()
+    until_stopped(lab, "d1", "Stopping")
+    lab.until(lambda: lab.holders() == ["d2"] and echo.server() == "d2", what="d2 serves")
+    connection = echo.connect("d2")
+    lab.start("d1", OURS, pair.conf("d1"))
+    lab.until_started("d1")
+    pair.until_forwarding("d1")
+    assert works(connection)
 
 
 def test_the_time_is_a_limit(pair: Pair, lab: Lab) -> None:

@@ -56,7 +56,7 @@ _HANDOVER_TIMEOUT: Final[Micros] = 20 * MINUTE
 SETTLE_TIME: Final[Micros] = 2 * SECOND
 """A director counts as the master after this time. Until then, some clients still send to the other one."""
 _NOT_TESTED: Final = "the path was not tested, because {} has an older version of pyvrrp"
-_NO_ANSWER: Final = "{} does not answer. It needs the same version of pyvrrp as this director"
+_NO_ANSWER: Final = "{} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
 
 
 def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:

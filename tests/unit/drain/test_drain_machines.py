@@ -128,7 +128,7 @@ def test_nothing_changes_before_the_backup_has_accepted() -> None:
     pair = Pair().offer().run(ANSWER_TIMEOUT - SECOND)
     assert not pair.old.keeps_addresses
     pair.run(SECOND)
-    assert pair.old.reason == f"{NEW} does not answer. It needs the same version of pyvrrp as this director"
+    assert pair.old.reason == f"{NEW} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
     assert not pair.old.must_reset
     assert not logged(pair.old)
 
@@ -235,7 +235,7 @@ def test_a_request_to_an_older_version_ends() -> None:
     pair = Pair()
     pair.is_connected = False
     pair.new.request(0, OLD)
-    assert "same version" in pair.run(ANSWER_TIMEOUT).new.reason
+    assert "0.4.0 or newer" in pair.run(ANSWER_TIMEOUT).new.reason
 
 
 @pytest.mark.parametrize(
