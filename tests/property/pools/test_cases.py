@@ -19,7 +19,6 @@ from pyvrrp.observe.summary import summarize
 from pyvrrp.units import MINUTE
 from tests.property.pools.cluster import Cluster, Director, Server, Settings
 from tests.unit.observe.example_status import EXAMPLE_STATUS
-from tests.unit.record.test_state import check
 
 LOST = "no quorum for 192.0.2.100:80"
 
@@ -149,14 +148,3 @@ def test_unchanged_results_cause_no_work(monkeypatch: pytest.MonkeyPatch) -> Non
         monkeypatch.setattr(f"pyvrrp.core.{method}", lambda *args, **_: calls.append(args) or [])
     cluster.run(60)
     assert not calls
-
-
-@pytest.mark.slow
-def test_a_recording_can_begin_at_any_moment() -> None:
-    cluster, a, b = pair(members=2, pools=((1,), (2,)))
-    a.to_balancer(lvs.ForwardingChanged(cluster.now, {a.config.virtual_servers[0].key: "net.ipv4.ip_forward"}))
-    for _ in range(20):
-        overload(cluster, 2)
-        for director in (a, b):
-            check("vrrp", director.router)
-            check("checkers", director.balancer)

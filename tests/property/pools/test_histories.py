@@ -15,7 +15,7 @@ from random import Random
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
-from pyvrrp.units import MINUTE, SECOND, Micros
+from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros
 from tests.property.pools.cluster import Cluster, Director, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)
@@ -133,6 +133,7 @@ class History:
 
     def check_moves(self) -> Director:
         """Each move has a reason, keeps the backoff, and comes before the old master lets go. Returns the master."""
+        replaced: tuple[Director, Micros] | None = None  # a master that has not yielded yet, and since when
         for director, transition in self.cluster.transitions:
             if transition.cause is Cause.CANNOT_SERVE:
                 assert transition.at >= self.takeovers.get(director, -2 * MINUTE) + 2 * MINUTE
@@ -142,9 +143,13 @@ class History:
                 continue
             if transition.new == "MASTER" and director is not self.holder:
                 assert (self.holder, director) in self.valid, f"needless move to {director}: {transition}"
-                self.holder = director
+                replaced, self.holder = (self.holder, transition.at), director
             elif transition.old == "MASTER":
-                assert director is not self.holder, f"nobody has the VIP: {transition}"
+                if director is self.holder:  # only if its first advertisement has crossed one with a new priority
+                    assert replaced is not None, f"nobody has the VIP: {transition}"
+                    self.holder, since = replaced
+                    assert transition.at - since <= MILLISECOND, f"needless takeover: {transition}"
+                replaced = None
         self.cluster.transitions.clear()
         return self.holder
 
@@ -202,9 +207,11 @@ def test_random_histories() -> None:
 
 
 @pytest.mark.parametrize(
-    "seed", [216, 5214], ids=["two backups with priority 3", "the priority returns in an election"]
+    "seed",
+    [216, 5214, 8262],
+    ids=["two backups with priority 3", "the priority returns in an election", "advertisements cross"],
 )
-def test_histories_that_found_a_fault(seed: int) -> None:
+def test_rare_histories(seed: int) -> None:
     assert History(seed).play()["changes"]
 
 

@@ -14,6 +14,7 @@ import pytest
 
 from pyvrrp.core.deadlines import Deadlines
 from pyvrrp.core.lvs.http_schedule import HttpSchedule
+from pyvrrp.core.lvs.messages import ForwardingChanged
 from pyvrrp.core.lvs.script_schedule import ScriptSchedule
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.model.vrrp import SyncGroup
@@ -23,6 +24,7 @@ from pyvrrp.tools.replay.format_1 import handle
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
+from tests.property.pools.cluster import Cluster, Server, Settings
 from tests.unit.bfd.link import connected
 from tests.unit.lvs.announcing import OTHER_PORT, Announcing, announced
 from tests.unit.lvs.samples import RS1, RS2, RS3, Driver, config, real_server, virtual_server
@@ -148,6 +150,19 @@ def test_any_moment_of_a_pool_that_fails_open() -> None:
     for server, error in [(RS1, "refused"), (RS2, "refused")] * 4 + [(RS1, None)]:
         driver.check(server, error)
         check("checkers", driver.balancer)
+
+
+@pytest.mark.slow
+def test_any_moment_of_a_failover_for_lost_virtual_servers() -> None:
+    cluster = Cluster(Settings(members=2, pools=((1,), (2,))))
+    first = cluster.master
+    first.to_balancer(ForwardingChanged(cluster.now, {first.config.virtual_servers[0].key: "net.ipv4.ip_forward"}))
+    for _ in range(20):
+        cluster.run(2)
+        for director in cluster.directors:
+            director.set_servers(Server.REFUSES if director.is_master else Server.WORKS)
+            check("vrrp", director.router)
+            check("checkers", director.balancer)
 
 
 def test_each_line_of_the_tables_has_a_place() -> None:
