@@ -102,3 +102,24 @@ def test_new_workers_move_nothing_while_neither_director_can_serve(lab: Lab, ser
     server.run_ip("route add blackhole 192.0.2.1")
     server.set_link("eth0", up=True)
     lab.until_master("d2")
+
+
+@pytest.mark.parametrize("service", ["2001:db8::100 80", "fwmark 7"])
+def test_ipv6_and_firewall_marks(lab: Lab, service: str) -> None:
+    vip = "2001:db8::100"
+    pool = (
+        POOL.replace(f"{VIP} 80", service)
+        .replace("192.0.2.3", "2001:db8::21")
+        .replace("TCP_CHECK {", "TCP_CHECK {\nconnect_ip 127.0.0.1")
+    )
+    text = instance(interval=CALM, vips=("fe80::100/64", f"{vip}/64"), more="nopreempt\ntrack_virtual_servers")
+    with closing(Listeners()) as listeners:
+        for name in ("d1", "d2"):
+            listeners.tcp(lab.hosts[name], 80)
+            lab.hosts[name].set_sysctls("net.ipv6.conf.all.forwarding=1")
+            lab.start(name, OURS, text, pool)
+            lab.until_master("d1", vip)
+        until_priority(lab, "d2", "serving", 100)
+        lab.hosts["d1"].set_sysctls("net.ipv6.conf.all.forwarding=0")
+        lab.until_master("d2", vip)
+        lab.until_logged("d1", "cannot serve: net.ipv6.conf.all.forwarding is 0")
