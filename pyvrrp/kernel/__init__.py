@@ -13,7 +13,7 @@
 | **Devices, addresses and routes** | |
 | changes of devices and addresses; the link state from the driver | `links`, `link_state` |
 | VIPs; the addresses of `announce` and DHCP, which always expire | `addresses`, `expiring_addresses` |
-| macvlan and ipvlan devices | `vmacs` |
+| macvlan and ipvlan devices; which addresses belong to local containers | `vmacs`, `containers` |
 | routes and policy rules, their messages; the route to a host | `routing`, `route_messages`, `route_lookups` |
 | lists of them; networks that come and go | `route_listing`, `networks` |
 | their comparison with the kernel; the requests that correct it | `route_comparison`, `route_changes` |

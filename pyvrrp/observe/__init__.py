@@ -10,6 +10,7 @@
 | the whole output; its first sentences; tables for 80 columns | `views`, `summary`, `layout` |
 | the tables of instances and of virtual servers | `view_vrrp`, `view_lvs` |
 | the tables of BFD sessions and of announced addresses | `view_bfd`, `view_announcements` |
+| the state of `track_virtual_servers` in words | `pool_tracker` |
 | **Other formats** | |
 | metrics; the status page; SNMP objects; keepalived's dump files | `prometheus`, `page`, `snmp`, `dumps` |
 | the names of an instance's counters in these formats | `counter_names` |
@@ -25,4 +26,5 @@
 | the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |
 | what a new master starts or reloads; reading the user's scripts | `master_actions`, `script_texts` |
 | the result of pyvrrp failover and of its test | `failover_report` |
+| the drain that a restart would end | `restart_obstacle` |
 """
