@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shutil
+import sys
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
@@ -29,6 +30,8 @@ PROXY = """listen web
  http-request return status 200 content-type text/plain string {}
 """
 SYSTEM = "/etc/systemd/system"
+IS_CONNECTED = "pyvrrp show | grep -F '192.0.2.2 would take over'"
+"""`pyvrrp status --takeover` also succeeds on a backup, and a restarted master is one for a moment."""
 
 
 def stop_order(director: Director) -> list[dict[str, str]]:
@@ -54,7 +57,7 @@ def set_up(first: Director, second: Director) -> None:
     (found,) = stop_order(first)
     first(found["command"])
     assert stop_order(first) == []
-    first.until("pyvrrp status --takeover")
+    first.until(IS_CONNECTED)
 
 
 def ask(connection: HTTPConnection) -> str:
@@ -71,6 +74,7 @@ def test_a_reboot_breaks_no_connection(tmp_path: Path) -> None:
         net.plug(client, "eth0", "br0")
         client.run_ip("link set eth0 up", "address add 192.0.2.50/24 dev eth0")
         first, second = boot_pair(stack, net, tmp_path)
+        stack.callback(lambda: sys.stdout.write(f"{first.journal()}\n\n{second.journal()}"))  # shown after a failure
         set_up(first, second)
 
         def connect() -> HTTPConnection:
@@ -106,13 +110,13 @@ def test_a_reboot_breaks_no_connection(tmp_path: Path) -> None:
         old.close()
 
         first(f"printf 'global_defs {{\\n keep_state_on_restart\\n}}\\n' >>{CONF}; pyvrrp reload")
-        first.until("pyvrrp status --takeover")
+        first.until(IS_CONNECTED)
         first("systemctl restart pyvrrp")
         assert first.journal().count("draining for up to 60 s") == 1
         until_served_by("first")
 
         # Neither a start nor a stop of pyvrrp alone ends HAProxy.
-        first.until("pyvrrp status --takeover")
+        first.until(IS_CONNECTED)
         old = connect()
         assert ask(old) == "first"
         first("systemctl stop --no-block pyvrrp")
