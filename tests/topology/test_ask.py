@@ -17,6 +17,7 @@ from pyvrrp.checkers.ask.local import LocalRequests
 from tests.topology.lab import VIP, Lab
 from tests.topology.listeners import Listeners
 from tests.topology.net import inside
+from tests.waiting import until
 
 pytestmark = pytest.mark.root
 
@@ -122,6 +123,14 @@ def test_reactions(lab: Lab, listeners: Listeners) -> None:
         Reaction.CLOSES,
         Reaction.NONE,
     ]
+
+
+def test_no_connection_stays_with_a_program_that_hangs(lab: Lab, listeners: Listeners) -> None:
+    """The program would close it after the VIP has gone, and the kernel would retransmit for minutes."""
+    give(lab, f"{VIP}/24")
+    listeners.tcp(lab.hosts["d2"], 80)
+    assert ask(lab, f"{VIP}/24", Port(80), thorough=True).ports[0].reaction is Reaction.NONE
+    until(lambda: not lab.hosts["d2"].run("ss", "-Htn"), "d2 has no connection")
 
 
 @pytest.mark.parametrize("name", ["d1", "d2"], ids=["backup", "master"])

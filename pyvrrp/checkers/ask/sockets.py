@@ -22,6 +22,7 @@ from pyvrrp.wire import dns
 NO_QUESTION: Final = "its protocol is unknown"
 """Why a UDP port other than that of DNS cannot be asked."""
 _WATCH_SECONDS: Final = 0.3
+_RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)
 
 
 async def ask_port(port: Port, options: ConnectOptions, *, watch: bool) -> PortAnswer:
@@ -52,7 +53,7 @@ async def _connect_halfway(options: ConnectOptions) -> None:
     with open_socket(options, socket.SOCK_STREAM) as opened:
         try:
             opened.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 0)
-            opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            opened.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
             opened.limit(seconds(options.connect_timeout))
             await opened.reach(target_address(options))
         except OSError as error:
@@ -71,8 +72,12 @@ async def _watch(connected: Socket, limit: float) -> Reaction:
         connected.shutdown(socket.SHUT_WR)
         connected.limit(limit)
         await connected.receive(1)
-    except OSError as error:
-        return Reaction.NONE if isinstance(error, TimeoutError) else Reaction.NORMAL
+    except TimeoutError:
+        # Without a reset, the connection would stay on the server after the VIP has left it.
+        connected.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _RESET_AT_CLOSE)
+        return Reaction.NONE
+    except OSError:
+        pass
     return Reaction.NORMAL
 
 
