@@ -19,12 +19,14 @@ from pyvrrp.net import Address
 _SOCK_DESTROY: Final = 21
 _REQUEST: Final = Struct("=BB2xI48s")
 """struct inet_diag_req_v2: family, protocol, states, and the id of a socket."""
-_ANSWER: Final = Struct("=BB2x48s16xI")
-"""struct inet_diag_msg: family, state, the id of the socket, and its inode."""
+_ANSWER: Final = Struct("=BBxB48s16xI")
+"""struct inet_diag_msg: family, state, unanswered retransmissions or probes, the id of the socket, and its inode."""
 _ID: Final = Struct("!HH16s16s12x")
 """struct inet_diag_sockid: local and remote port, local and remote address."""
 _FIN_WAIT2, _TIME_WAIT, _CLOSE, _LISTEN = 5, 6, 7, 10
 _OPEN_STATES: Final = 0x1FFE & ~(1 << _TIME_WAIT | 1 << _CLOSE | 1 << _LISTEN)
+_MIN_RETRIES: Final = 2
+"""A client that has answered none of this many retransmissions seems to be gone."""
 _IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 _NO_COOKIE: Final = b"\xff" * 8
 
@@ -36,6 +38,8 @@ class TcpSocket(NamedTuple):
     id: bytes
     is_open: bool
     """False if the program has closed it, and the client has received all data."""
+    is_abandoned: bool
+    """No program has it, and the client does not answer. The kernel keeps such a socket for minutes."""
 
     @property
     def flow(self) -> Flow:
@@ -48,10 +52,12 @@ def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
     wanted = {address.packed: address for address in addresses}
     found = []
     for body in _dump():
-        family, state, socket_id, inode = _ANSWER.unpack_from(body)
+        family, state, retries, socket_id, inode = _ANSWER.unpack_from(body)
         port, _, local, _ = _ID.unpack(socket_id)
         if (address := wanted.get(_unmapped(family, local))) is not None:
-            found.append(TcpSocket(address, port, family, socket_id, is_open=state != _FIN_WAIT2 or inode != 0))
+            is_open = state != _FIN_WAIT2 or inode != 0
+            is_abandoned = inode == 0 and retries >= _MIN_RETRIES
+            found.append(TcpSocket(address, port, family, socket_id, is_open, is_abandoned))
     return found
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
@@ -150,6 +151,34 @@ def test_a_client_on_the_next_master_needs_force(pair: Pair, lab: Lab, stack: Ex
         kept.close()
         status, output = ended(command)
         assert (status, "Connections: 1 ended, 0 reset, 1 lost" in output) == (1, True), output
+
+
+def test_a_closed_connection_counts_only_if_its_client_answers(pair: Pair, lab: Lab, stack: ExitStack) -> None:
+    """A program that closes connections while the VIP is on the other director leaves such sockets."""
+    master = lab.hosts["d1"]
+    master.set_sysctls("net.ipv4.tcp_orphan_retries=15")
+    server, _ = (listen(stack, host, 81) for host in lab.hosts.values())
+    echo = pair.start()
+    slow = connect(stack, echo.client, port=81)
+    with server.accept()[0] as accepted:
+        accepted.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, 1_000_000)  # more than the client can buffer
+        size = accepted.send(bytes(10_000_000), socket.MSG_DONTWAIT)
+    for host in (lab.hosts["d2"], echo.client):
+        port = connect(stack, host, port=81).getsockname()[1]
+        host.run(
+            "nft", f"table ip gone {{ chain in {{ type filter hook input priority 0; tcp dport {port} drop; }}; }}"
+        )
+        with server.accept()[0] as accepted:
+            accepted.send(b"400 Bad request")
+    retransmitting = re.compile(r"timer:\(on,.*,[2-9]\)")
+    lab.until(lambda: len(retransmitting.findall(master.run("ss", "-Htno"))) == 2, what="two clients do not answer")
+
+    command = pair.drain()
+    lab.until(lambda: pair.drains("d1")[0].connections == 1, what="only the slow client counts")
+    with slow.makefile("rb") as download:
+        assert len(download.read()) == size
+    status, output = ended(command)
+    assert status == 0, output
 
 
 @pytest.mark.parametrize(

@@ -48,11 +48,18 @@ class Client(NamedTuple):
     def is_open(self) -> bool:
         return self.socket is None or self.socket.is_open
 
+    @property
+    def is_abandoned(self) -> bool:
+        return self.socket is not None and self.socket.is_abandoned
+
 
 @dataclass(frozen=True, slots=True)
 class Offer:
     services: Sequence[Service] = ()
     segments: Sequence[Segment] = ()
+    abandoned: frozenset[Flow] = frozenset()
+    """The connections that were abandoned before the drain, as after an earlier failover. Each one counts only if its
+    client answers again. A client that becomes silent later always counts, because the drain may be the cause."""
 
     @property
     def ports(self) -> set[Port]:
@@ -231,7 +238,7 @@ def count(
     kept, causes, servers = Counter[Port](), {}, {port: port for port in ports}
     for flow, client in clients.items():
         is_own_client = flow.port > flow.client_port and (*flow[2:], *flow[:2]) in clients  # both ends are here
-        if flow in lost or is_own_client:
+        if flow in lost or is_own_client or (client.is_abandoned and flow in offer.abandoned):
             continue
         if losses is not None and (cause := losses.cause(client)):
             causes[flow] = cause

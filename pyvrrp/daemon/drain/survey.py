@@ -94,7 +94,7 @@ def read_offer(network: Network) -> Offer:
     segments = [segment for version in versions for segment in _segments(network, clients, version)]
     if len(segments) > MAX_SEGMENTS:
         raise BadRequestError(f"the VIPs and their clients are in more than {MAX_SEGMENTS:,} networks")
-    return Offer(services, segments)
+    return Offer(services, segments, frozenset(client.flow for client in clients if client.is_abandoned))
 
 
 def _segments(network: Network, clients: Iterable[Client], version: int) -> Iterator[Segment]:
@@ -127,7 +127,7 @@ def _services(network: Network, clients: Sequence[Client]) -> list[Service]:
     """The ports of local programs and containers on each VIP."""
     links, balanced, listeners = network.links, network.balanced, read_listeners().values()
     connected = _ports_by_vip(client.flow[2:] for client in clients)
-    in_use = _ports_by_vip(client.flow[2:] for client in clients if client.is_open)
+    in_use = _ports_by_vip(client.flow[2:] for client in clients if client.is_open and not client.is_abandoned)
     translated = _ports_by_vip(flow[2:] for flow in translated_flows(links))
     services = []
     for vip, link in links.items():

@@ -15,6 +15,7 @@ import pytest
 
 from pyvrrp.core.drain.accounting import Forwarding
 from pyvrrp.core.drain.messages import Segment, Service
+from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.drain import changes, clients
 from pyvrrp.daemon.drain.network import Device, Link, Network
@@ -24,7 +25,7 @@ from pyvrrp.wire.connections import Connection, Way
 
 VIP, OWN, PEER, CLIENT = (ip_address(f"192.0.2.{number}") for number in (10, 1, 2, 50))
 CONTAINER, SERVER, MAC = ip_address("203.0.113.2"), ip_address("198.51.100.7"), "02:00:00:00:00:01"
-ESTABLISHED, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT = 1, 4, 5, 8
+ESTABLISHED, FIN_WAIT1, FIN_WAIT2, CLOSE_WAIT, LAST_ACK = 1, 4, 5, 8, 9
 NETWORK = Network(
     links={VIP: Link(device="eth0")},
     devices=dict.fromkeys(("eth0", "eth1", "docker0"), Device(mac=MAC)),
@@ -36,9 +37,11 @@ NETWORK = Network(
 OFFER = clients.Offer([Service(address=str(VIP), mac=MAC, ports=(80,))], [Segment(device="eth0", version=4, mac=MAC)])
 
 
-def sock(local: Any = (VIP, 80), remote: Any = (CLIENT, 40000), state: int = ESTABLISHED, inode: int = 1) -> bytes:
+def sock(
+    local: Any = (VIP, 80), remote: Any = (CLIENT, 40000), state: int = ESTABLISHED, inode: int = 1, retries: int = 0
+) -> bytes:
     name = struct.pack("!HH16s16s12x", local[1], remote[1], local[0].packed, remote[0].packed)
-    return struct.pack("=BB2x48s16xI", socket.AF_INET, state, name, inode)
+    return struct.pack("=BBxB48s16xI", socket.AF_INET, state, retries, name, inode)
 
 
 def nat(server: Any, client: Any = CLIENT) -> Connection:
@@ -54,6 +57,11 @@ def nat(server: Any, client: Any = CLIENT) -> Connection:
         ({"sockets": [sock(state=CLOSE_WAIT)]}, 1, ""),
         ({"sockets": [sock(state=FIN_WAIT1, inode=0)]}, 1, ""),  # closed, but the client lacks data
         ({"sockets": [sock(state=FIN_WAIT2, inode=0)]}, 0, ""),
+        ({"sockets": [sock(state=LAST_ACK, inode=0, retries=2)], "abandoned": [CLIENT]}, 0, ""),
+        ({"sockets": [sock(remote=(PEER, 40000), state=LAST_ACK, inode=0, retries=2)], "abandoned": [PEER]}, 0, ""),
+        ({"sockets": [sock(state=LAST_ACK, inode=0, retries=1)], "abandoned": [CLIENT]}, 1, ""),  # it is back
+        ({"sockets": [sock(state=LAST_ACK, inode=0, retries=5)]}, 1, ""),  # the handover may be the cause
+        ({"sockets": [sock(retries=5)], "abandoned": [CLIENT]}, 1, ""),  # the program still waits for it
         ({"sockets": [sock((OWN, 80)), sock((VIP, 3780))]}, 0, ""),
         ({"sockets": [sock(remote=(VIP, 40000)), sock((VIP, 40000), (VIP, 80))]}, 1, ""),
         ({"sockets": [sock(remote=(PEER, 40000))]}, 0, "runs on the next master"),
@@ -86,7 +94,8 @@ def test_each_connection_is_counted(
     monkeypatch.setattr(clients, "find_route", lambda _: (2, None))
     monkeypatch.setattr(clients, "next_hop", lambda _: facts.get("hop", (0, None)))
     forwarding = Forwarding(peer=str(PEER), peer_addresses=frozenset({str(PEER)}), segments={0: True})
-    count = clients.count(replace(NETWORK, **facts.get("network", {})), OFFER, forwarding, {}, with_nat=True)
+    offer = replace(OFFER, abandoned=frozenset(Flow(client, 40000, VIP, 80) for client in facts.get("abandoned", ())))
+    count = clients.count(replace(NETWORK, **facts.get("network", {})), offer, forwarding, {}, with_nat=True)
     assert sum(count.kept.values()) == kept
     assert [cause in text for text in count.lost.values()] == [True] * bool(cause)
 
