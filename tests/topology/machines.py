@@ -7,9 +7,11 @@ from __future__ import annotations
 
 import re
 import subprocess
+import sys
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from tempfile import TemporaryFile
 
 from tests.logs import log_file_option
 from tests.topology.daemons import BIN
@@ -86,7 +88,15 @@ class Machines:
         subprocess.run([*inside, "ip", "link", "set", device, "netns", str(self._pids[name])], check=True)
 
     def run(self, name: str, script: str) -> str:
-        return subprocess.run(self.command(name, script), check=True, stdout=subprocess.PIPE, text=True).stdout
+        with TemporaryFile("a+") as file:  # a daemon would keep a pipe open
+            done = subprocess.run(
+                self.command(name, script), check=False, stdout=subprocess.PIPE, stderr=file, text=True
+            )
+            file.seek(0)
+            errors = file.read()
+        sys.stderr.write(errors)
+        assert done.returncode == 0, f"{errors}status {done.returncode} on {name}: {script}\n{done.stdout}"
+        return done.stdout
 
     def command(self, name: str, script: str) -> list[str]:
         inside = ["nsenter", "--target", str(self._pids[name]), "--net", "--mount", "--pid"]
