@@ -113,12 +113,11 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
 
         until(is_served, f"{name} serves the client", lasting=lasting, describe=lambda: show(FIRST) + show(SECOND))
 
-    def until_standby(master: str, *, ready: bool = True, lasting: float = 0) -> None:
+    def until_standby(master: str, *, ready: bool = True) -> None:
         command = machines.command(master, "pyvrrp status --takeover")
         until(
             lambda: (subprocess.run(command, capture_output=True, check=False).returncode == 0) is ready,
             f"{master} knows the state of the other director",
-            lasting=lasting,
             describe=lambda: show(master),
         )
 
@@ -193,7 +192,7 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
             assert not re.search("errors|Non-2xx", report), report
     until(lambda: "FAULT" in show(FIRST), f"{service} has ended")
     machines.play([FIRST], back)
-    until_standby(SECOND, lasting=4)  # a report of closed ports can still be on its way
+    until_standby(SECOND)
     machines.play([SECOND], f"{drain}{resume}")
     until_served_by(FIRST)
     until_standby(FIRST)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cache, partial
@@ -72,6 +72,13 @@ class PortWatch:
         self._config, self._expiry = config, 0.0
         if self._task is not None:  # its result is outdated
             self._task.cancel()
+
+    def discard(self, instances: Collection[str]) -> None:
+        """Forget the closed ports of these instances, until two new runs find them."""
+        if any(port.instance in instances for port in self._found):
+            self._found = [port for port in self._found if port.instance not in instances]
+            self.closed = [port for port in self.closed if port.instance not in instances]
+            self._inputs = None
 
     def poll(self, theirs: Callable[[], Mapping[str, tuple[str, ...]]]) -> None:
         """Start a run if it is due. `theirs` returns the messages about ports of each connected director."""
