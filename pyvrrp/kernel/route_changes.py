@@ -224,7 +224,7 @@ def _ipv6_changes(
         found = (*stored, *new.parts) if any(new.has_hop_of(part) for part, _ in old_parts) else stored
         for part in new.parts:
             is_removed = any(part.is_version_of(old_part) for old_part, _ in old_parts)
-            is_there = not is_removed and any(part.is_version_of(one) and not _owner(one, others) for one in found)
+            is_there = not is_removed and any(part.is_version_of(hop) and not _owner(hop, others) for hop in found)
             if is_there and (removal := _ipv6_removal(part, new, stored)).phase is not Phase.BLOCKED:
                 yield _early(removal)
         yield _addition(new, NLM_F_CREATE if had_route else None)

@@ -99,10 +99,10 @@ class Stored(NamedTuple):
 
     def is_version_of(self, other: Stored) -> bool:
         """Whether both routes have the same hops, protocol and type, and for IPv4 the same source address."""
-        if (one := self.options) is not None and (two := other.options) is not None:
-            if (one.protocol, one.type, one.nexthop_id) != (two.protocol, two.type, two.nexthop_id):
+        if (ours := self.options) is not None and (theirs := other.options) is not None:
+            if (ours.protocol, ours.type, ours.nexthop_id) != (theirs.protocol, theirs.type, theirs.nexthop_id):
                 return False
-            if self.body[0] != AF_INET6 and one.source != two.source:
+            if self.body[0] != AF_INET6 and ours.source != theirs.source:
                 return False
         return len(self.hops) == len(other.hops) and all(map(Hop.has_same_target, self.hops, other.hops))
 
@@ -111,16 +111,16 @@ class Stored(NamedTuple):
 
     def removes(self, other: Stored) -> bool:
         """Whether the `removal` of this route can match the other one in its slot. The kernel takes the first match."""
-        one, two = self.options, other.options
-        if one is None or two is None or one.protocol not in (0, two.protocol):
+        ours, theirs = self.options, other.options
+        if ours is None or theirs is None or ours.protocol not in (0, theirs.protocol):
             return False
         if self.body[0] == AF_INET6:
-            return bool(two.nexthop_id) or self.hops[0].has_same_target(other.hops[0])
+            return bool(theirs.nexthop_id) or self.hops[0].has_same_target(other.hops[0])
         return (
-            (one.type, one.scope) == (two.type, two.scope)
-            and (not two.nexthop_id or one.type in _WITHOUT_HOP)
-            and one.source in (None, two.source)
-            and all(one.metrics.get(kind) == two.metrics.get(kind) for kind in (*_NUMERIC_METRICS, *one.metrics))
+            (ours.type, ours.scope) == (theirs.type, theirs.scope)
+            and (not theirs.nexthop_id or ours.type in _WITHOUT_HOP)
+            and ours.source in (None, theirs.source)
+            and all(ours.metrics.get(kind) == theirs.metrics.get(kind) for kind in (*_NUMERIC_METRICS, *ours.metrics))
             and len(other.hops) <= len(self.hops)
             and all(map(Hop.selects, self.hops, other.hops))
         )

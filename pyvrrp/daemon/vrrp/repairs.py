@@ -122,11 +122,13 @@ class Repairs:
         """Log those of the missing resources that the kernel has now. Returns them as text, with their owners."""
         if not (found := set(missing)):
             return []
-        added = [(owner, one) for owner, resources in self._wanted() for one in resources if one in found]
+        added = [
+            (owner, resource) for owner, resources in self._wanted() for resource in resources if resource in found
+        ]
         # The kernel also answers "exists" if another program's route is in the way. To check all would take too long.
-        if entries := routing_of(one for _, one in added[:_MAX_LISTED]):
+        if entries := routing_of(resource for _, resource in added[:_MAX_LISTED]):
             found -= {entry for entry, is_there in self._routing().compare(entries, with_gateways=True) if not is_there}
-        restored = [(owner, text_of(one)) for owner, one in added if one in found]
+        restored = [(owner, text_of(resource)) for owner, resource in added if resource in found]
         for owner, text in restored[:_MAX_LISTED]:
             note = Note(kind=Kind.REPAIR, subject=owner, text=f"restored {text} {when}")
             self._worker.log(Level.NOTICE, f"({owner}) {note.text}")

@@ -1,7 +1,7 @@
 """Runs the daemon's health checks for directors with `track_virtual_servers`.
 
 A check succeeds at once, or times out while its director is cut off from the real servers. When no result can change
-any more, the clock of the checks stands still, so that a simulated hour stays fast.
+any more, the clock of the checks pauses, so that a simulated hour stays fast.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ class HealthChecks:
         self._report = report
         self._balancer = Balancer(world.random.randrange(1 << 32))
         self._paused: Micros = 0
-        """How long the clock has stood still."""
+        """How long the clock has been paused."""
         self._pause_at = world.now
         self._next_wake_up: Micros | None = None
         self._handle(lvs.Started(self._now, director.config))

@@ -47,7 +47,7 @@ def routes(version: int, text: str) -> list[Configured]:
 
 
 def listed(version: int, text: str) -> list[Stored]:
-    return [part for one in routes(version, text) for part in decode(one.message[2], is_rule=False, is_listed=True)]
+    return [part for route in routes(version, text) for part in decode(route.message[2], is_rule=False, is_listed=True)]
 
 
 def verbs(steps: Iterable[Step]) -> str:

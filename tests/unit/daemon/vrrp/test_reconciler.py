@@ -53,12 +53,14 @@ def reload(
 
     def request(verb: str) -> Callable[..., Any]:
         def call(some: Any, unwanted: Any = ()) -> Any:
-            names = [NAMES.get(one, "placeholder") for one in some] + [f"-{NAMES[one]}" for one in unwanted]
+            names = [NAMES.get(resource, "placeholder") for resource in some] + [
+                f"-{NAMES[resource]}" for resource in unwanted
+            ]
             calls.append(text := " ".join((verb, *names)))
             if text not in refusing:
                 return []
             refusing.remove(text)
-            return [(one, kernel_error(error, verb)) for one in some]
+            return [(resource, kernel_error(error, verb)) for resource in some]
 
         return call
 
@@ -70,9 +72,12 @@ def reload(
         compare=lambda addresses, _: [(address, present.get(identity(address))) for address in addresses],
     )
     reconciler = Reconciler(kernel, kernel, lambda: kernel, lambda _: calls.append("record"))
-    added, removed = [one for one in after if one not in before], [one for one in before if one not in after]
+    added, removed = (
+        [resource for resource in after if resource not in before],
+        [resource for resource in before if resource not in after],
+    )
     failures = reconciler.apply(added, [] if is_repair else removed, after, is_repair=is_repair)
-    return ", ".join((*calls, *(f"FAILED {NAMES[one]}" for one, _ in failures)))
+    return ", ".join((*calls, *(f"FAILED {NAMES[resource]}" for resource, _ in failures)))
 
 
 EXCHANGE = "record, add placeholder, remove vip, add labeled, remove placeholder, record"
