@@ -107,6 +107,12 @@ def test_a_reboot_breaks_no_connection(tmp_path: Path) -> None:
         proxy = first.show("MainPID", "haproxy")
         until_served_by("first", lasting=1)
         assert ask(old) == "second"
+
+        # The last step of a package upgrade succeeds, and the drain continues.
+        first.write("/run/steps", (ROOT / "conf/package/steps").read_text().replace("/usr/bin/", "/opt/pyvrrp/bin/"))
+        output = first("sh /run/steps restart 2>&1")
+        assert ("would end the drain" in output, "then run: pyvrrp restart" in output) == (True, True), output
+        assert ask(old) == "second"
         old.close()
 
         first(f"printf 'global_defs {{\\n keep_state_on_restart\\n}}\\n' >>{CONF}; pyvrrp reload")
