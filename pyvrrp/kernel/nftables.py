@@ -10,6 +10,7 @@ import ctypes
 import errno
 import os
 import re
+import signal
 from collections.abc import Container
 from contextlib import suppress
 from typing import Final
@@ -25,6 +26,7 @@ _SUBSYSTEM: Final = 10
 _DELETIONS: Final = frozenset({2, 5, 8, 11, 14})
 """NFT_MSG_DELTABLE, DELCHAIN, DELRULE, DELSET, DELSETELEM. The first attribute of each is the name of the table."""
 _NFGENMSG: Final = 4
+_SIGNALS: Final = signal.valid_signals()
 _RESERVED_NAME: Final = re.compile(r"^(\s*chain (?:in|out)) \{", re.MULTILINE)
 """keepalived's names of chains. For nftables 0.9.8 and older they are keywords, so the chains are `input` and `output`
 there."""
@@ -80,7 +82,12 @@ class LinuxFirewall:
             self._library.nft_ctx_set_dry_run(self._context, ctypes.c_bool(False))
 
     def _run(self, text: str) -> None:
-        status = self._library.nft_run_cmd_from_buffer(self._context, ctypes.c_char_p(text.encode()))
+        # If a signal interrupts its select(2), the library reports an error although the kernel has made the change.
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+        try:
+            status = self._library.nft_run_cmd_from_buffer(self._context, ctypes.c_char_p(text.encode()))
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
         messages = self._library.nft_ctx_get_error_buffer(self._context) or b""
         if self._monitor is not None and self._port is None:
             self._monitor.read()  # discard messages about our own changes
