@@ -42,12 +42,16 @@ ADDED_WITHOUT_DAD = re.compile(r"(?:add|replace) ([0-9a-f]*:[0-9a-f:]+)[^;\n]* n
 
 @contextlib.contextmanager
 def inside(namespace: str) -> Iterator[None]:
-    """Sockets that are opened in this context belong to the namespace."""
-    netns.pushns(namespace)
-    try:
-        yield
-    finally:
-        netns.popns()
+    """Sockets that are opened in this context belong to the namespace.
+
+    Each thread returns to its own namespace. With `pushns` of pyroute2, all threads would share one stack.
+    """
+    with open("/proc/thread-self/ns/net", "rb") as home:
+        netns.setns(namespace)
+        try:
+            yield
+        finally:
+            netns.setns(home.fileno())
 
 
 class Host:
