@@ -6,6 +6,7 @@ import re
 import socket
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
+from functools import partial
 from ipaddress import ip_address
 
 import pytest
@@ -146,8 +147,9 @@ def test_a_client_on_the_next_master_needs_force(pair: Pair, lab: Lab, stack: Ex
         assert f"cannot be kept: the client runs on the next master, {lab.address(name)}." in refusal(pair, words)
         assert works(lost)
         command = pair.command(words, "--drain", "5m", "--force")
-        pair.until_forwarding(name)
-        assert works(kept)
+        # `until_forwarding` would open connections, and those that still reach the old master count too.
+        assert any(line.startswith("Draining") for line in command.stdout)
+        lab.holds_for(partial(works, kept), seconds=2, what="the other connection continues")
         kept.close()
         status, output = ended(command)
         assert (status, "Connections: 1 ended, 0 reset, 1 lost" in output) == (1, True), output
