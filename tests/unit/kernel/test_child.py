@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.daemon.signals import DUMPS, Request
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import child
 from pyvrrp.kernel.child import Descriptor, NoProcessError, in_child, wait_for
@@ -84,6 +85,11 @@ def test_a_child_has_the_default_signals() -> None:
         assert wait_for(lambda: signal.getsignal(signal.SIGUSR1) is signal.SIG_DFL, 30)
     finally:
         signal.signal(signal.SIGUSR1, before)
+
+
+@pytest.mark.parametrize("number", [request.value for request in (Request.RELOAD, *DUMPS)])
+def test_a_request_to_all_processes_of_the_daemon_does_not_end_a_child(number: int) -> None:
+    assert wait_for(lambda: signal.raise_signal(number) or "written", 30) == "written"
 
 
 def test_without_room_for_a_child_this_process_does_what_is_vital(monkeypatch: pytest.MonkeyPatch) -> None:
