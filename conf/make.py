@@ -1,8 +1,7 @@
-"""Write all generated files: man pages, shell completions, the page of common keywords, and the state diagram.
+"""Write all generated files: man pages, shell completions, reference pages, and the state diagram.
 
-    .venv/bin/python conf/make.py                 write the files that are out of date
-    .venv/bin/python conf/make.py --check         only list them; exit status 1 if there are any
-    .venv/bin/python conf/make.py --reference DIR write the pages of all keywords, JSON keys and checks to DIR
+    .venv/bin/python conf/make.py            write the files that are out of date
+    .venv/bin/python conf/make.py --check    only list them; exit status 1 if there are any
 
 Tests compare the files in the checkout with the output of this program.
 """
@@ -311,6 +310,9 @@ def generate() -> dict[str, str]:
         "conf/completions/_pyvrrpd": daemon_zsh(),
         "conf/completions/pyvrrpd.fish": daemon_fish(),
         "docs/configuration.md": keywords["common_page"](),
+        "docs/reference/all-keywords.md": keywords["document"](),
+        "docs/reference/doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
+        "docs/reference/json.md": runpy.run_path(str(ROOT / "conf/pages/json_keys.py"))["document"](),
         "docs/show.md": show_page(),
         "docs/development/architecture.md": state_diagram["insert"](
             (ROOT / "docs/development/architecture.md").read_text()
@@ -318,27 +320,10 @@ def generate() -> dict[str, str]:
     }
 
 
-def reference() -> dict[str, str]:
-    """Return the pages that are too long for the checkout, by their names."""
-    return {
-        "all-keywords.md": runpy.run_path(str(ROOT / "conf/pages/keywords.py"))["document"](),
-        "doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
-        "json.md": runpy.run_path(str(ROOT / "conf/pages/json_keys.py"))["document"](),
-    }
-
-
 def main() -> int:
     parser = argparse.ArgumentParser(description="Write all generated files that are out of date.")
     parser.add_argument("--check", action="store_true", help="only list them; exit status 1 if there are any")
-    parser.add_argument("--reference", type=Path, metavar="DIR", help="write the complete reference to this directory")
-    options = parser.parse_args()
-    if options.reference is not None:
-        options.reference.mkdir(parents=True, exist_ok=True)
-        for name, text in reference().items():
-            (options.reference / name).write_text(text)
-            sys.stdout.write(f"wrote {options.reference / name}\n")
-        return 0
-    check = options.check
+    check = parser.parse_args().check
     status = 0
     for name, text in generate().items():
         path = ROOT / name

@@ -231,6 +231,3 @@ def add_manual(stage: Path) -> None:
             target = directory / path.relative_to(ROOT)
             target.parent.mkdir(parents=True, exist_ok=True)
             shutil.copyfile(path, target)
-    packages = {"PYTHONPATH": str(stage / SITE_PACKAGES), "PYTHONDONTWRITEBYTECODE": "1"}
-    command = (sys.executable, ROOT / "conf/make.py", "--reference", directory / "docs")
-    run(*command, environment={**os.environ, **packages})

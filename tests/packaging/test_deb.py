@@ -158,9 +158,9 @@ def test_install_use_upgrade_and_remove(name: str, package: Path, tmp_path: Path
 def test_the_links_of_the_manual_lead_to_files_in_the_package(package: Path, tmp_path: Path) -> None:
     subprocess.run(["dpkg-deb", "-x", next(package.glob("*.deb")), tmp_path], check=True)
     manual = tmp_path / "usr/share/doc/pyvrrp"
-    assert "`use_vmac" in (manual / "docs/all-keywords.md").read_text()
-    assert "`master_advert_int`" in (manual / "docs/json.md").read_text()
-    assert "`selinux`" in (manual / "docs/doctor-checks.md").read_text()
+    assert "`use_vmac" in (manual / "docs/reference/all-keywords.md").read_text()
+    assert "`master_advert_int`" in (manual / "docs/reference/json.md").read_text()
+    assert "`selinux`" in (manual / "docs/reference/doctor-checks.md").read_text()
     links = {
         (page.parent / link.partition("#")[0], link)
         for page in manual.rglob("*.md")

@@ -1,6 +1,6 @@
 """The names of doctor's checks, which are the values of `check` in its JSON. They do not change after a release.
 
-`conf/make.py --reference` writes this table as a page, and a test compares it with the findings in the source.
+`conf/make.py` writes this table as a page, and a test compares it with the findings in the source.
 """
 
 from typing import Final

@@ -13,7 +13,6 @@ from pyvrrp.cli.options import COMMANDS
 ROOT = Path(__file__).parents[3]
 MAKE = runpy.run_path(str(ROOT / "conf/make.py"))
 GENERATED = MAKE["generate"]()
-REFERENCE = MAKE["reference"]()
 
 
 @pytest.mark.parametrize("name", GENERATED)
@@ -38,5 +37,5 @@ def test_the_state_diagram_shows_the_transition_table() -> None:
 
 
 def test_every_json_key_has_a_meaning() -> None:
-    rows = [line for line in REFERENCE["json.md"].splitlines() if line.startswith("| `")]
+    rows = [line for line in GENERATED["docs/reference/json.md"].splitlines() if line.startswith("| `")]
     assert [row for row in rows if row.endswith("|  |")] == [], "write a docstring below the field"

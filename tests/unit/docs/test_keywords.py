@@ -1,4 +1,4 @@
-"""The complete reference, which `conf/make.py --reference` writes, has all keywords, and links that lead somewhere."""
+"""The complete reference, which `conf/make.py` writes, has all keywords, and links that lead somewhere."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The log lines in docs/troubleshooting.md are lines of the program."""
+"""The log lines that the manual explains are lines of the program."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[3]
-LOG = (ROOT / "docs/troubleshooting.md").read_text().partition("\n## Log lines\n")[2]
+LOG = "".join(page.read_text().partition("# Log lines\n")[2] for page in sorted((ROOT / "docs").rglob("*.md")))
 LINES = re.findall(r"`([^`]+)`", "\n".join(re.findall(r"^\| (`.*?) \| ", LOG, re.MULTILINE)))
 OPTION = re.compile(r"-\w")
 
