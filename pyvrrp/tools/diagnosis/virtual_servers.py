@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 from pyvrrp.config.language.arguments import read_host
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement, last_line
-from pyvrrp.core.lvs.failed_servers import WITHOUT_WEIGHT, staying_clients
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import BY_CLASS, Checker, HttpCheck, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
@@ -16,7 +15,6 @@ from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.finding import set_sysctls
 
 CUT: Final = "connections that routers move to another director are cut"
 _HASHING: Final = frozenset({"mh", "sh", "dh", "fo"})
@@ -104,23 +102,6 @@ def lost_quorums(case: Case) -> Iterator[ConfigProblem]:
             message = f"{both} is more than the sum of all weights ({total})"
             effect = "after the quorum was lost, it is never reached again"
             yield case.problem(case.line(server), message, effect, f"set hysteresis to at most {total - server.quorum}")
-
-
-def dead_servers(case: Case) -> Iterator[ConfigProblem]:
-    """Virtual servers whose clients stay with a real server that has failed."""
-    sysctls, effect = case.host.sysctls, "their packets are lost, although another server works"
-    if not case.host.devices:
-        return
-    for server in case.config.virtual_servers:
-        for message, setting in staying_clients(server):
-            line = case.line(server, "persistence_timeout" if setting == WITHOUT_WEIGHT else "protocol")
-            if line is case.line(server):
-                continue  # it is UDP only because the protocol is missing, which is an error
-            if setting is None:
-                yield case.problem(line, message, effect, "delete inhibit_on_failure")
-            elif not sysctls.get(setting):
-                load = "modprobe ip_vs && " if sysctls.get(setting) is None else ""
-                yield case.problem(line, message, effect, f"{load}{set_sysctls((setting, 1))}")
 
 
 def real_server(case: Case, server: VirtualServer, address: Address) -> Statement:
