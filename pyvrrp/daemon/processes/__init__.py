@@ -24,6 +24,7 @@ machines. All live by one rule:
 | how a large configuration and a large snapshot are sent | `compact_pickle`, `snapshot_text` |
 | how the states of BFD sessions reach the other workers | `session_lines` |
 | what a helper runs (a worker runs daemon.worker) | `helper_process` |
+| how a worker writes dump files and recordings | `dump_requests`, `recordings`; their imports: `late_imports` |
 | which privileges each has | `process_settings`; a short-lived child: `unprivileged` |
 | who starts their scripts | `script_starter` |
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 from unittest.mock import AsyncMock, Mock, call
 
 import pytest
@@ -14,10 +13,10 @@ from tests.waiting import eventually
 
 async def test_repeated_signals_wait_for_one_import(monkeypatch: pytest.MonkeyPatch) -> None:
     load, files, log = AsyncMock(side_effect=[TimeoutError("no answer from the disk"), None]), Mock(), Mock()
-    monkeypatch.setattr(Worker, "_import", load)
+    monkeypatch.setattr("pyvrrp.daemon.processes.dump_requests.import_in_steps", load)
     monkeypatch.setattr("pyvrrp.daemon.dump_files.VrrpDumpFiles", lambda *_: files)
     worker = Worker("vrrp", Mock(descriptors=[]), Mock(has_starter=False), log)
-    worker._loop, worker._running = asyncio.get_running_loop(), True
+    worker._running = True
     worker._dump(Request.JSON)
     await eventually(lambda: log.called)
     for request in (Request.STATS, Request.DATA) * 3:
