@@ -73,6 +73,7 @@ CHECKS: Final = {
     },
     "Load balancing": {
         "ipvs": "The kernel lacks IPVS or one of its modules.",
+        "expire-nodest-conn": "This sysctl is off although it would help TCP clients, or on although it harms them.",
         "kube-proxy": "kube-proxy would remove the virtual servers.",
         "quorum": "Too few real servers are up.",
         "lost-pool": "The master cannot serve a virtual server, but the backup can.",

@@ -52,6 +52,7 @@ from pyvrrp.tools.diagnosis.director import (
     return_paths,
 )
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
+from pyvrrp.tools.diagnosis.expiry_sysctls import tcp_expiry
 from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
 from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
@@ -427,6 +428,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     clock,
     units,
     load_balancing.connection_sync,
+    tcp_expiry,
     internet,
     clouds,
 )
