@@ -57,13 +57,20 @@ class Pair:
         return read_status(self.socket(name), part=DAEMON).drains
 
     def until_forwarding(self, name: str) -> None:
+        """Wait until this director is the new master of a drain. This only reads its status."""
+
         def forwards() -> bool:
             return any(d.role == "new master" and d.began and d.result is None for d in self.drains(name))
 
         self.lab.until(forwards, within=60, what=f"{name} forwards")
+
+    def until_serving(self, name: str) -> None:
+        """Also wait until it gets new connections. The drain counts the attempts that still reach the old master."""
+        self.until_forwarding(name)
         self.lab.until(lambda: self.echo.server() == name, what=f"new connections reach {name}")
 
     def drain(self, duration: str = "5m") -> subprocess.Popen[str]:
+        """Begin a drain of d1. This opens no connection."""
         process = self.command("failover", "web", "--drain", duration)
         assert process.stdout is not None
         assert any(line.startswith("Draining") for line in process.stdout)  # the daemon has seen the takeover

@@ -49,6 +49,7 @@ def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, v
     echo.start_traffic()
 
     there = pair.drain()
+    pair.until_serving("d2")
     second = echo.connect("d2")
     assert works(first)
     # d1 sends ARP requests for its answers. Neither they nor its replies may draw the client back.
@@ -250,7 +251,7 @@ def test_no_client_notices_a_test(pair: Pair, lab: Lab) -> None:
     opened = lab.directory / "opened"
     check = f"ip netns exec {lab.hosts['d1'].namespace} ip address show eth0 | grep -q {VIP} || test -e {opened}"
     command = pair.command("failover", "--test", "--drain", "5m", "--timeout", "2m", "--check", check)
-    pair.until_forwarding("d2")
+    pair.until_serving("d2")
     second = echo.connect("d2")
     assert works(first)
     opened.touch()

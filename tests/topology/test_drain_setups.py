@@ -91,6 +91,7 @@ def test_containers_and_redirect_there_and_back(pair: Pair, lab: Lab, stack: Exi
 
     first, redirected = open_to("d1"), connect_echo(stack, echo.client, vip, 82)
     there = pair.drain()
+    pair.until_serving("d2")
     second, late = open_to("d2"), connect_echo(stack, echo.client, vip, 82)
     pair.until_connected("d2", "d1")
     assert (talk(*first), talk(*second), works(redirected)) == (True, True, True)
@@ -147,7 +148,6 @@ def test_a_client_on_the_next_master_needs_force(pair: Pair, lab: Lab, stack: Ex
         assert f"cannot be kept: the client runs on the next master, {lab.address(name)}." in refusal(pair, words)
         assert works(lost)
         command = pair.command(words, "--drain", "5m", "--force")
-        # `until_forwarding` would open connections, and those that still reach the old master count too.
         assert any(line.startswith("Draining") for line in command.stdout)
         lab.holds_for(partial(works, kept), seconds=2, what="the other connection continues")
         kept.close()

@@ -38,7 +38,7 @@ def add_blocks(pair: Pair, text: str) -> None:
 
 def begin_stop(pair: Pair) -> None:
     pair.lab.daemons["d1"].process.terminate()
-    pair.until_forwarding("d2")
+    pair.until_serving("d2")
 
 
 def until_stopped(lab: Lab, name: str, line: str) -> None:
@@ -164,7 +164,7 @@ def test_two_directors_that_stop_together_do_not_wait(pair: Pair, lab: Lab, is_d
     pair.start(LONG).connect("d1")
     lab.daemons["d1"].process.terminate()
     if is_draining:
-        pair.until_forwarding("d2")
+        pair.until_serving("d2")
         pair.echo.connect("d2")
     lab.daemons["d2"].process.terminate()
     until_stopped(lab, "d2", "drain")
