@@ -22,7 +22,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, replace
-from typing import ClassVar, Final
+from typing import ClassVar, Final, NamedTuple
 
 from pyvrrp.core.drain.accounting import Account, Count, Forwarding
 from pyvrrp.core.drain.messages import (
@@ -45,6 +45,8 @@ from pyvrrp.units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""
+_RECENT: Final[Micros] = 3 * SECOND
+"""A director sends a message every second. If its last one is older than this, a preparation makes no progress."""
 PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
 """How long the old master waits for a probe after the new master has reported that it was sent."""
 _MAX_PROBES: Final = 16 * MAX_SEGMENTS
@@ -56,12 +58,25 @@ _HANDOVER_TIMEOUT: Final[Micros] = 20 * MINUTE
 SETTLE_TIME: Final[Micros] = 2 * SECOND
 """A director counts as the master after this time. Until then, some clients still send to the other one."""
 _NOT_TESTED: Final = "the path was not tested, because {} has an older version of pyvrrp"
+_NO_CLIENT: Final = "the path through {} was not tested, because no client is connected there"
 _NO_ANSWER: Final = "{} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
 
 
 def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:
     """How long the other director may be silent. If the new master has died, the old one takes over before that."""
     return max([_MIN_PEER_TIMEOUT, *(instance.longest_takeover + _RECONNECT_TIME for instance in instances)])
+
+
+def preparation_limit(duration: Micros) -> Micros:
+    """How long the directors may prepare a drain of this duration, if both keep working on it."""
+    return min(max(duration // 2, MINUTE), _HANDOVER_TIMEOUT)
+
+
+class BackupAction(NamedTuple):
+    """A line of the configuration that may stop a program when this director becomes a backup."""
+
+    keyword: str
+    argument: str
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -81,14 +96,14 @@ class Terms:
     """Whether the VIPs move even if a port is closed on the new master."""
     allows_loss: bool = False
     """Whether the VIPs move even if some connections cannot be kept."""
-    actions: tuple[str, ...] = ()
-    """The lines of the configuration that may stop a program when this director becomes a backup."""
+    actions: tuple[BackupAction, ...] = ()
 
 
-def describe_action(action: str) -> str:
-    if action.startswith("run_unit "):
-        return one_line(f"{action}: the old master stops this unit at the handover, so its connections break")
-    return one_line(f"{action} runs on the old master at the handover. If it stops a program, its connections break")
+def describe_action(action: BackupAction) -> str:
+    line = f"{action.keyword} {action.argument}"
+    if action.keyword == "run_unit":
+        return one_line(f"{line}: the old master stops this unit at the handover, so its connections break")
+    return one_line(f"{line} runs on the old master at the handover. If it stops a program, its connections break")
 
 
 class Drain(ABC):
@@ -116,6 +131,7 @@ class Drain(ABC):
         self._peer_addresses: set[str] = set()
         """Messages from other addresses are ignored."""
         self._heard_at = at
+        self._began_at = at
         self._logged_warnings = 0
         self._logs: list[Log] = []
 
@@ -139,6 +155,15 @@ class Drain(ABC):
             result=self.result,
             reason=self.reason,
         )
+
+    @property
+    @abstractmethod
+    def is_preparing(self) -> bool:
+        """Whether the handover must still wait for one of the directors."""
+
+    def is_progressing(self, at: Micros) -> bool:
+        """Whether the drain is being prepared, and the other director answers."""
+        return self.is_preparing and at - self._heard_at < _RECENT
 
     @abstractmethod
     def receive(self, at: Micros, peer: str, message: Message) -> None:
@@ -188,6 +213,11 @@ class Drain(ABC):
             self._log(Level.WARNING, f"drain: {text}")
         self._logged_warnings = max(self._logged_warnings, len(self.warnings))
 
+    def _limit_preparation(self, at: Micros) -> None:
+        limit = preparation_limit(self.duration)
+        if self.is_preparing and at - self._began_at >= limit:
+            self.end(at, Result.ABORTED, f"the directors were not ready within {format_age(limit)}: check their load")
+
     def _is_peer_silent(self, at: Micros) -> bool:
         return at - self._heard_at >= self.terms.timeout
 
@@ -199,11 +229,11 @@ class OldMaster(Drain):
 
     def __init__(self, at: Micros, terms: Terms) -> None:
         super().__init__(at, terms)
-        self.account = Account(" and ".join(dict.fromkeys(action.split()[0] for action in terms.actions)))
+        self.account = Account(" and ".join(dict.fromkeys(action.keyword for action in terms.actions)))
         self.forwarding: Forwarding | None = None
-        """None until the path test has passed."""
+        """The result of the path test. It is None until the test has passed."""
         self._services: tuple[Service, ...] = ()
-        """Empty until `offer`."""
+        """The offered VIPs with their ports. There are none until `offer` is called."""
         self._segments: tuple[Segment, ...] = ()
         self._is_limited = True
         self._backups: frozenset[str] = frozenset()
@@ -223,6 +253,14 @@ class OldMaster(Drain):
         if self.phase is not Phase.OFFERED:
             return message
         return replace(message, services=self._services, segments=self._segments, is_checked=self.is_checked)
+
+    @property
+    def is_preparing(self) -> bool:
+        return self.phase is Phase.OFFERED
+
+    def is_progressing(self, at: Micros) -> bool:
+        """Before the offer, this director reads its connections, and the other one has nothing to answer."""
+        return super().is_progressing(at) if self._services else self.is_preparing
 
     @property
     def knows_losses(self) -> bool:
@@ -255,6 +293,7 @@ class OldMaster(Drain):
             services = [replace(service, required=()) for service in services]
         self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
         self._backups, self.peer, self.since = frozenset(backups), successor or "", at
+        self._heard_at = at
 
     def limit_time(self, *, is_limited: bool) -> None:
         """The duration has no effect during a failover test, which is going to take the VIPs back."""
@@ -297,6 +336,8 @@ class OldMaster(Drain):
         if message.role is not Role.NEW:
             return
         if self.phase is Phase.OFFERED and peer in self._backups:
+            if self.peer in ("", peer) and message.phase is not Phase.ENDED:
+                self._heard_at = at
             if message.phase in (Phase.READY, Phase.ENDED) or message.probes is not None:
                 self._answers[peer] = message
             if message.phase is Phase.READY and peer not in self._peer_addresses:
@@ -312,6 +353,7 @@ class OldMaster(Drain):
                 self._forwarded_at = at
 
     def update(self, at: Micros, *, is_master: bool) -> None:
+        self._limit_preparation(at)
         if self.phase is Phase.OFFERED:
             self._update_offer(at, is_master=is_master)
         elif self.phase is Phase.READY and not is_master:
@@ -356,8 +398,8 @@ class OldMaster(Drain):
         elif self.is_checked and answer.phase is Phase.READY:
             self._enter(at, Phase.READY)
             self._heard_at = at
-        elif self.is_checked:
-            self.end(at, Result.ABORTED, f"{self.peer} has not loaded its nftables rules in time")
+        elif at - self._heard_at >= ANSWER_TIMEOUT:  # until then, it may read its own connections for its rules
+            self.end(at, Result.ABORTED, f"{self.peer} no longer answers")
 
     def _test_path(self, at: Micros, answer: Message) -> None:
         if self._answered_at is None:
@@ -371,12 +413,18 @@ class OldMaster(Drain):
             arrived = {index: number in self._probes for index, number in probes if number}
         if not all(arrived.values()) and at - self._answered_at < PROBE_TIMEOUT:
             return
+        addresses = frozenset((self.peer, *answer.senders, *answer.own_addresses))
+        for index in [index for index, has_arrived in arrived.items() if not has_arrived]:
+            # Without a client, the probe has an address for documentation as its source. A bogon filter drops it.
+            if addresses.issuperset(self._segments[index].clients):
+                arrived[index] = True
+                if index in required:
+                    self._warn(_NO_CLIENT.format(self._segments[index].device))
         if failed := [self._segments[index].device for index in required if not arrived.get(index)]:
             cause = f"the path test failed: packets that {self.peer} forwards do not arrive on {failed[0]}"
             fix = "Both directors must be in one network, and the switch must accept any source address from them"
             self.end(at, Result.ABORTED, f"{cause}. {fix} (port security, IP filter)")
             return
-        addresses = frozenset((self.peer, *answer.senders, *answer.own_addresses))
         self.forwarding = Forwarding(peer=self.peer, peer_addresses=addresses, segments=arrived)
 
     def _update_active(self, at: Micros) -> None:
@@ -409,6 +457,10 @@ class NewMaster(Drain):
         if self.phase is Phase.OFFERED:
             return replace(super().message, probes=self._probes, own_addresses=self._own_addresses)
         return super().message
+
+    @property
+    def is_preparing(self) -> bool:
+        return not (self.has_ended or self.is_peer_ready) and self.moved_at is None
 
     def request(self, at: Micros, master: str) -> None:
         """Ask the master for an offer, because this director is going to preempt it."""
@@ -471,6 +523,7 @@ class NewMaster(Drain):
             self.end(at, message.result or Result.ABORTED, reason)
 
     def update(self, at: Micros, *, is_master: bool) -> None:
+        self._limit_preparation(at)
         if self.has_ended:
             return
         if self.phase is Phase.REQUESTED:

@@ -98,6 +98,14 @@ class Drains:
         await self._wait_until(drain, lambda: drain.is_peer_ready)
         return drain
 
+    def is_progressing(self, instances: Sequence[VrrpInstance]) -> bool:
+        """Whether a drain of these instances is being prepared, and the other director answers.
+
+        A preparation that is stuck on either director ends by itself.
+        """
+        now, vips = monotonic(), survey.drained_addresses(instances)
+        return any(drain.is_progressing(now) and not vips.isdisjoint(drain.addresses) for drain in self._running())
+
     def find_own(self, name: str) -> str | None:
         """The id of the running drain of this director's connections."""
         return next((drain.id for drain in self._running() if (drain.role, drain.name) == (Role.OLD, name)), None)
@@ -206,7 +214,8 @@ class Drains:
             record = self._records.of(drain)
             network = record.network = self._read_network(drain, states)
             self._replace_others(drain)
-            offer = record.offer = await read_in_child(partial(survey.read_offer, network))
+            self.update()  # this starts the timer, so that the time limit applies
+            offer = record.offer = await read_in_child(drain, partial(survey.read_offer, network))
             if not drain.has_ended:
                 record.receiver = probes.Receiver(drain.id)
                 drain.offer(
@@ -225,7 +234,7 @@ class Drains:
                 drain.take_offer(monotonic(), peer, offer, self._masters(states, drain.addresses))
             services = [service for service in offer.services if service.address in drain.addresses and service.ports]
             if not (drain.has_ended or drain.terms.is_forced):
-                await self._check_ports(services)
+                await self._check_ports(drain, services)
             if drain.has_ended:
                 return
             if offer.segments is None:
@@ -255,11 +264,11 @@ class Drains:
                 await self._wait_until(drain, partial(is_over, monotonic() + _PROBE_INTERVAL))
         await self._wait_until(drain, lambda: drain.is_checked)
 
-    async def _check_ports(self, services: Sequence[Service]) -> None:
+    async def _check_ports(self, drain: NewMaster, services: Sequence[Service]) -> None:
         """Raise BadRequestError if this director would refuse new connections that the master accepts."""
         if not any(service.required for service in services):
             return
-        if closed := await read_in_child(partial(survey.find_closed_port, self._link.config, services)):
+        if closed := await read_in_child(drain, partial(survey.find_closed_port, self._link.config, services)):
             cause = f"{closed} has open connections on the master, but nothing listens on it on the backup"
             raise BadRequestError(f"{cause}: start its program, or add --force")
 

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import errno
+import gc
 import math
 from collections.abc import Callable, Collection, Coroutine, Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from pyvrrp.core.drain.accounting import Count
-from pyvrrp.core.drain.machines import Drain, OldMaster
+from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, Drain, OldMaster
 from pyvrrp.core.drain.messages import Phase, Result
 from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
 from pyvrrp.core.notes import Level
@@ -19,7 +21,7 @@ from pyvrrp.daemon.drain.changes import KernelChanges
 from pyvrrp.daemon.drain.network import Link, Network
 from pyvrrp.daemon.drain.probes import Receiver
 from pyvrrp.errors import KernelError, reason_of
-from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.child import Call
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import Address
@@ -31,7 +33,7 @@ if TYPE_CHECKING:
 
 _T = TypeVar("_T")
 _COUNTING: Final = Throttle(factor=10, minimum=0.4, maximum=3.0)
-_CHILD_TIMEOUT_SECONDS: Final = 20.0
+_POLL_SECONDS: Final = 0.02
 
 
 @dataclass(slots=True)
@@ -41,11 +43,11 @@ class Record:
     drain: Drain
     network: Network = field(default_factory=Network)
     offer: clients.Offer | None = None
-    """Of an old master, until its end."""
+    """The ports and networks offered to the backup. It is None on a new master, and after the drain."""
     receiver: Receiver | None = None
-    """Of an old master, during the path test."""
+    """The sockets on which an old master receives probes. They exist only during the path test."""
     table: ForwardingTable | None = None
-    """Of a new master, until its end."""
+    """The nftables table that forwards packets. It is None on an old master, and after the drain."""
     is_reading: bool = False
     """Whether a child process reads the connections, for the table or for a count."""
     count_at: Micros = 0
@@ -79,7 +81,7 @@ class Records:
         """The last VIPs for `KernelChanges.keep_addresses`."""
 
     def __iter__(self) -> Iterator[Record]:
-        """The oldest first."""
+        """Iterate over the records, from the oldest to the newest."""
         return iter(self._by_id.values())
 
     def __len__(self) -> int:
@@ -109,8 +111,11 @@ class Records:
             yield
         except (BadRequestError, KernelError, OSError) as error:
             drain.end(monotonic(), Result.ABORTED, reason_of(error))
-        except BaseException:
-            drain.end(monotonic(), Result.ABORTED, "the command was interrupted")
+        except asyncio.CancelledError:
+            drain.end(monotonic(), Result.ABORTED, "the preparation was canceled")
+            raise
+        except BaseException as error:
+            drain.end(monotonic(), Result.ABORTED, f"pyvrrp had an unexpected error: {error!r}")
             raise
         finally:
             self._update()
@@ -121,7 +126,10 @@ class Records:
                 record.drain.receive_probes(record.receiver.read())
 
     def reconcile(self, own_vips: Collection[str], *, renew: bool) -> None:
-        """`own_vips`: those of which this director is the master. `renew`: also renew what would expire."""
+        """Make the kernel match the records.
+
+        This director is the master of `own_vips`. With `renew`, addresses and tables get their full lifetime again.
+        """
         for record in self:
             if isinstance(record.drain, OldMaster):
                 self._serve(record, record.drain)  # first, because a reset is sent from the VIP
@@ -165,7 +173,7 @@ class Records:
 
         began, cpu_seconds = monotonic(), 0.0
         try:
-            count, cpu_seconds = await read_in_child(read)
+            count, cpu_seconds = await read_in_child(drain, read)
         except (BadRequestError, OSError) as error:
             if not drain.is_checked:  # later, the last number stays
                 drain.end(monotonic(), Result.ABORTED, reason_of(error))
@@ -202,7 +210,7 @@ class Records:
                 self._kernel.create_table(table)
             except KernelError as error:
                 raise BadRequestError(f"it needs {REQUIREMENTS}: {error}") from error
-            additions = await read_in_child(lambda: table.additions(clients.read_flows(table.ports)))
+            additions = await read_in_child(record.drain, lambda: table.additions(clients.read_flows(table.ports)))
             if not record.drain.has_ended:
                 self._kernel.run(additions + table.renewal(record.lifetime))
         record.is_reading = False
@@ -210,8 +218,11 @@ class Records:
     def _renew_table(self, record: Record, table: ForwardingTable) -> None:
         try:
             self._kernel.run(table.renewal(record.lifetime))
-        except KernelError:
-            text = f"another program has removed the nftables table {table.name}: creating it again"
+        except KernelError as error:
+            if error.errno == errno.ENOENT:
+                text = f"another program has removed the nftables table {table.name}: creating it again"
+            else:
+                text = f"creating the nftables table {table.name} again, because it could not be renewed: {error}"
             self._log(Level.WARNING, f"({record.drain.name}) {text}")
             record.is_reading = True
             self.start(self.load(record, table))
@@ -224,13 +235,26 @@ class Records:
             self._log(Level.ERROR, f"({subject}) {error}")
 
 
-async def read_in_child(read: Callable[[], _T]) -> _T:
-    """Call `read` in a child process. Raises BadRequestError or OSError."""
+async def read_in_child(drain: Drain, read: Callable[[], _T]) -> _T:
+    """Call `read` in a child process, which may work until the drain ends. Raises BadRequestError or OSError."""
 
     def run() -> _T:
+        gc.disable()  # it would search the objects of all connections many times, and the process ends soon
         try:
             return read()
         except KernelError as error:  # it cannot be pickled
             raise BadRequestError(str(error)) from None
 
-    return await in_child(run, _CHILD_TIMEOUT_SECONDS)
+    with closing(Call(run)) as call:
+        busy_at = now = monotonic()
+        while not call.has_result():
+            if drain.has_ended:
+                raise BadRequestError(drain.reason)
+            if now - busy_at >= ANSWER_TIMEOUT:
+                blocked = f"was blocked for {seconds(ANSWER_TIMEOUT):g} s"
+                raise BadRequestError(f"the process that reads ports and connections {blocked}")
+            await asyncio.sleep(_POLL_SECONDS)
+            now = monotonic()
+            if call.is_busy:
+                busy_at = now
+        return call.result()

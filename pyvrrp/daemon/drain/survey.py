@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.drain.machines import BackupAction
 from pyvrrp.core.drain.messages import MAX_PORTS, MAX_SEGMENTS, Segment, Service
 from pyvrrp.core.drain.ports import (
     balanced_ports,
@@ -66,8 +67,8 @@ def check_neighbor(peer: str) -> None:
         raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
 
 
-def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[str, ...]:
-    """See `Terms.actions`."""
+def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[BackupAction, ...]:
+    """Return the units that stop and the scripts that run when these instances become backups."""
     names, actions = {instance.name for instance in instances}, []
     groups = [group for group in config.vrrp_sync_groups if not names.isdisjoint(group.members)]
     blocks: list[VrrpInstance | SyncGroup] = [*instances, *groups]
@@ -76,12 +77,12 @@ def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[s
         if block.notify:
             scripts += [("notify_backup", block.notify.notify_backup), ("notify", block.notify.notify)]
         if block.options:
-            actions += [f"run_unit {unit}" for unit in block.options.run_unit]
+            actions += [BackupAction("run_unit", unit) for unit in block.options.run_unit]
     if fifos := config.global_defs.fifos:
         scripts.append(("notify_fifo_script", fifos.notify_fifo_script))
         scripts.append(("vrrp_notify_fifo_script", fifos.vrrp_notify_fifo_script))
     # Arguments may have secrets, and the other directors get this text.
-    actions += [f"{keyword} {script.words[0]}" for keyword, script in scripts if script]
+    actions += [BackupAction(keyword, script.words[0]) for keyword, script in scripts if script]
     return tuple(dict.fromkeys(actions))
 
 

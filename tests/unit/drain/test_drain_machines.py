@@ -12,6 +12,7 @@ from pyvrrp.core.drain.accounting import Count
 from pyvrrp.core.drain.machines import (
     ANSWER_TIMEOUT,
     SETTLE_TIME,
+    BackupAction,
     NewMaster,
     OldMaster,
     Terms,
@@ -26,7 +27,7 @@ OLD, NEW, STRANGER, VIP = "192.0.2.1", "192.0.2.2", "192.0.2.66", "192.0.2.10"
 ID = "0123456789abcdef"
 TIMEOUT = 10 * SECOND
 SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
-SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,))
+SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,), clients=("192.0.2.50",))
 PORT, PROBE = (ip_address(VIP), 80), 7
 LOST = {Flow(ip_address(NEW), 40000, *PORT): "the client runs there"}
 
@@ -38,11 +39,12 @@ class Pair:
         self.old, self.new = OldMaster(0, terms), NewMaster(0, terms)
         self.connections, self.lost, self.listeners = 3, {}, frozenset({1})
         self.masters = {OLD}
-        self.is_connected = True
+        self.is_connected = self.loads_rules = True
+        self.segment = SEGMENT
 
     def offer(self, backups: tuple[str, ...] = (NEW,), successor: str | None = NEW) -> Pair:
         self.old.offer(
-            self.now, [SERVICE], [SEGMENT], senders=(OLD, "192.0.2.11"), backups=backups, successor=successor
+            self.now, [SERVICE], [self.segment], senders=(OLD, "192.0.2.11"), backups=backups, successor=successor
         )
         return self
 
@@ -64,7 +66,7 @@ class Pair:
                 listeners = dict.fromkeys(kept, self.listeners) if self.listeners else {}
                 count = Count(kept=kept, lost=self.lost, listeners=listeners, all_listeners=self.listeners)
                 self.old.count(self.now, count, began=self.now)
-            if self.new.is_checked:
+            if self.new.is_checked and self.loads_rules:
                 self.new.rules_loaded(self.now)
             if self.is_connected:
                 self.old.receive(self.now, NEW, self.new.message)
@@ -326,12 +328,14 @@ def test_a_drain_with_a_loss_is_no_success(is_late: bool) -> None:
 @pytest.mark.parametrize(
     ("actions", "delay", "result"),
     [
-        (("notify_backup /stop",), 0, Result.ABORTED),
-        (("notify_backup /stop",), 3 * SECOND, Result.FINISHED),  # a soft stop
+        ((BackupAction("notify_backup", "/stop"),), 0, Result.ABORTED),
+        ((BackupAction("notify_backup", "/stop"),), 3 * SECOND, Result.FINISHED),  # a soft stop
         ((), 0, Result.FINISHED),
     ],
 )
-def test_a_listener_that_goes_with_its_connections(actions: tuple[str, ...], delay: Micros, result: Result) -> None:
+def test_a_listener_that_goes_with_its_connections(
+    actions: tuple[BackupAction, ...], delay: Micros, result: Result
+) -> None:
     pair = Pair(actions=actions).offer().accept()
     for drain in (pair.old, pair.new):
         assert sum("notify_backup /stop runs" in line for line in logged(drain)) == len(actions)
@@ -346,3 +350,55 @@ def test_an_old_count_does_not_end_it() -> None:
     pair.old.count(pair.now + SETTLE_TIME, Count(), began=pair.now)
     pair.old.update(pair.now + SETTLE_TIME, is_master=False)
     assert not pair.old.has_ended
+
+
+@pytest.mark.parametrize("clients", [(), (NEW,)])
+def test_a_lost_probe_with_an_invented_source_is_only_a_warning(clients: tuple[str, ...]) -> None:
+    pair = Pair()
+    pair.segment = replace(SEGMENT, clients=clients)
+    assert pair.offer().accept(arrived=PROBE + 1).old.phase is Phase.READY
+    assert pair.old.warnings == ("the path through eth0 was not tested, because no client is connected there",)
+
+
+def test_a_master_that_reads_its_connections_makes_progress() -> None:
+    pair = Pair()
+    pair.new.request(0, OLD)
+    pair.run(3 * ANSWER_TIMEOUT)
+    assert pair.old.is_progressing(pair.now)
+    assert pair.new.is_progressing(pair.now)
+    pair.is_connected = False
+    assert not pair.run(3 * SECOND).new.is_progressing(pair.now)
+
+
+def with_a_slow_backup(duration: Micros = MINUTE) -> Pair:
+    pair = Pair(duration)
+    pair.loads_rules = False
+    return pair.offer().accept().run(3 * ANSWER_TIMEOUT)
+
+
+def test_a_backup_that_answers_has_time_for_its_rules() -> None:
+    pair = with_a_slow_backup()
+    assert pair.old.is_progressing(pair.now)
+    pair.loads_rules = True
+    assert pair.run(SECOND).old.phase is Phase.READY
+    assert not pair.old.is_progressing(pair.now)
+
+
+def test_a_backup_that_becomes_silent_ends_the_preparation() -> None:
+    pair = with_a_slow_backup()
+    pair.is_connected = False
+    assert not pair.run(3 * SECOND).old.is_progressing(pair.now)
+    assert pair.run(ANSWER_TIMEOUT - 3 * SECOND).old.reason == f"{NEW} no longer answers"
+
+
+def test_the_answers_of_another_backup_are_no_progress() -> None:
+    pair = Pair().offer((NEW, STRANGER), STRANGER).accept()
+    assert not pair.old.is_progressing(pair.now)
+
+
+@pytest.mark.parametrize(("duration", "limit"), [(SECOND, 1), (10 * MINUTE, 5), (MAX_DURATION, 20)])
+def test_the_preparation_has_a_limit(duration: Micros, limit: int) -> None:
+    pair = with_a_slow_backup(duration)
+    assert not pair.run(limit * MINUTE - pair.now - SECOND).old.has_ended
+    assert pair.run(SECOND).old.reason == f"the directors were not ready within {limit}m00s: check their load"
+    assert pair.new.has_ended

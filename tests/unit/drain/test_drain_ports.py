@@ -107,8 +107,8 @@ def test_the_scripts_of_a_handover_are_named_without_their_arguments(tmp_path: P
     text = instance('notify_master /bin/true\nnotify_backup "/bin/false secret"\nrun_unit haproxy.service')
     found = config(tmp_path, text)
     assert survey.backup_actions(found, found.vrrp_instances) == (
-        "run_unit haproxy.service",
-        "notify_backup /bin/false",
+        ("run_unit", "haproxy.service"),
+        ("notify_backup", "/bin/false"),
     )
 
 
