@@ -236,6 +236,8 @@ class DrainResult:
     """Whether there may be other directors. The command does not affect them."""
     persistence: Micros = 0
     """How long its clients may still return to it, because of persistence_timeout."""
+    warnings: tuple[str, ...] = ()
+    """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -254,6 +256,8 @@ class ServerResult:
     """Those virtual servers in which no real server takes new connections now."""
     others: bool = False
     """Whether there may be other directors. The command does not affect them."""
+    warnings: tuple[str, ...] = ()
+    """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
 
 
 def failover(

@@ -36,6 +36,14 @@ _STATELESS: Final = ("UDP", "FWM")
 """Protocols of virtual servers for which IPVS may count no active connections."""
 _UDP_IDLE_SECONDS: Final = 5
 """A UDP client counts as finished after this time without packets."""
+_COUNTED_WHILE_DOWN: Final = (
+    "IPVS counts its connections until they are closed, or idle for 15 minutes (the default of lvs_timeouts tcp). If"
+    " the server is shutting down gracefully, they still work. If it has crashed or lost power, you need not wait."
+)
+_FORWARDED_WHILE_DOWN: Final = (
+    "IPVS sends it the packets of its UDP clients until they are idle for 5 minutes (the default of lvs_timeouts udp)."
+    " If the server has crashed or lost power, you need not wait."
+)
 
 Show = Callable[[int], None]
 """Shows the number of remaining connections."""
@@ -56,6 +64,7 @@ def drain(
         only = f" --from {quote(virtual_server)}" if virtual_server else ""
         say(f"Other directors are not affected. Run the same command there: pyvrrp drain {quote(name)}{only}")
     warn_of_lost_services(result["alone"])
+    print_warnings(result.get("warnings", []))
     if result["persistence"]:
         print_error(
             f"clients that used {name} return for up to {result['persistence']} s (persistence_timeout)",
@@ -71,6 +80,12 @@ def warn_of_lost_services(alone: JSON) -> None:
     assert isinstance(alone, list)
     for service in dict.fromkeys(map(str, alone)):  # the machine can be several servers of a service
         print_error(f"{service} has no other server that takes new connections", 0)
+
+
+def print_warnings(warnings: JSON) -> None:
+    assert isinstance(warnings, list)
+    for warning in warnings:
+        print_error(str(warning), 0)
 
 
 @prints_errors
@@ -140,19 +155,51 @@ def _packets(status: Status, virtual_servers: Collection[str]) -> int:
     )
 
 
+class _DrainedServer:
+    """Reads the counters of a drained server from the daemon. If it is down and has clients, this is explained once."""
+
+    def __init__(self, path: str, name: str, virtual_servers: Collection[str]) -> None:
+        self._path, self._name, self._virtual_servers = path, name, virtual_servers
+        self._explained: set[str] = set()
+
+    def active_connections(self) -> int:
+        busy = [real for _, real in self._read() if real.active_connections]
+        self._explain_if_down(busy, _COUNTED_WHILE_DOWN)
+        return sum(real.active_connections for real in busy)
+
+    def stateless_packets(self) -> int | None:
+        """The number of packets in services without active connections; None if these have no clients."""
+        found = [real for protocol, real in self._read() if protocol in _STATELESS]
+        busy = [real for real in found if real.inactive_connections]
+        self._explain_if_down(busy, _FORWARDED_WHILE_DOWN)
+        return sum(real.traffic.in_packets for real in found if real.traffic is not None) if busy else None
+
+    def _read(self) -> Iterator[tuple[str, RealServerSnapshot]]:
+        return _drained(read_status(self._path, part=named(self._name)), self._name, self._virtual_servers)
+
+    def _explain_if_down(self, servers: list[RealServerSnapshot], explanation: str) -> None:
+        for real in servers:
+            if not real.alive and real.address not in self._explained:
+                self._explained.add(real.address)
+                failed = next((check for check in real.checkers if not check.up and check.last_error), None)
+                reason = f" ({failed.kind}: {failed.last_error})" if failed else ""
+                print_error(f"{real.address} is down{reason}", 0, explanation)
+
+
 def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
     """Wait until no active connection is left, and no UDP packets arrive, for `limit` at most. None: only print how
     many there are."""
-    left = _active(read_status(path, part=named(server)), server, virtual_servers)
+    drained = _DrainedServer(path, server, virtual_servers)
+    left = drained.active_connections()
     end = time.monotonic() + seconds(limit or 0)
     if left and limit:
         with _progress(left) as show:
             while left and (rest := end - time.monotonic()) > 0:
                 time.sleep(min(_POLL_SECONDS, rest))
-                left = _active(read_status(path, part=named(server)), server, virtual_servers)
+                left = drained.active_connections()
                 show(left)
     say(f"Active connections of {server}: {left}")
-    packets = None if left else _wait_for_stateless(path, server, virtual_servers, end)
+    packets = None if left else _wait_for_stateless(drained, end)
     if packets is not None:
         say(f"UDP packets from clients to {server} in the last second: {packets}")
     if not (left or packets) or limit is None:
@@ -161,33 +208,22 @@ def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micro
     return print_error(f"{server} still has {what} after {format_age(limit)}; it stays drained", REFUSED)
 
 
-def _wait_for_stateless(path: str, server: str, virtual_servers: Collection[str], end: float) -> int | None:
+def _wait_for_stateless(server: _DrainedServer, end: float) -> int | None:
     """Wait until no packets have arrived for some seconds in services without active connections, such as those for
     UDP. Returns the number in the last second; None if there are no such clients.
 
     IPVS sends the packets of a client to the same server until none has arrived for minutes.
     """
-    before, silent = _stateless_packets(read_status(path, part=named(server)), server, virtual_servers), 0
+    before, silent = server.stateless_packets(), 0
     if before is None:
         return None
     while True:
         time.sleep(_POLL_SECONDS)
-        now = _stateless_packets(read_status(path, part=named(server)), server, virtual_servers) or before
+        now = server.stateless_packets() or before
         arrived, before = now - before, now
         silent = 0 if arrived else silent + 1
         if silent >= _UDP_IDLE_SECONDS or time.monotonic() >= end:
             return arrived
-
-
-def _stateless_packets(status: Status, server: str, virtual_servers: Collection[str]) -> int | None:
-    found = [real for protocol, real in _drained(status, server, virtual_servers) if protocol in _STATELESS]
-    if not any(real.inactive_connections for real in found):
-        return None
-    return sum(real.traffic.in_packets for real in found if real.traffic is not None)
-
-
-def _active(status: Status, server: str, virtual_servers: Collection[str]) -> int:
-    return sum(real.active_connections for _, real in _drained(status, server, virtual_servers))
 
 
 def _drained(status: Status, server: str, virtual_servers: Collection[str]) -> Iterator[tuple[str, RealServerSnapshot]]:

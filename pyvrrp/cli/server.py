@@ -5,7 +5,7 @@ from __future__ import annotations
 from shlex import quote
 
 from pyvrrp.cli.daemon_commands import call, prints_errors
-from pyvrrp.cli.drain import warn_of_lost_services
+from pyvrrp.cli.drain import print_warnings, warn_of_lost_services
 from pyvrrp.cli.output import say
 
 _DONE = {"add": "added to", "remove": "removed from", "weight": "changed in"}
@@ -47,6 +47,7 @@ def change(
     if result.get("others"):
         say("Other directors are not affected. Run the same command there")
     warn_of_lost_services(result.get("alone", []))
+    print_warnings(result.get("warnings", []))
     if result.get("checked_first"):
         say(f"It gets connections as soon as its health checks succeed: pyvrrp show {quote(server)}")
     if result.get("drained"):

@@ -98,3 +98,5 @@ class RealServer:
     snmp_name: str | None = None
     defaults: ServerDefaults | None = field(default=None, compare=False)
     """None: the same as in the virtual server."""
+    zeroed_by_command: bool = False
+    """Its weight is 0 because of `pyvrrp server`, or of the line in server_changes that this command has saved."""

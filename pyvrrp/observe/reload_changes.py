@@ -53,7 +53,7 @@ _ELSEWHERE: Final[dict[type, frozenset[str]]] = {
         | {"static_devices", "address_vmacs"}
     ),
     VirtualServer: frozenset({"key", "group", "real_servers", "vrrp_dev"}),
-    RealServer: frozenset({"endpoint", "checkers", "tracked_checks"}),
+    RealServer: frozenset({"endpoint", "checkers", "tracked_checks", "zeroed_by_command"}),
 }
 """Fields whose content is compared as blocks of its own, or follows from other keywords."""
 

@@ -116,14 +116,15 @@ def _changed(virtual: VirtualServer, change: ServerChange) -> tuple[RealServer, 
             raise ChangeError(f"{change.server} is the last real server of {virtual.key}, which needs one")
         return others
     if len(others) == len(servers):
-        return (*servers, _new_server(virtual, change.server, weight))
-    return tuple(
-        replace(real_server, weight=weight) if real_server.endpoint == change.server else real_server
-        for real_server in servers
-    )
+        return (*servers, _with_weight(_new_server(virtual, change.server), weight))
+    return tuple(_with_weight(server, weight) if server.endpoint == change.server else server for server in servers)
 
 
-def _new_server(virtual: VirtualServer, endpoint: Endpoint, weight: int) -> RealServer:
+def _with_weight(server: RealServer, weight: int) -> RealServer:
+    return replace(server, weight=weight, zeroed_by_command=weight == 0)
+
+
+def _new_server(virtual: VirtualServer, endpoint: Endpoint) -> RealServer:
     """A real server with the settings and checks of another one of the same virtual server."""
     for model in virtual.real_servers:
         checkers = [_for_server(checker, model.endpoint, endpoint) for checker in model.checkers]
@@ -134,7 +135,7 @@ def _new_server(virtual: VirtualServer, endpoint: Endpoint, weight: int) -> Real
             raise ChangeError(f"{endpoint} is not of the same address family as {model.endpoint}")
         if model.forwarding is not Forwarding.NAT and model.endpoint.port != endpoint.port:
             raise ChangeError(f"with {model.forwarding.name} the port is that of the virtual server")
-        return replace(model, endpoint=endpoint, weight=weight, checkers=kept, snmp_name=None, drained=False)
+        return replace(model, endpoint=endpoint, checkers=kept, snmp_name=None, drained=False)
     raise ChangeError(
         f"no real server of {virtual.key} has checks that fit {endpoint} too (scripts, files, BFD sessions and checks"
         " of other addresses do not): write a real_server block"

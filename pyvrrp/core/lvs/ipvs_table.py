@@ -16,6 +16,7 @@ from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, Tunnel
+from pyvrrp.model.schedulers import FALLBACK, forced_flags
 from pyvrrp.net import AF_INET
 from pyvrrp.units import Instant
 
@@ -124,6 +125,7 @@ def services_of(config: VirtualServer) -> dict[ServiceKey, Service]:
     """
     persistent = config.persistence_timeout > 0
     flags = config.flags | ServiceFlag.PERSISTENT if persistent else config.flags & ~ServiceFlag.PERSISTENT
+    flags |= forced_flags(config.scheduler, config)
     mask = config.persistence_netmask
     return {
         key: Service(
@@ -158,7 +160,7 @@ def plan(wanted: Table, present: Table, ours: Collection[ServiceKey]) -> list[Op
     other programs stay. In a wanted service, destinations that are not wanted are removed, whoever added them.
 
     A service that stays is changed in place, and gets its new destinations before it loses old ones. So its pool is
-    never empty in between.
+    never empty in between. It gets the fallback flag before a weight becomes 0, and loses it after the weight is back.
     """
     operations: list[Operation] = []
     for key, (service, destinations) in wanted.items():
@@ -167,19 +169,27 @@ def plan(wanted: Table, present: Table, ours: Collection[ServiceKey]) -> list[Op
             operations += [AddDestination(key, new) for new in destinations.values()]
             continue
         old_service, old = present[key]
-        if service != old_service:
-            operations.append(SetService(service))
-        if destinations == old:  # true for most services; comparing the endpoints would need a hash for each
-            continue
-        operations += [AddDestination(key, new) for endpoint, new in destinations.items() if endpoint not in old]
-        operations += [
-            SetDestination(key, new)
-            for endpoint, new in destinations.items()
-            if endpoint in old and old[endpoint] != new
-        ]
-        operations += [RemoveDestination(key, endpoint) for endpoint in old if endpoint not in destinations]
+        changes = _plan_destinations(key, destinations, old)
+        if service == old_service:
+            operations += changes
+        elif old_service.flags & ~service.flags & FALLBACK:
+            operations += [*changes, SetService(service)]
+        else:
+            operations += [SetService(service), *changes]
     operations += [RemoveService(key) for key in present if key in ours and key not in wanted]
     return operations
+
+
+def _plan_destinations(
+    key: ServiceKey, wanted: Mapping[Endpoint, Destination], old: Mapping[Endpoint, Destination]
+) -> list[Operation]:
+    if wanted == old:  # true for most services; comparing the endpoints would need a hash for each
+        return []
+    return [
+        *(AddDestination(key, new) for endpoint, new in wanted.items() if endpoint not in old),
+        *(SetDestination(key, new) for endpoint, new in wanted.items() if endpoint in old and old[endpoint] != new),
+        *(RemoveDestination(key, endpoint) for endpoint in old if endpoint not in wanted),
+    ]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
