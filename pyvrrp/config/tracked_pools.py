@@ -8,9 +8,11 @@ from typing import Final, TypeAlias
 
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
-from pyvrrp.model.checkers import Checker, HttpCheck, MiscCheck
+from pyvrrp.config.lvs.check_times import failure_time, timeout_of
+from pyvrrp.errors import ProblemClass
+from pyvrrp.model.checkers import Checker, HttpCheck
 from pyvrrp.model.config import Config
-from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.lvs import VirtualServer, reachable_quorum
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, TrackedPools
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
@@ -73,11 +75,9 @@ def hold_time(virtuals: Iterable[VirtualServer]) -> Micros:
 
 
 def _detection_time(checker: Checker) -> Micros:
-    timing = checker.timing
-    timeout = checker.timeout if isinstance(checker, MiscCheck) else checker.connect.connect_timeout
-    time = timing.delay_loop + timeout + timing.retry * (timing.delay_before_retry + timeout)
+    timing, time = checker.timing, failure_time(checker)
     if isinstance(checker, HttpCheck):  # it repeats the failed url after the longer delay, and then checks each url
-        time += len(checker.urls) * (timing.delay_loop + timeout)
+        time += len(checker.urls) * (timing.delay_loop + timeout_of(checker))
         time += 0 if timing.retry else max(0, timing.delay_before_retry - timing.delay_loop)
     return time
 
@@ -104,6 +104,8 @@ def build_tracked_pools(config: Config, root: Statement, problems: Problems) -> 
         for message, effect, fix in warnings:
             problems.warning(line, message, effect, suggestion=fix)
         if not unusable and (covered := [virtual for virtual in virtuals if not virtual.ha_suspend]):
+            for message, effect, fix in _unchecked_warnings(covered):  # they do not change the status of `pyvrrpd -t`
+                problems.warning(line, message, effect, suggestion=fix, kind=ProblemClass.OK)
             names = tuple(dict.fromkeys(str(virtual.key) for virtual in covered))
             found.append(TrackedPools(tuple(member.name for member in members), names, hold_time(covered)))
     return tuple(found)
@@ -122,6 +124,21 @@ def _weight_warnings(instances: Iterable[VrrpInstance]) -> Iterator[tuple[str, s
         if instance.priority + sum(weight for weight in weights if weight < 0) <= CANNOT_SERVE_PRIORITY:
             message = f"trackers can lower the priority of {instance.name} to {CANNOT_SERVE_PRIORITY} or less"
             yield message, "this director then counts as one that cannot serve", "use smaller weights"
+
+
+def _unchecked_warnings(virtuals: Iterable[VirtualServer]) -> Iterator[tuple[str, str, str]]:
+    """Describe the virtual servers that keep their quorum if all checks fail. One of them prevents the takeover."""
+    for virtual in virtuals:
+        servers = dict(virtual.real_servers.places())
+        total = sum(real.weight for real in servers.values())
+        quorum, hysteresis = reachable_quorum(virtual.quorum, virtual.hysteresis, total)
+        unchecked = [
+            place for place, real in servers.items() if real.weight and not (real.checkers or real.tracked_checks)
+        ]
+        if unchecked and sum(servers[place].weight for place in unchecked) >= quorum - hysteresis:
+            message = f"real servers without a health check always keep the quorum of {virtual.key}"
+            effect = f"{KEYWORD} never notices that this director has lost its real servers"
+            yield message, effect, f"add a check such as TCP_CHECK to {listing(unchecked, short=True)}"
 
 
 def _gaps(virtuals: Sequence[VirtualServer], marks: Sequence[VirtualServer]) -> Iterator[tuple[str, str, str]]:

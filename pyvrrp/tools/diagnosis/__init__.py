@@ -21,6 +21,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | settings with which drain_timeout cannot work | `drain_timeout` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
 | virtual servers; the routes to real servers; master-only pools | `virtual_servers`, `routes`, `master_pools` |
+| hashing schedulers that refuse clients; a slow track_virtual_servers | `server_failures` |
 | expire_nodest_conn and expire_quiescent_template (partly only for doctor) | `expiry_sysctls` |
 | **Examinations of the machine, for doctor** | |
 | interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |

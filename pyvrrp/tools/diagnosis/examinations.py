@@ -37,13 +37,15 @@ Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
 
 def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
     if case.config.virtual_servers:
-        from pyvrrp.tools.diagnosis import expiry_sysctls, master_pools, routes, virtual_servers
+        from pyvrrp.tools.diagnosis import expiry_sysctls, master_pools, routes, server_failures, virtual_servers
 
         yield from virtual_servers.cut_connections(case)
         yield from virtual_servers.announced_to_neighbors(case)
         yield from virtual_servers.missing_addresses(case)
         yield from virtual_servers.lost_quorums(case)
         yield from expiry_sysctls.dead_servers(case)
+        yield from server_failures.refused_clients(case)
+        yield from server_failures.slow_pool_tracking(case)
         yield from virtual_servers.useless_checks(case)
         yield from virtual_servers.calls_of_one_proxy(case)
         yield from routes.direct_answers(case)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pyvrrp.config.exit_status import exit_status
 from pyvrrp.model.tracked_pools import TrackedPools
 from pyvrrp.units import SECOND
 from tests.unit.config.files import loaded, only
@@ -55,3 +56,29 @@ def test_limits_are_reported(more: str, rest: str, message: str, is_in_effect: b
     found = loaded(instance(1, f"track_virtual_servers\n{more}") + rest)
     assert message in only(found.problems).message
     assert bool(found.config.tracked_pools) is is_in_effect
+
+
+def unchecked(weight: int = 1, address: str = "10.0.0.2") -> str:
+    return f"real_server {address} 80 {{\nweight {weight}\n}}\n"
+
+
+UNCHECKED = {
+    "one": (virtual(more=unchecked()), "10.0.0.2:80"),
+    "IPv6": (virtual("2001:db8::1 80", unchecked(1, "fd00::2")), "[fd00::2]:80"),
+    "mark": (virtual("fwmark 7", unchecked()), "10.0.0.2:80"),
+    "beside a checked pool": (virtual() + virtual("192.0.2.1 81", unchecked()), "10.0.0.2:80"),
+    "together": (virtual(more=f"quorum 2\n{unchecked()}{unchecked(1, '10.0.0.3')}"), "10.0.0.2:80 and 10.0.0.3:80"),
+    "hysteresis": (virtual(more=f"quorum 2\nhysteresis 1\n{unchecked()}"), "10.0.0.2:80"),
+    "below the quorum": (virtual(more=f"quorum 2\n{unchecked()}"), None),
+    "weight 0": (virtual(more=unchecked(0)), None),
+    "not covered": (virtual() + virtual("192.0.2.9 80", unchecked()), None),
+    "a pool without any check is ignored": (virtual() + virtual("192.0.2.1 81", check=""), None),
+}
+
+
+@pytest.mark.parametrize(("pools", "servers"), UNCHECKED.values(), ids=UNCHECKED)
+def test_unchecked_servers_that_keep_the_quorum_are_reported(pools: str, servers: str | None) -> None:
+    problems = loaded(instance() + pools).problems
+    expected = [f"add a check such as TCP_CHECK to {servers}"] if servers else []
+    assert [problem.suggestion for problem in problems] == expected
+    assert exit_status(problems) == 0

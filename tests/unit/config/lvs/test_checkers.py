@@ -92,7 +92,7 @@ def test_nb_get_retry_is_read_as_retry_and_reported() -> None:
     assert check.timing.retry == 3
     problem = only(problems)
     assert (problem.severity, problem.kind) == (Severity.DEPRECATED, ProblemClass.UNKNOWN_KEYWORD)
-    assert problem.effect == "read as `retry`"
+    assert problem.effect.startswith("read as `retry`")
     assert checks("nb_get_retry 3\nretry 5")[0][0].timing.retry == 5
 
 

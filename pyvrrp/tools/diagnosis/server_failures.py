@@ -1,0 +1,77 @@
+"""Finds settings with which clients are refused, or wait for long, when real servers are out of service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from math import ceil
+
+from pyvrrp.config.lvs.check_times import failure_time
+from pyvrrp.core.vrrp.timing import master_down_interval
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.lvs import VirtualServer
+from pyvrrp.model.schedulers import WITH_FALLBACK, forced_flags, refuses_at_weight_zero
+from pyvrrp.model.tracked_pools import KEYWORD
+from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.units import MINUTE, SECOND, Micros
+
+
+def refused_clients(case: Case) -> Iterator[ConfigProblem]:
+    """Finds hashing schedulers that choose a server with weight 0."""
+    for virtual in filter(refuses_at_weight_zero, case.config.virtual_servers):
+        scheduler = virtual.scheduler
+        for setting, message in _zero_weights(virtual):
+            if scheduler in WITH_FALLBACK:
+                fix = f"add `{scheduler}-fallback` after `lb_algo {scheduler}`"
+            else:
+                fix = f"{scheduler} has no fallback flag: delete `{setting}`, or use another scheduler"
+            effect = "its clients are refused, although another server works"
+            # Until a server fails, inhibit_on_failure is harmless. mh skips a server that has never had a weight.
+            is_latent = setting == "inhibit_on_failure" or scheduler == "mh"
+            yield case.problem(case.line(virtual, setting), message, effect, fix, minor=is_latent)
+
+
+def _zero_weights(virtual: VirtualServer) -> Iterator[tuple[str, str]]:
+    """Yields each setting that leaves a server in IPVS with weight 0, and a message about it."""
+    scheduler, sorry, servers = virtual.scheduler, virtual.sorry_server, list(virtual.real_servers.kinds())
+    if len(virtual.real_servers) < 2 and sorry is None:
+        return
+    has_fallback = scheduler in WITH_FALLBACK
+    is_inhibited = any(real.inhibit_on_failure and (real.checkers or real.tracked_checks) for real in servers)
+    if is_inhibited and not (virtual.announce and has_fallback):  # `cut_connections` reports that case
+        yield "inhibit_on_failure", f"with inhibit_on_failure, {scheduler} still chooses a failed server"
+    if sorry and sorry.inhibit and all(place != sorry.endpoint for place, _ in virtual.real_servers.places()):
+        message = f"with sorry_server_inhibit, {scheduler} can choose the sorry server while it has weight 0"
+        yield "sorry_server_inhibit", message
+    unused = [place for place, real in virtual.real_servers.places() if not (real.weight or real.tracked_checks)]
+    if 0 < len(unused) < len(virtual.real_servers) and not forced_flags(scheduler, virtual):
+        yield "weight 0", f"{scheduler} can choose a server with weight 0: {listing(unused, short=True)}"
+
+
+def slow_pool_tracking(case: Case) -> Iterator[ConfigProblem]:
+    """Finds instances whose VIPs can stay for more than a minute on a master that has lost its real servers."""
+    if not case.config.tracked_pools:
+        return
+    instances = {instance.name: instance for instance in case.instances}
+    loss_times: dict[str, Micros] = {}
+    for virtual in case.config.virtual_servers:  # a firewall mark has the same name for IPv4 and IPv6
+        name = str(virtual.key)
+        loss_times[name] = max(loss_times.get(name, 0), _loss_time(virtual))
+    for pools in case.config.tracked_pools:
+        members = [instances[name] for name in pools.instances]
+        election = max(
+            master_down_interval(member.version, member.priority, member.advert_int, member.down_timer_adverts)
+            for member in members
+        )
+        total = max(loss_times[name] for name in pools.virtual_servers) + pools.hold + election
+        if total > MINUTE:
+            owner = next(member for member in members if member.track_virtual_servers)
+            message = f"{KEYWORD} needs up to {ceil(total / SECOND)} s to move the VIPs of {owner.name}"
+            effect = "if the master loses its real servers, clients are not served for this time"
+            fix = "lower `delay_loop`, the timeout or `retry` of the slowest health check"
+            yield case.problem(case.line(owner, KEYWORD), message, effect, fix, Severity.NOTICE)
+
+
+def _loss_time(virtual: VirtualServer) -> Micros:
+    """The longest time until all real servers count as down if none answers. The quickest check of each decides."""
+    return max((min(map(failure_time, real.checkers), default=0) for real in virtual.real_servers.kinds()), default=0)
