@@ -8,6 +8,7 @@
 | going into the background, and reporting the result of the start to the caller | `launch` |
 | preparing the configuration, the network namespace, the pid file and the log | `main_process` |
 | the event loop, which starts and stops all parts and runs until the daemon ends | `supervisor` |
+| the phases of a stop | `shutdown` |
 | **Work of the supervisor** | |
 | reading the configuration; the names of its VMAC devices on this machine | `configuration`, `device_names` |
 | reloads and other changes of the running configuration | `reload` |

@@ -209,10 +209,6 @@ class FailoverTest:
     async def _states(self) -> list[InstanceSnapshot]:
         return await failover.read_states(self._running, failover.present_names(self._running, self._instances))
 
-    async def _reconfigure(self) -> None:
-        """Let `RunningConfig` call `apply` again, and wait until the worker uses the result."""
-        await self._running.change(lambda config: config)
-
     async def _run_check(self, stage: Stage) -> str:
         """Return why the operator's check fails; empty if it succeeds, or if there is none."""
         return "" if self.check is None else await self.check.run(stage)
@@ -230,7 +226,7 @@ class FailoverTest:
             self._running.test = None
             self._finish_drains()
             if self._is_handed_over and not (asyncio.current_task() or self.task).cancelling():  # the daemon stops
-                await self._reconfigure()
+                await self._running.reapply()
         report = self._report
         text = f"failover test {report.ending.verb}"
         reason = f"{report.reason}; the test only connected" if report.only_connected else report.reason
@@ -293,7 +289,7 @@ class FailoverTest:
             return False
         self._running.log(Level.INFO, f"({self.name}) failover test: giving up mastership for some seconds")
         self._is_handed_over = True
-        await self._reconfigure()
+        await self._running.reapply()
         outcome, master = await failover.wait_for_master(self._running, self._instances, forced=False)
         states = await self._states()
         if outcome is failover.Outcome.TAKEN_OVER:
@@ -383,7 +379,7 @@ class FailoverTest:
         """Take the addresses back, unless this director is less healthy than before."""
         problem = await self._wait_for_recovery() or await self._preempt()
         self._is_handed_over = False
-        await self._reconfigure()
+        await self._running.reapply()
         if self._report.is_back:
             await self._examine_again()
         elif not problem:
@@ -411,7 +407,7 @@ class FailoverTest:
         if self._drains is not None and all(map(failover.follows_master, await self._states())):
             await self._drains.take_back(self._instances)
         self._takes_back = OWNER_PRIORITY if self._report.master is None else LOWEST_PRIORITY
-        await self._reconfigure()
+        await self._running.reapply()
         end, since = self._loop.time() + _RETURN_SECONDS, None
         while (now := self._loop.time()) < end or since is not None:
             states = await self._states()
@@ -428,7 +424,7 @@ class FailoverTest:
                     break  # a reload has removed them
             if self._takes_back != OWNER_PRIORITY and any(map(_cannot_preempt, states)):
                 self._takes_back = OWNER_PRIORITY
-                await self._reconfigure()
+                await self._running.reapply()
             await asyncio.sleep(_POLL_SECONDS)
         return ""
 

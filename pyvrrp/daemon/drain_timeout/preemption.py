@@ -97,7 +97,7 @@ class FirstPreemption:
             states = await workers.read_instances() if self._attempts else workers.instances()
             if states and (awaiting := self._update(states)) != flags.awaiting:
                 flags.awaiting = awaiting
-                await self._running.change(lambda config: config)
+                await self._running.reapply()
             await asyncio.sleep(_POLL_SECONDS if self._attempts else _IDLE_SECONDS)
 
     def _update(self, all_states: Sequence[InstanceSnapshot]) -> set[str]:

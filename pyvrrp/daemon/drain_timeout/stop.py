@@ -40,23 +40,23 @@ class StopDrain:
         self._link = daemon.services.link
         self._states: dict[str, InstanceSnapshot] = {}
 
-    async def run(self) -> None:
-        """Return when the daemon can stop. The stop ends the remaining drains."""
+    async def prepare(self) -> list[Group]:
+        """Return the groups that drain already, or whose drains are ready for the handover."""
         groups = draining_groups(self._running.config)
         self._daemon.service_manager.extend_timeout(_PREPARATION + _HANDOVER)
         self._use_states(self._running.workers.instances())
         earlier = self._draining_backups(groups)
         ready = await self._prepare([group for group in groups if group.name not in earlier])
-        draining = list((self._draining_backups(groups) | ready).values())
-        if not draining:
-            return
+        return list((self._draining_backups(groups) | ready).values())
+
+    async def run(self, draining: Sequence[Group]) -> None:
+        """Hand over, and return when the daemon can stop. The stop ends the remaining drains."""
         for group in draining:
             limit = f"up to {format_seconds(group.timeout)} s"
             self._log(group, f"draining for {limit} before the stop; a second SIGTERM stops at once")
-        self._running.drain_flags.is_stopping = True
         try:
             async with asyncio.timeout(seconds(_HANDOVER)):
-                await self._running.change(lambda config: config)
+                await self._running.reapply()
         except TimeoutError:
             for group in draining:
                 self._skip(group, "the VRRP worker does not answer, or a reload is in progress")

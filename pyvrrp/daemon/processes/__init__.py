@@ -23,6 +23,7 @@ machines. All live by one rule:
 | the messages between them | `messages`, `channel` |
 | how a large configuration and a large snapshot are sent | `compact_pickle`, `snapshot_text` |
 | how the states of BFD sessions reach the other workers | `session_lines` |
+| how the health of pools reaches the VRRP worker | `pool_relay` |
 | what a helper runs (a worker runs daemon.worker) | `helper_process` |
 | how a worker writes dump files and recordings | `dump_requests`, `recordings`; their imports: `late_imports` |
 | which privileges each has | `process_settings`; a short-lived child: `unprivileged` |

@@ -42,6 +42,7 @@ from pyvrrp.daemon.processes.messages import (
     Start,
     Task,
 )
+from pyvrrp.daemon.processes.pool_relay import PoolRelay
 from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
@@ -89,6 +90,7 @@ class _Workers(Protocol):
     spare_descriptors: SpareDescriptors
     session_lines: SessionLines
     starter: SharedStarter
+    pools: PoolRelay
     log: Log
     mail: Callable[[str, str], None]
     status_changed: Callable[[], None]
@@ -103,7 +105,6 @@ class _Workers(Protocol):
     def replace_at(self, role: str, state: State, since: Micros) -> Micros: ...
     def ended(self, role: Succession) -> None: ...
     def happened(self, notes: Collection[Note]) -> None: ...
-    def pools_reported(self, report: NotePools) -> None: ...
     def said(self, role: str, word: str, text: str) -> None: ...
 
 
@@ -419,7 +420,7 @@ class Succession:
             case Happened(notes):
                 self._workers.happened(notes)
             case NotePools() if self.role == "checkers":
-                self._workers.pools_reported(report)
+                self._workers.pools.forward(report)
             case Reloaded(problem):
                 process.state.configs = process.state.configs[1:] or process.state.configs
                 self._workers.worker_reloaded(self, problem)

@@ -20,7 +20,8 @@ from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.files import InUseError, open_worker_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import NO_TASK, NotePools, Order, Record, Recorded, Start, Task, Tell
+from pyvrrp.daemon.processes.messages import NO_TASK, Order, Record, Recorded, Start, Task, Tell
+from pyvrrp.daemon.processes.pool_relay import PoolRelay
 from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
 from pyvrrp.daemon.processes.snapshot_text import plain
@@ -38,7 +39,6 @@ from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
-from pyvrrp.model.tracked_pools import KEYWORD, Health, PoolResult
 from pyvrrp.observe.control import BadRequestError, RecordRequest
 from pyvrrp.units import Micros
 
@@ -67,6 +67,7 @@ class Workers:
         fail: Callable[[ExitStatus, str], None],
         mail: Callable[[str, str], None],
         changed: Callable[[], None],
+        terminated: Callable[[], None] = lambda: None,
         namespace: str | None = None,
         program: Sequence[str] = WORKER,
         started: Mapping[str, StartedWorker] = {},
@@ -74,6 +75,7 @@ class Workers:
         former: FormerWorkers | None = None,
     ) -> None:
         """`fail` stops the daemon, `mail` sends a mail, and `changed` is called when there is a new snapshot.
+        `terminated` is called when a process has exited because of a SIGTERM from outside.
 
         `program`: the command that starts a worker, without its role. `started`: by role, workers that were started
         early. `former`: the workers of the program that this one has replaced.
@@ -86,6 +88,7 @@ class Workers:
         self.spare_descriptors = SpareDescriptors()
         self.session_lines = SessionLines()
         self.starter = SharedStarter()
+        self.pools = PoolRelay(lambda report: self.send(report, "vrrp"), log, runs_checks=options.run_checkers)
         self._options = options
         self._is_released = {"vrrp": not options.dont_release_vrrp, "checkers": not options.dont_release_ipvs}
         """Whether the command line allows to remove what a role has left."""
@@ -93,6 +96,7 @@ class Workers:
         self._history = history
         self._jobs = jobs
         self._fail = fail
+        self._terminated = terminated
         self._namespace = namespace
         self._program = program
         self._started = dict(started)
@@ -108,8 +112,6 @@ class Workers:
         self._problems: list[str] = []
         """Errors of the workers during this reload."""
         self._was_reloaded = False
-        self.on_clean_exit: Callable[[], None] | None = None
-        """If set, a process that has stopped because of SIGTERM is not replaced, and this is called."""
         self._is_stopping = self._keeps_state = False
         self._tasks: dict[str, Task] = {}
         """What the helpers have to do."""
@@ -119,8 +121,6 @@ class Workers:
         """What must be done because helpers were killed: it removes what they have left outside."""
         self._record = SavedSettings(suffix=".tasks")
         """The same for the next daemon, in case that all processes are killed."""
-        self._pools: dict[tuple[str, ...], PoolResult] = {}
-        """The last results of the checkers worker for `track_virtual_servers`, by their instances."""
         self._instances_in = lru_cache(maxsize=1)(instances_in)
 
     def __contains__(self, role: object) -> bool:
@@ -454,8 +454,7 @@ class Workers:
         `state`: what the last worker has left. `since`: when it stopped working.
         """
         if role == "checkers":
-            self._pools.clear()
-            self._send_pools()
+            self.pools.reset(self.config.tracked_pools)
         if traits_of(role).advertises and state.configs:
             self._orphans.worker_died(self._loop, since, state.configs, _own_snapshot(state))
             self._has_orphans = True
@@ -472,22 +471,9 @@ class Workers:
         if worker.traits.advertises and self._has_orphans:
             self._orphans.worker_ready()
 
-    def pools_reported(self, report: NotePools) -> None:
-        self._pools.update((result.instances, result) for result in report.results)
-        self.send(report, "vrrp")
-
-    def _send_pools(self) -> None:
-        """Send the VRRP worker all results for `track_virtual_servers`. A new one may have missed some."""
-        tracked = (pools.instances for pools in self.config.tracked_pools)
-        self._pools = {names: self._pools.get(names) or PoolResult(names, Health.UNKNOWN) for names in tracked}
-        if self._pools and self._options.run_checkers:
-            self.send(NotePools(tuple(self._pools.values())), "vrrp")
-        elif self._pools:
-            self.log(Level.WARNING, f"{KEYWORD} has no effect: the daemon runs no health checks with --vrrp")
-
     def worker_ready(self, worker: Succession) -> None:
         if worker.traits.advertises:
-            self._send_pools()
+            self.pools.resend(self.config.tracked_pools)
         self._cancel_removal(worker)
         if not worker.traits.is_worker:
             self._left.pop(worker.role, None)
@@ -498,7 +484,7 @@ class Workers:
 
     def worker_reloaded(self, worker: Succession, problem: str | None) -> None:
         if worker.traits.advertises:
-            self._send_pools()
+            self.pools.resend(self.config.tracked_pools)
         if problem:
             self._problems.append(f"{worker.role}: {problem}")
         if worker.is_settled and not worker.is_stopping:  # otherwise its end counts
@@ -519,10 +505,9 @@ class Workers:
 
         `error`: its last message. `fault`: why this process has killed it.
         """
+        if death.clean and not worker.is_stopping:
+            self._terminated()
         if worker.is_stopping or self._jobs.has_ended():  # `killall` ends all processes at once
-            return False
-        if death.clean and self.on_clean_exit is not None:
-            self.on_clean_exit()
             return False
         name = f"{worker.role} worker"
         # Without a message, Python itself has failed: perhaps its files are missing during an upgrade.

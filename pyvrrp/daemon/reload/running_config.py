@@ -327,13 +327,17 @@ class RunningConfig:
         """Change the running configuration until the next reload, and wait until the workers use it."""
         return await self._change_when_idle(lambda loaded: replace(loaded, config=edit(loaded.config)))
 
+    async def reapply(self) -> Result:
+        """Apply the saved commands, `test` and `drain_flags` again, and wait until the workers use the result."""
+        return await self.change(lambda config: config)
+
     async def override(self, command: str, value: JSON) -> Result:
         """Save the value of a command, and change the running configuration.
 
         The module of the command applies the value to each configuration from now on. None removes it.
         """
         self._save(command, value)
-        return await self.change(lambda config: config)
+        return await self.reapply()
 
     def _save(self, command: str, value: JSON) -> None:
         """Save the value of a command. If the disk is full, it is in effect nevertheless, and is saved later."""
