@@ -1,4 +1,4 @@
-"""Plays "Drain at each reboot" of docs/haproxy.md with the real systemd, the shipped unit, and Debian's HAProxy."""
+"""Plays "Drain at each reboot" of docs/drain.md with the real systemd, the shipped unit, and Debian's HAProxy."""
 
 from __future__ import annotations
 
@@ -20,8 +20,8 @@ from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy")]
 
-PAGE = (ROOT / "docs/haproxy.md").read_text().partition("## Drain at each reboot")[2]
-STEPS = re.findall(r"```sh\n(.*?)pyvrrp doctor\n```", PAGE, re.DOTALL)[0]
+PAGE = (ROOT / "docs/drain.md").read_text().partition("## Drain at each reboot")[2]
+STEPS = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[0]
 PROXY = """listen web
  mode http
  bind :80

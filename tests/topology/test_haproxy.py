@@ -82,7 +82,7 @@ def started(stack: ExitStack, command: list[str]) -> subprocess.Popen[str]:
 
 def page_for(service: str) -> str:
     """The steps of the page, with the changes that its section about nginx asks for."""
-    steps, _, rest = PAGE.partition("## Drain at each reboot")  # tests/packaging/test_reboot.py plays that
+    steps, _, rest = PAGE.partition("## nginx")
     if service == "nginx":
         configuration = re.compile(r"^cat >.*?^END$", re.DOTALL | re.MULTILINE)
         steps = configuration.sub(configuration.findall(rest)[-1], steps).replace("haproxy", "nginx")
@@ -96,6 +96,7 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     places = {"the first": [FIRST], "each": [FIRST, SECOND], "the master": [FIRST], "a client": [CLIENT]}
     places |= {"the second": [SECOND], "the same": [FIRST]}
     *steps, (_, test), (_, request) = commands(page, places)
+    preparation, (_, drain), (_, soft_stop), (_, back) = commands(maintenance, places)
     reload, stop, start, failover, resume = re.findall(r"^\| `(.*?)`", page, re.MULTILINE)
 
     def show(name: str) -> str:
@@ -141,11 +142,13 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     until_standby(FIRST)
     until_served_by(FIRST)
 
-    if service == "haproxy":
-        machines.play([FIRST, SECOND], ADD_TLS)
     workers = f"pid=$(cat /run/{service}.pid); cat /proc/$pid/task/$pid/children"
     before = set(machines.run(FIRST, workers).split())
-    machines.run(FIRST, reload)
+    if service == "haproxy":
+        machines.play([FIRST, SECOND], ADD_TLS)
+        machines.play(*preparation)  # it ends with the reload
+    else:
+        machines.run(FIRST, reload)
     until(lambda: before.isdisjoint(machines.run(FIRST, workers).split()), "the old workers end")
     until_served_by(FIRST, lasting=2)
     assert "FAULT" not in machines.run(FIRST, "pyvrrp events")
@@ -169,7 +172,6 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     until_standby(FIRST)
 
     # Maintenance. The client reads its download only after the soft stop.
-    (_, drain), (_, soft_stop), (_, back) = commands(maintenance, places)
     download = "curl -sS http://192.0.2.10/download | { dd bs=1 count=1 status=none; echo; read _ </run/go; wc -c; }"
     machines.run(CLIENT, "mkfifo /run/go")
     with ExitStack() as stack:
