@@ -17,6 +17,7 @@
 | routes and policy rules, their messages; the route to a host | `routing`, `route_messages`, `route_lookups` |
 | lists of them; networks that come and go | `route_listing`, `networks` |
 | their comparison with the kernel; the requests that correct it | `route_comparison`, `route_changes` |
+| the device of a repaired route; routes that scripts have changed | `gateway_devices`, `tuned_routes` |
 | the interface of `dhcp_address`; blocking it on a backup | `uplink`, `silence` |
 | **Packets** | |
 | advertisements and gratuitous ARP; their sockets | `packets`, `raw_sockets` |

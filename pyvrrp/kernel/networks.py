@@ -6,15 +6,34 @@ Other routes depend on them, and the kernel drops IPv4 routes with the last addr
 from __future__ import annotations
 
 import socket
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
-from typing import NamedTuple
+from functools import partial
+from typing import Final, NamedTuple
 
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import bpf
 from pyvrrp.kernel import route_messages as rm
-from pyvrrp.kernel.bpf import route_filter
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, attributes
 from pyvrrp.kernel.rtnetlink import U32
 from pyvrrp.model.routing import RouteType
-from pyvrrp.net import AF_INET, Interface
+from pyvrrp.net import AF_INET, Address, Interface
+
+_GATEWAY_ATTRIBUTES: Final = rm.RTA_GATEWAY, rm.RTA_VIA, rm.RTA_MULTIPATH, rm.RTA_NH_ID
+_FEW_RANGES: Final = 32
+"""A filter with so many address ranges fits into 10 KB, the lowest default of net.core.optmem_max."""
+
+
+class RouteMonitor(Monitor):
+    """Receives messages about routes. The size of its filter depends on the configuration."""
+
+    def fit_filter(self, program: Callable[[int], Sequence[bpf.Instruction]]) -> None:
+        """Set a filter that the kernel has room for. `program` gets the maximum number of address ranges."""
+        try:
+            self.filter(program(bpf.MAX_RANGES))
+        except KernelError:
+            bpf.detach(self._socket)  # the old filter counts towards the limit too
+            self.filter(program(_FEW_RANGES))
 
 
 class NetworkChange(NamedTuple):
@@ -27,12 +46,16 @@ class NetworkChange(NamedTuple):
 
 
 class NetworkMonitor:
-    """Watches the network namespace in which it is created. The kernel drops messages about routes with gateways."""
+    """Watches the network namespace in which it is created."""
 
     def __init__(self) -> None:
-        self._monitor = Monitor(NETLINK_ROUTE, rm.RTMGRP_IPV4_ROUTE | rm.RTMGRP_IPV6_ROUTE)
-        gateways = rm.RTA_GATEWAY, rm.RTA_VIA, rm.RTA_MULTIPATH, rm.RTA_NH_ID
-        self._monitor.filter(route_filter((RouteType.UNICAST, RouteType.LOCAL), without=gateways))
+        self._monitor = RouteMonitor(NETLINK_ROUTE, rm.RTMGRP_IPV4_ROUTE | rm.RTMGRP_IPV6_ROUTE)
+        self.look_for(())
+
+    def look_for(self, gateways: Iterable[Address]) -> None:
+        """Watch the addresses of this machine and the networks of these gateways. The kernel drops other messages."""
+        packed = {gateway.packed for gateway in gateways}
+        self._monitor.fit_filter(partial(bpf.network_filter, packed, _GATEWAY_ATTRIBUTES))
 
     def fileno(self) -> int:
         return self._monitor.fileno()

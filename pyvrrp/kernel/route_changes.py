@@ -17,7 +17,7 @@ from typing import NamedTuple
 
 from pyvrrp.errors import KernelFault
 from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_CREATE, NLM_F_REPLACE, Message
-from pyvrrp.kernel.route_comparison import Slot, Stored, contains
+from pyvrrp.kernel.route_comparison import Slot, Stored, contains, decode
 from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE, RTM_NEWROUTE
 from pyvrrp.model.routing import Route, Rule
 
@@ -27,10 +27,10 @@ class Configured(NamedTuple):
 
     entry: Route | Rule
     message: Message
-    """The message that adds it."""
+    """The message that adds it. In a repair, it also names the devices that the configuration leaves open."""
     parts: list[Stored]
-    is_added: bool = False
-    """Whether this process has added it, and knows of no removal. Then it is still ours if its options were changed."""
+    tuned: Stored | None = None
+    """The version with which a script has replaced this IPv4 route. See `tuned_routes`."""
 
     @property
     def slot(self) -> Slot:
@@ -122,7 +122,7 @@ def gateway_changes(
         return
     fixed = [other for other in wanted if all(hop.device for part in other.parts for hop in part.hops)]
     flags = NLM_F_CREATE if stored and route.has(stored[0]) else NLM_F_CREATE | NLM_F_APPEND
-    for part in route.parts:
+    for part, new in zip(route.parts, decode(route.message[2], is_rule=False), strict=True):
         copies = [found for found in stored if part.matches(found) and _owner(found, fixed) is None]
         if route.entry.version == 4:
             removals = list(_ipv4_removals([(copy, route) for copy in copies], (), stored))
@@ -130,7 +130,7 @@ def gateway_changes(
             removals = [_ipv6_removal(part._replace(hops=copy.hops), route, stored) for copy in copies]
         if not removals or any(step.phase is Phase.BLOCKED for step in removals):
             continue
-        addition = Step(Phase.ADD, route.entry, (RTM_NEWROUTE, flags, part.body))
+        addition = Step(Phase.ADD, route.entry, (RTM_NEWROUTE, flags, new.body))
         if len(copies) == 1:
             yield addition._replace(if_accepted=removals)
         else:  # it was added again when the new device came up
@@ -165,14 +165,9 @@ def _ipv4_outdated(
     wanted: Sequence[Configured], unwanted: Sequence[Configured], stored: Sequence[Stored]
 ) -> Iterator[tuple[Stored, Configured]]:
     """Our routes in the kernel that must go, each with its configured route."""
-    altered = [known for known in (*unwanted, *wanted) if known.is_added and not contains(stored, known.parts)]
     for part in stored:
-        if _owner(part, wanted) is not None:
-            continue
-        if owner := _owner(part, unwanted):
-            yield part, owner
-        elif owner := next((known for known in altered if known.has_version(part)), None):
-            altered.remove(owner)
+        tuned = (known for known in (*unwanted, *wanted) if known.tuned and known.tuned.matches(part))
+        if _owner(part, wanted) is None and (owner := _owner(part, unwanted) or next(tuned, None)):
             yield part, owner
 
 

@@ -14,7 +14,7 @@ from pyvrrp.kernel.netlink import attribute, attributes
 from pyvrrp.kernel.route_messages import RTAX, RTNEXTHOP, Fra
 from pyvrrp.kernel.rtnetlink import U32
 from pyvrrp.model.routing import IPV6_METRIC, RouteType
-from pyvrrp.net import AF_INET6
+from pyvrrp.net import AF_INET, AF_INET6
 
 Slot: TypeAlias = tuple[object, ...]
 """Routes with the same table, destination and metric, or rules with the same priority, prefixes and mark.
@@ -76,6 +76,11 @@ class Options(NamedTuple):
     nexthop_id: int
     """Not 0 if the route uses an object of `ip nexthop`. Only other programs add such routes."""
 
+    @property
+    def kind(self) -> tuple[int, int, int]:
+        """The options that all versions of a route share."""
+        return self.protocol, self.type, self.nexthop_id
+
 
 class Stored(NamedTuple):
     """What the kernel stores as one entry: a rule, an IPv4 route, or one hop of an IPv6 route."""
@@ -98,12 +103,10 @@ class Stored(NamedTuple):
         return has_same_hops and self.selectors == other.selectors
 
     def is_version_of(self, other: Stored) -> bool:
-        """Whether both routes have the same hops, protocol and type, and for IPv4 the same source address."""
-        if (ours := self.options) is not None and (theirs := other.options) is not None:
-            if (ours.protocol, ours.type, ours.nexthop_id) != (theirs.protocol, theirs.type, theirs.nexthop_id):
-                return False
-            if self.body[0] != AF_INET6 and ours.source != theirs.source:
-                return False
+        """Whether both routes have the same hops, protocol and type."""
+        ours, theirs = self.options, other.options
+        if ours and theirs and ours.kind != theirs.kind:
+            return False
         return len(self.hops) == len(other.hops) and all(map(Hop.has_same_target, self.hops, other.hops))
 
     def overlaps(self, other: Stored) -> bool:
@@ -170,6 +173,13 @@ def _slot(body: bytes, found: dict[int, bytes], *, is_rule: bool) -> Slot:
     if family == AF_INET6:
         return family, table, destination, source, metric or IPV6_METRIC
     return family, table, destination, tos, metric
+
+
+def destinations_with(address: bytes, table: int) -> Iterator[Slot]:
+    """Yield the slots, without their metrics, of the routes that would contain the address. Long prefixes are first."""
+    for length in range(8 * len(address), -1, -1):
+        destination = _network(address, length)
+        yield (AF_INET, table, destination, 0) if len(address) == 4 else (AF_INET6, table, destination, (0, 0))
 
 
 def table_of(body: bytes, found: dict[int, bytes]) -> int:

@@ -9,9 +9,11 @@ from typing import Final
 
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attribute
-from pyvrrp.kernel.route_comparison import Slot, Stored, decode, slot_of
+from pyvrrp.kernel.route_comparison import Slot, Stored, decode, destinations_with, slot_of
 from pyvrrp.kernel.route_messages import PROTOCOL_OFFSET, RTA_TABLE, RTM_GETROUTE, RTM_GETRULE, RTMSG
 from pyvrrp.kernel.rtnetlink import U32
+from pyvrrp.net import Address
+from pyvrrp.net import family as family_of
 
 _SMALL_TABLE_BYTES: Final = 128 << 10
 """About 2,000 IPv4 routes, or 1,000 for IPv6. Reading more would delay advertisements."""
@@ -59,14 +61,30 @@ class Listing:
             self._read.add((family,))
 
     def read_routes(self, family: int, table: int, protocol: int) -> None:
-        if (family, table) in self._read or (family, table, protocol) in self._read:
+        if (family, table, protocol) in self._read or self._read_small_table(family, table):
             return
-        if self._small_tables is not None and (bodies := self._small_tables.read(family, table)) is not None:
+        listed = _dump_routes(self._netlink, family, table, protocol)
+        self._store(family, table, [body for body in listed if body[PROTOCOL_OFFSET] == protocol])
+        self._read.add((family, table, protocol))
+
+    def routes_to(self, address: Address, table: int) -> Iterator[Stored]:
+        """Yield the routes that contain the address, the best one first. It does not read a large table for that."""
+        self._read_small_table(family_of(address), table)
+        for destination in destinations_with(address.packed, table):
+            for slot in self._routes.get(destination, ()):
+                yield from self.stored(slot, is_rule=False)
+
+    def _read_small_table(self, family: int, table: int) -> bool:
+        """Read the routes of all protocols. Returns False if there are too many."""
+        if (family, table) not in self._read:
+            if self._small_tables is None or (bodies := self._small_tables.read(family, table)) is None:
+                return False
+            self._store(family, table, bodies)
             self._read.add((family, table))
-        else:  # kernels before 4.20 list all tables and protocols
-            listed = _dump_routes(self._netlink, family, table, protocol)
-            bodies = [body for body in listed if body[PROTOCOL_OFFSET] == protocol]
-            self._read.add((family, table, protocol))
+        return True
+
+    def _store(self, family: int, table: int, bodies: list[bytes]) -> None:
+        """Keep the routes of this table. Kernels before 4.20 list all tables and protocols."""
         for body in bodies:
             if (slot := slot_of(body, is_rule=False))[:2] == (family, table):
                 self._routes[slot[:-1]].setdefault(slot, []).append(body)

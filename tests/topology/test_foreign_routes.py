@@ -8,15 +8,12 @@ import pytest
 
 from pyvrrp.kernel.routing import LinuxRouting
 from tests.topology.inline_director import Director, block, director, host, master
+from tests.topology.sample_routes import NET, NET6, OTHER, OTHER6, SRC, VIA, VIA6, routes
 from tests.waiting import eventually
 
 __all__ = ["director", "host"]
 pytestmark = pytest.mark.root
 
-NET, NET6 = "10.9.0.0/16", "2001:db8:9::/64"
-VIA, OTHER = "via 192.0.2.7 dev eth0", "via 192.0.2.8 dev eth0"
-VIA6, OTHER6 = "via 2001:db8::7 dev eth0", "via 2001:db8::8 dev eth0"
-SRC = "src 192.0.2.1"
 CASES = [
     # Our destination, our route before and after the edit, and the route of another program.
     (NET, VIA, f"{VIA} {SRC}", f"{NET} {OTHER}"),
@@ -32,11 +29,6 @@ CASES = [
     (NET6, VIA6, OTHER6, f"{NET6} {VIA6} proto 18 metric 7"),
     (NET6, VIA6, f"nexthop {VIA6} nexthop {OTHER6}", f"{NET6} via 2001:db8::6 dev eth0"),
 ]
-
-
-def routes(director: Director, to: str = NET) -> list[str]:
-    lines = director.host.run("ip", "-6" if ":" in to else "-4", "-o", "route", "show", to).splitlines()
-    return [line.removeprefix(to).replace(" proto keepalived", "").strip() for line in lines]
 
 
 @pytest.mark.parametrize("others", [0, 4000], ids=["small table", "large table"])

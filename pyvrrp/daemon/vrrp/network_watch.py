@@ -51,14 +51,15 @@ class NetworkWatch:
         """The kernel would refuse the routes with these. It keeps those of IPv6, without their source address."""
         self._timer: asyncio.TimerHandle | None = None
         self._pause = _THROTTLE.minimum
-        self.configure(())
         self._monitor = NetworkMonitor()
+        self.configure(())
         self._loop = asyncio.get_running_loop()
         self._loop.add_reader(self._monitor.fileno(), self._read)
 
     def configure(self, routes: Sequence[Route]) -> None:
         self._routes = routes
         self._gateways = Gateways(routes)
+        self._monitor.look_for(hop.via for route in routes for hop in route.nexthops or (route,) if hop.via is not None)
         self._by_source: dict[Address, set[Route]] = {}
         self._by_device: dict[str | None, set[Route]] = {}
         for route in routes:

@@ -117,11 +117,21 @@ class Reconciler:
             doubtful += [entry for entry in rivals if old_counts[entry.lookup_key] > 1]
         return [*self._routing().remove_own(single)] if single else [], doubtful
 
+    def restore_routing(self, routes: Sequence[Route | Rule], wanted: Sequence[Resource]) -> Refused:
+        """Add or move routes after a change of their network. The rules of `LinuxRouting.restore` apply."""
+        routing, all_routing = self._routing(), routing_of(wanted)
+        refused = routing.reconcile(_with_rivals(routes, all_routing), (), is_repair=True)
+        if again := [entry for entry, _ in refused]:  # one of the added routes may lead to their gateways
+            refused = routing.reconcile(_with_rivals(again, all_routing), (), is_repair=True)
+        if moved := _may_have_moved(all_routing, set(routes)):
+            routing.follow_gateways(moved, _with_rivals(moved, all_routing), is_repair=True)
+        return [*refused]
+
     def remove_routing(
         self, entries: Sequence[Route | Rule], wanted: Sequence[Resource]
     ) -> list[tuple[Route | Rule, KernelError]]:
         """Remove routes and rules that are `ambiguous`, and keep the wanted ones that are like them."""
-        return self._routing().reconcile(_with_rivals(entries, routing_of(wanted)), entries)
+        return self._routing().reconcile(_with_rivals(entries, routing_of(wanted)), entries, is_repair=True)
 
     def _correct_addresses(
         self, addresses: Sequence[VirtualAddress], edited: Collection[VirtualAddress], wanted: Sequence[Resource]
@@ -232,8 +242,11 @@ class Audit:
         is_deadline_due: Callable[[], bool],
         repair: Callable[[Collection[Resource]], None],
         log: Callable[[Level, str], None],
+        *,
+        is_reload: bool = True,
     ) -> None:
         """`repair` is called with those that differ. They may not be wanted any more by then."""
+        self._is_reload = is_reload
         self._addresses = addresses
         self._routing = routing
         self._is_deadline_due = is_deadline_due
@@ -262,7 +275,7 @@ class Audit:
         """Yield each resource, and whether the kernel has it. If instances share one, any of their versions counts."""
         yield from ((address, found == address) for address, found in self._addresses.compare(addresses_of(wanted)))
         if entries := routing_of(wanted):
-            yield from self._routing().compare(entries, with_gateways=True)
+            yield from self._routing().compare(entries, with_gateways=True, is_repair=not self._is_reload)
 
     def _continue_later(
         self, results: Iterator[tuple[Resource, bool]], differing: dict[object, Resource | None]

@@ -33,11 +33,14 @@ class Repairs:
         addresses: Addresses,
         routing: Callable[[], LinuxRouting],
         wanted: Callable[[], Sequence[tuple[str, Sequence[Resource]]]],
-        perform: Callable[[list[Action]], list[KernelRefused]],
+        perform: Callable[[list[Action], bool], list[KernelRefused]],
         handle_event: Callable[[KernelRefused | NetworkAppeared], None],
         is_deadline_due: Callable[[], bool],
     ) -> None:
-        """`wanted` returns the resources that must be in the kernel now, by owner."""
+        """`wanted` returns the resources that must be in the kernel now, by owner.
+
+        `perform` gets the actions of a repair, and whether the repair is part of a reload.
+        """
         self._worker = worker
         self._routing = routing
         self._wanted = wanted
@@ -45,16 +48,21 @@ class Repairs:
         self._handle_event = handle_event
         self._is_deadline_due = is_deadline_due
         self._reload_audit = Audit(addresses, routing, is_deadline_due, self._restore_after_reload, worker.log)
-        self._network_audit = Audit(addresses, routing, is_deadline_due, self._restore_routes, worker.log)
+        self._network_audit = Audit(
+            addresses, routing, is_deadline_due, self._restore_routes, worker.log, is_reload=False
+        )
         self._watch: NetworkWatch | None = None
         """Set if the configuration has routes."""
         self._refused: set[Resource] = set()
         """Routes and rules that the kernel refused. Unlike those that others removed, they return despite no_track."""
+        self.requested: set[Resource] = set()
+        """Routes and rules that a start, a takeover or a reload has added or tried to add. A repetition is a repair."""
         self._reloaded_at: Micros | None = None
         self._restored: list[str] = []
 
     def configure(self, config: Config) -> None:
         routes = [*config.static_routes, *(route for i in config.vrrp_instances for route in i.virtual_routes)]
+        self.requested.intersection_update(routes)
         if routes and self._watch is None:
             from pyvrrp.daemon.vrrp.network_watch import NetworkWatch
 
@@ -69,8 +77,10 @@ class Repairs:
             self._watch.close()
             self._watch = None
 
-    def note(self, changes: Iterable[AddRouting | RemoveRouting], refusals: Iterable[KernelRefused]) -> None:
+    def note(self, changes: Sequence[AddRouting | RemoveRouting], refusals: Iterable[KernelRefused]) -> None:
         """Note the result of actions."""
+        self.requested.difference_update(*(change.entries for change in changes if isinstance(change, RemoveRouting)))
+        self.requested.update(*(change.entries for change in changes if isinstance(change, AddRouting)))
         if self._refused:
             self._refused.difference_update(entry for change in changes for entry in change.entries)
         self._refused.update(entry for refusal in refusals for entry in routing_of(refusal.entries))
@@ -80,7 +90,7 @@ class Repairs:
     def reloaded(self, absent: Iterable[Resource]) -> None:
         """Start to compare all resources with the kernel. `absent`: those that were known to be missing before."""
         self._reloaded_at, self._restored = monotonic(), []
-        self._restored += self._report(absent, "at the reload")
+        self._restored += self._report(absent, is_reload=True)
         self._reload_audit.start([resource for _, resources in self._wanted() for resource in resources])
 
     def snapshot(self) -> ReloadRepairs | None:
@@ -91,7 +101,7 @@ class Repairs:
         return ReloadRepairs(began=self._reloaded_at, is_running=self._reload_audit.is_running, restored=restored)
 
     def _restore_after_reload(self, differing: Collection[Resource]) -> None:
-        self._restored += self._restore(differing, "at the reload")
+        self._restored += self._restore(differing, is_reload=True)
 
     # After a change of a network.
 
@@ -101,24 +111,24 @@ class Repairs:
     def _networks_changed(self, affected: Collection[Route], reachable: Collection[Route]) -> None:
         if refused := frozenset(route for route in reachable if route in self._refused):
             self._handle_event(NetworkAppeared(monotonic(), refused))
-            self._report(refused, "after a change of its network")
+            self._report(refused, is_reload=False)
         routes = [entry for _, resources in self._wanted() for entry in routing_of(resources) if entry in affected]
         self._network_audit.start(routes)
 
     def _restore_routes(self, differing: Collection[Resource]) -> None:
-        self._restore(set(differing) - self._routing().overwritten, "after a change of its network")
+        self._restore(set(differing) - self._routing().overwritten, is_reload=False)
 
     # Both.
 
-    def _restore(self, differing: Collection[Resource], when: str) -> list[str]:
+    def _restore(self, differing: Collection[Resource], *, is_reload: bool) -> list[str]:
         actions: list[Action] = []
         for owner, resources in self._wanted():
             actions += actions_to_add(owner, [resource for resource in resources if resource in differing])
-        for refusal in self._perform(actions):
+        for refusal in self._perform(actions, is_reload):
             self._handle_event(refusal)
-        return self._report(differing, when)
+        return self._report(differing, is_reload=is_reload)
 
-    def _report(self, missing: Iterable[Resource], when: str) -> list[str]:
+    def _report(self, missing: Iterable[Resource], *, is_reload: bool) -> list[str]:
         """Log those of the missing resources that the kernel has now. Returns them as text, with their owners."""
         if not (found := set(missing)):
             return []
@@ -127,7 +137,9 @@ class Repairs:
         ]
         # The kernel also answers "exists" if another program's route is in the way. To check all would take too long.
         if entries := routing_of(resource for _, resource in added[:_MAX_LISTED]):
-            found -= {entry for entry, is_there in self._routing().compare(entries, with_gateways=True) if not is_there}
+            results = self._routing().compare(entries, with_gateways=True, is_repair=not is_reload)
+            found -= {entry for entry, is_there in results if not is_there}
+        when = "at the reload" if is_reload else "after a change of its network"
         restored = [(owner, text_of(resource)) for owner, resource in added if resource in found]
         for owner, text in restored[:_MAX_LISTED]:
             note = Note(kind=Kind.REPAIR, subject=owner, text=f"restored {text} {when}")

@@ -6,7 +6,7 @@ does not have: after a crash, during `pyvrrp restart`, and at any later start.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from functools import lru_cache
 from ipaddress import ip_interface
@@ -42,6 +42,8 @@ class ResourceRecord:
         self._log = log
         self._saved = SavedSettings(suffix=SUFFIX)
         self._entries: dict[Resource, str] = {}
+        self._tuned: dict[str, str] = {}
+        """The entries for the routes that scripts have tuned."""
         self.excluded: set[Resource] = set()
         """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
@@ -81,6 +83,12 @@ class ResourceRecord:
             self._removed.update(entry for entry, text in entries.items() if text is None)
         self._update(entries)
 
+    def note_tuned(self, removals: Mapping[Message, str]) -> None:
+        """Save how to remove the routes that scripts have tuned. The next worker could not recognize them as ours."""
+        if (tuned := {_entry(message): text for message, text in removals.items()}) != self._tuned:
+            self._update(dict.fromkeys(self._tuned) | tuned)
+            self._tuned = tuned
+
     def remove_leftovers(self, wanted: Iterable[Resource], *, is_first: bool = True) -> bool:
         """Remove what workers have left that have ended, except for what is wanted.
 
@@ -93,7 +101,7 @@ class ResourceRecord:
             self._report(error)
             return False
         needed = set(map(self._encode, wanted)) if found else set()
-        own = set(self._entries.values())
+        own = {*self._entries.values(), *self._tuned}
         # A reload removes the own entries in a safe order. A second request could match the edited version.
         handled = needed | own | self._removed
         gone = [entry for entry in reversed(found) if entry not in handled]
@@ -109,10 +117,9 @@ class ResourceRecord:
     def _encode(self, resource: Resource) -> str | None:
         assert self._removal is not None
         try:
-            kind, _, body = self._removal(resource)
+            return _entry(self._removal(resource))
         except KernelError:
             return None
-        return f"{kind} {body.hex()}"
 
     def _update(self, entries: dict[str, str | None]) -> None:
         try:
@@ -140,6 +147,11 @@ def _remove(entries: list[str]) -> Iterator[str]:
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         missing = dict(netlink.transact(list(others.values()), "remove leftovers"))
     yield from (entry for position, entry in enumerate(others) if position not in missing)
+
+
+def _entry(message: Message) -> str:
+    kind, _, body = message
+    return f"{kind} {body.hex()}"
 
 
 def _message(entry: str) -> Message:

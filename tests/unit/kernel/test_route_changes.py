@@ -12,10 +12,11 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.kernel import route_messages as rm
-from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_EXCL, NLM_F_REPLACE, attribute, attributes
+from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, attribute, attributes
 from pyvrrp.kernel.route_changes import Configured, Phase, Step, gateway_changes, route_changes, rule_changes
 from pyvrrp.kernel.route_comparison import Stored, contains, decode
 from pyvrrp.kernel.rtnetlink import U32
+from pyvrrp.kernel.tuned_routes import TunedRoutes
 from tests.unit.config.files import source
 
 WORDS = {
@@ -142,9 +143,18 @@ def test_nothing_is_replaced_in_a_table_that_is_too_large_to_read(version: int, 
     assert verbs(steps) == expected
 
 
-@pytest.mark.parametrize(("kernel", "expected"), [("A mtu", "replace"), ("A mtu, A", ""), ("A src", "add")])
-def test_an_added_route_is_still_ours_with_other_options(kernel: str, expected: str) -> None:
-    wanted = route(4, "A")._replace(is_added=True)
+@pytest.mark.parametrize(
+    ("tuned", "kernel", "expected"),
+    [
+        ("A mtu", "A mtu", "replace"),
+        ("A src", "A src", "replace"),
+        ("A src", "A, A src", "remove"),
+        ("A src", "A mtu, A", ""),
+        ("A src", "A mtu", "add"),
+    ],
+)
+def test_a_reload_resets_only_the_tuned_route(tuned: str, kernel: str, expected: str) -> None:
+    wanted = route(4, "A")._replace(tuned=listed(4, tuned)[0])
     assert verbs(route_changes([wanted], (), listed(4, kernel), is_complete=True)) == expected
 
 
@@ -198,3 +208,41 @@ def test_a_route_follows_its_gateway(kernel: str, may_replace: bool, expected: s
 )
 def test_rules(old: str, new: str, kernel: str, expected: str) -> None:
     assert verbs(rule_changes([rule(new)], [rule(old)], rule(kernel).parts, {9})) == expected
+
+
+COMMANDS = {
+    "add": (rm.RTM_NEWROUTE, NLM_F_CREATE),
+    "change": (rm.RTM_NEWROUTE, NLM_F_REPLACE),
+    "del": (rm.RTM_DELROUTE, 0),
+}
+
+
+@pytest.mark.parametrize("is_batch", [False, True], ids=["one by one", "at once"])
+@pytest.mark.parametrize(
+    ("changes", "kernel", "expected"),
+    [
+        ("change A src", "A src", "A src"),
+        ("change A src, change A mtu", "A mtu", "A mtu"),
+        ("change A src, change A", "A", None),
+        ("change A src, del A src", "", None),
+        ("change A dhcp", "A dhcp", None),
+        ("change B", "B", None),
+        ("del A, add A src", "A src", "A src"),
+        ("add A src", "A src, A", None),
+        ("add A src, del A", "A src", None),
+        ("add A src, change A mtu", "A mtu, A", None),
+        ("add A src, change A mtu, del A", "A mtu", None),
+        ("add A src, del A, change A mtu", "A mtu", None),
+        ("add A mtu, change A src", "A src, A mtu", "A src"),
+        ("change A src, add A onlink, change A mtu", "A mtu, A src", "A src"),
+    ],
+)
+def test_only_a_route_in_the_place_of_ours_is_ours(
+    changes: str, kernel: str, expected: str | None, is_batch: bool
+) -> None:
+    ours, tuned = route(4, "A"), TunedRoutes()
+    commands = (change.split(maxsplit=1) for change in changes.split(", "))
+    messages = [(*COMMANDS[verb], route(4, words).message[2]) for verb, words in commands]
+    for batch in [messages] if is_batch else [[message] for message in messages]:
+        tuned.confirm(ours, tuned.candidates(ours, batch), listed(4, kernel))
+    assert tuned.version_of(ours.entry) == (expected and route(4, expected).parts[0])
