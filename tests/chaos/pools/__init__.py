@@ -1,0 +1,12 @@
+"""Generates pools, and compares what `pyvrrp doctor` reports with what real clients get.
+
+| module | job |
+|---|---|
+| `setups` | the dimensions, the addresses and the configuration |
+| `steps` | the commands that prepare each machine, of which a setup may leave one out |
+| `site`, `daemons` | the machines, and the daemons on them |
+| `traffic` | the clients and the servers |
+| `verdicts` | the three assertions |
+| `results` | the verdicts, and their file |
+| `guest` | a kernel with IPVS and iptables |
+"""

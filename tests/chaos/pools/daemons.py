@@ -1,0 +1,50 @@
+"""Starts pyvrrpd as a fork of this process, which has imported its modules."""
+
+from __future__ import annotations
+
+import gc
+import os
+import traceback
+from importlib import import_module
+from pathlib import Path
+from pkgutil import resolve_name
+
+from pyroute2 import netns
+
+from pyvrrp.cli import compat
+from tests.topology.net import Host
+
+_MODULES = ("start", "main_process", "supervisor", "worker", "checkers.role", "vrrp.role", "reload.dry_run")
+_SKIPPED = (
+    ("pyvrrp.daemon.processes.own_program", "prepare"),
+    ("pyvrrp.daemon.events.history:History", "_write"),
+    ("pyvrrp.daemon.conflicts:Conflicts", "_schedule_scan"),
+    ("gc", "unfreeze"),
+)
+"""Work that has no part in load balancing, and takes half of the CPU time in the guest: the copy of the program, the
+file of events, the search for a split brain, and the garbage collection of inherited objects."""
+
+
+def fork_daemon(host: Host, base: Path) -> int:
+    """Run the daemon with BASE.conf, and its log in BASE.log. Returns its process id."""
+    for module in _MODULES:
+        import_module(f"pyvrrp.daemon.{module}")
+    skipped = [(resolve_name(owner), name) for owner, name in _SKIPPED]
+    with base.with_suffix(".log").open("a") as log:
+        if pid := os.fork():
+            return pid
+        try:
+            gc.freeze()  # inherited objects must not close descriptors whose numbers the daemon reuses
+            netns.setns(host.namespace)
+            os.dup2(log.fileno(), 1)
+            os.dup2(log.fileno(), 2)
+            os.closerange(3, 1024)
+            for owner, name in skipped:
+                setattr(owner, name, lambda *_: None)
+            os.environ["STATE_DIRECTORY"] = str(base)
+            pid_files = [word for option in "prc" for word in (f"-{option}", f"{base}-{option}.pid")]
+            compat.run(["-n", "-l", "-G", "-f", f"{base}.conf", *pid_files])
+        except BaseException:
+            traceback.print_exc()
+        finally:
+            os._exit(1)

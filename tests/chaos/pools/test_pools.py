@@ -1,0 +1,46 @@
+"""doctor agrees with the clients of generated pools."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from tests.chaos.pools.guest import ROOT
+from tests.chaos.pools.setups import CHOICES, VARIANTS, Setup
+from tests.chaos.pools.steps import commands, generate
+
+SEEDS = ()
+FOUND = ("method=dr without=server:arp-ignore",)
+"""Setups in which doctor was once wrong."""
+SETUPS = [generate(seed) for seed in range(100, 300)]
+
+
+@pytest.mark.root
+@pytest.mark.timeout(1800)
+@pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")
+def test_doctor_agrees_with_clients() -> None:
+    setups = [*(str(generate(seed)) for seed in SEEDS), *FOUND]
+    command = [sys.executable, "-m", "tests.chaos.pools", *setups]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert f"\n{len(setups)} setups: " in done.stdout
+
+
+def test_a_long_run_has_every_value() -> None:
+    for name, values in CHOICES.items():
+        assert {getattr(setup, name) for setup in SETUPS} == set(values)
+    for method, variants in VARIANTS.items():
+        assert {setup.variant for setup in SETUPS if setup.method == method} == set(variants)
+
+
+def test_the_printed_words_repeat_a_setup() -> None:
+    assert [Setup.parse(str(setup).split()) for setup in SETUPS] == SETUPS
+
+
+def test_only_one_machine_lacks_the_step() -> None:
+    setup = Setup(without="backup:forwarding")
+    missing = set(commands(setup, "master")) - set(commands(setup, "backup"))
+    assert missing == {"sysctl net.ipv4.conf.all.forwarding=1"}

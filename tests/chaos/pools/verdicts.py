@@ -1,0 +1,115 @@
+"""Compares doctor with the clients of a setup.
+
+1. If clients are served by both directors, doctor reports no problem on any machine.
+2. If not, doctor on the faulty machine reports a problem, or says what it could not test.
+3. After the printed commands, clients are served, and the problem is no longer reported.
+
+The backup is examined before it has ever served a client. The master examines real servers with NAT.
+"""
+
+from __future__ import annotations
+
+import re
+import traceback
+from collections.abc import Iterable
+
+from tests.chaos.pools.results import Verdict
+from tests.chaos.pools.setups import DIRECTORS, MASTER, ROUTER, SERVER, Setup
+from tests.chaos.pools.site import Finding, Site, StalledError, running
+
+_ATTEMPTS = 3
+_UNTESTED = re.compile(r"(cannot|could not) (be )?test|not tested")
+_NO_REPAIRS = ("${EDITOR", "pyvrrp doctor", "pyvrrp show", "ss ", "ping ")
+"""Commands that only inspect, or that need a person."""
+
+
+def judge(setup: Setup) -> tuple[Verdict, list[str]]:
+    """Return the verdict, and what happened."""
+    for _ in range(_ATTEMPTS):
+        transcript: list[str] = []
+        try:
+            with running(setup) as site:
+                verdict = _Trial(site, transcript).run()
+                assert "Traceback" not in site.logs(), site.logs()
+                return verdict, transcript
+        except StalledError:
+            continue
+        except Exception:
+            return Verdict.ERROR, [*transcript, *traceback.format_exc().splitlines()]
+    return Verdict.ERROR, [f"the VIPs moved by themselves in {_ATTEMPTS} attempts"]
+
+
+def _problems(findings: Iterable[Finding]) -> list[Finding]:
+    return [finding for finding in findings if finding["severity"] == "problem"]
+
+
+def _is_untested(finding: Finding) -> bool:
+    return finding["severity"] == "not checked" or bool(_UNTESTED.search(f"{finding['message']} {finding['effect']}"))
+
+
+class _Trial:
+    def __init__(self, site: Site, transcript: list[str]) -> None:
+        self._site = site
+        self._setup = site.setup
+        self._transcript = transcript
+
+    def run(self) -> Verdict:
+        faulty = self._setup.without.rpartition(":")[0]
+        machines = DIRECTORS if self._setup.is_nat else (*DIRECTORS, SERVER)
+        examiner = faulty if faulty in machines else MASTER
+        failed = self._clients()
+        findings = self._doctor(examiner)
+        self._site.fail_over()
+        failed += self._clients()
+        if not failed:
+            self._site.fail_over()
+            for name in machines:
+                findings += self._doctor(name) if name != examiner else []
+            return Verdict.FALSE_ALARM if _problems(findings) else Verdict.SERVED
+        assert faulty, "clients are not served, although no step was left out"
+        if problems := _problems(findings):
+            self._run_commands(examiner, problems)
+            return self._after_repair(examiner, Verdict.REPAIRED)
+        untested = list(filter(_is_untested, findings))
+        if not untested:
+            return Verdict.MISSED
+        if self._run_commands(examiner, untested):
+            return self._after_repair(examiner, Verdict.UNTESTED)
+        return Verdict.UNTESTED
+
+    def _after_repair(self, examiner: str, success: Verdict) -> Verdict:
+        failed = self._clients()
+        self._site.fail_over()
+        failed += self._clients()
+        problems = _problems(self._doctor(examiner))
+        if failed:
+            return Verdict.NOT_REPAIRED
+        return Verdict.FALSE_ALARM if problems else success
+
+    def _clients(self) -> int:
+        failed = self._site.failed_clients()
+        self._transcript.append(f"through the {self._site.active}, {failed} of {len(self._setup.clients)} clients fail")
+        return failed
+
+    def _doctor(self, name: str) -> list[Finding]:
+        findings = self._site.doctor(name)
+        self._transcript.append(f"doctor on the {name}:")
+        self._transcript += ("  {severity} [{check}] {message}: {effect}".format(**finding) for finding in findings)
+        return findings
+
+    def _run_commands(self, examiner: str, findings: Iterable[Finding]) -> bool:
+        """Run each command on the machines that its finding names. Returns whether there was any."""
+        setup = self._setup
+        values = {"VIP": setup.vips[0], "PORT": str(setup.port), "PROTOCOL": setup.protocol}
+        values["GATEWAY"] = setup.address(setup.networks(examiner)[0], ROUTER)
+        commands = []
+        for finding in findings:
+            if finding["command"] and not finding["command"].startswith(_NO_REPAIRS):
+                command = re.sub(r"\b[A-Z]+\b", lambda word: values.get(word[0], word[0]), finding["command"])
+                servers = [name for name, address in setup.servers.items() if address in (finding["machine"] or "")]
+                commands += ((name, command) for name in (servers if finding["machine"] else [examiner]))
+        for name, command in dict.fromkeys(commands):
+            self._transcript.append(f"{name}# {command}")
+            done = self._site.shell(name, command)
+            assert done.returncode == 0, done.stderr
+        return bool(commands)
