@@ -31,6 +31,8 @@ from pyvrrp.version import find_commit, git
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 PACKAGES = [f"{ROOT}[dbus]"]
+CONSTRAINTS = dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), (ROOT / "conf/constraints.txt").as_uri())
+"""Unlike options, these variables also pin the build tools. They have a URI, because pip splits them at spaces."""
 PROGRAMS = ("pyvrrp", "pyvrrpd")
 SITE_PACKAGES = f"{PACKAGE[1:]}/lib/python3/site-packages"
 MANUAL = "usr/share/doc/pyvrrp"
@@ -169,7 +171,8 @@ def add_programs(build: Build, python: str, minors: range) -> None:
     library = packages.parent
     pip = [python_with_pip(build.work / "venv"), "-m", "pip", "--disable-pip-version-check", "install", "--quiet"]
     options = ["--no-compile", "--no-warn-script-location", "--no-binary", "dbus-fast", "--target", str(packages)]
-    run(*pip, *options, *PACKAGES, environment={**os.environ, "SKIP_CYTHON": "1", "PIP_ROOT_USER_ACTION": "ignore"})
+    environment = {**os.environ, **CONSTRAINTS, "SKIP_CYTHON": "1", "PIP_ROOT_USER_ACTION": "ignore"}
+    run(*pip, *options, *PACKAGES, environment=environment)
     if compiled := [path.name for path in packages.rglob("*.so")]:
         fail(f"{', '.join(compiled)} works with one version of Python only. Change PACKAGES in {__file__}")
     for path in packages.glob("*.dist-info/METADATA"):

@@ -13,10 +13,12 @@ from functools import partial
 from pathlib import Path
 
 import pytest
+from packaging.utils import canonicalize_name
 
 from pyvrrp import __version__
 from pyvrrp.version import find_commit
 from tests.packaging.system_copy import run_in_copy
+from tests.pins import pins
 from tests.unit.docs.pages import CODE, LINK, prose
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -134,6 +136,14 @@ def test_the_package_and_its_program_name_the_commit(package: Path, tmp_path: Pa
     assert commit == find_commit()
     assert version.startswith(f"{__version__}+")
     assert commit is None or f".g{commit.hash}" in version
+
+
+def test_the_libraries_have_their_pinned_versions(package: Path) -> None:
+    listing = subprocess.check_output(["dpkg-deb", "--contents", *package.iterdir()], text=True)
+    found = re.findall(r"/(\w+)-([\w.]+)\.dist-info/METADATA", listing)
+    bundled = {canonicalize_name(name): version for name, version in found if name != "pyvrrp"}
+    assert "typer" in bundled
+    assert bundled == {name: pins().get(name) for name in bundled}
 
 
 def clean_system(release: str) -> Path:

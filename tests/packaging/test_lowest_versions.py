@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.pins import pins
+
 ROOT = Path(__file__).resolve().parents[2]
 TESTS = [
     f"tests/unit/{name}"
@@ -34,7 +36,10 @@ def test_the_lowest_versions_work(tmp_path: Path) -> None:
     programs = tmp_path / "venv/bin"
     subprocess.run([sys.executable, "-m", "venv", programs.parent], check=True)
     pip = [programs / "python", "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    subprocess.run([*pip, "--editable", ROOT, *lowest, *tools], check=True)
+    lowered = {requirement.partition("==")[0] for requirement in lowest}
+    others = tmp_path / "constraints.txt"
+    others.write_text("".join(f"{name}=={version}\n" for name, version in pins().items() if name not in lowered))
+    subprocess.run([*pip, "--constraint", others, "--editable", ROOT, *lowest, *tools], check=True)
     said = subprocess.check_output([programs / "pyvrrp", "explain", "--help"], text=True)
     assert "The keyword. Add its block" in said, "arguments are described"
     selection = ("-q", "-p", "no:cacheprovider", "-k", "not (test_help_pages and (50 or 120))")

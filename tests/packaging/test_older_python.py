@@ -61,6 +61,7 @@ def downloads(tmp_path: Path) -> Path:
     project = tomllib.loads((ROOT / "pyproject.toml").read_text())
     wanted = [*project["build-system"]["requires"], *project["project"]["dependencies"]]
     wanted += project["project"]["optional-dependencies"]["dbus"]
+    wanted += ["--constraint", ROOT / "conf/constraints.txt"]
     subprocess.run([files / "python/bin/python", "-m", "pip", "download", "-q", "-d", files, *wanted], check=True)
     (files / "keepalived.conf").write_text(CONF)
     return files

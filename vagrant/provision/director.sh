@@ -121,13 +121,16 @@ fi
 
 # ---- pyvrrp
 
-newer=$(find "$source/pyvrrp" "$source/pyproject.toml" -type f -newer "$venv/.provisioned" 2>/dev/null | head -n 1)
+constraints=$source/conf/constraints.txt
+newer=$(find "$source/pyvrrp" "$source/pyproject.toml" "$constraints" \
+    -type f -newer "$venv/.provisioned" 2>/dev/null | head -n 1)
 if [ ! -x "$venv/bin/pyvrrpd" ] || { [ -e "$venv/.provisioned" ] && [ -n "$newer" ]; }; then
     need python3=python3
     python3 -c 'import ensurepip, venv' 2>/dev/null || { apt-get -qq update; apt-get -qq -y install python3-venv >/dev/null; }
     say "installing pyvrrp into $venv"
     python3 -m venv "$venv"
-    "$venv/bin/pip" install --quiet --disable-pip-version-check --upgrade "$source"
+    PIP_CONSTRAINT=$constraints PIP_BUILD_CONSTRAINT=$constraints \
+        "$venv/bin/pip" install --quiet --disable-pip-version-check --upgrade "$source"
     touch "$venv/.provisioned"
 fi
 getent group pyvrrp >/dev/null || groupadd --system pyvrrp
