@@ -7,19 +7,23 @@ import re
 import shutil
 import signal
 from collections.abc import Generator, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Protocol, runtime_checkable
 
 import pytest
 
 from tests import profiles
-from tests.logs import new_tracebacks
+from tests.logs import new_tracebacks, watched_logs
 from tests.passed import LeaveOutPassed, NotePassed
 
 if TYPE_CHECKING:
     from tests.topology.lab import Lab
 
 profiles.register()
+
+LOGS = pytest.StashKey[list[Path]]()
+"""The logs of a test, after its teardown has stopped watching them."""
 
 # A shell starts background jobs with SIGINT ignored, and programs under test would inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
@@ -117,7 +121,24 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         for stage in fixtures.values():
             if isinstance(stage, Stage):
                 report.sections.append(("What happened", stage.describe()))
+    if report.failed and (junit := item.config.getoption("--junitxml")):
+        _save_failure(
+            report, item.config.invocation_params.dir / Path(junit).parent, item.stash.get(LOGS, watched_logs())
+        )
     return report
+
+
+def _save_failure(report: pytest.TestReport, results: Path, logs: list[Path]) -> None:
+    """Save the report and the logs at once: pytest may be killed later, and a guest kernel loses its /tmp."""
+    folder = results / "failed" / re.sub(r"[^\w.-]+", "_", report.nodeid, flags=re.ASCII)[:200]
+    folder.mkdir(parents=True, exist_ok=True)
+    with (folder / "report.txt").open("a", errors="replace") as file:
+        file.writelines(
+            f"---- {title}\n{text}\n" for title, text in [(report.when, report.longreprtext), *report.sections]
+        )
+    for log in logs:
+        with suppress(OSError):  # a fixture may have removed it
+            shutil.copyfile(log, folder / f"{log.parent.name}-{log.name}")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -126,6 +147,7 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
     try:
         yield
     finally:
+        item.stash[LOGS] = watched_logs()
         found = new_tracebacks()
     expected = [text for marker in item.iter_markers("traceback") for text in marker.args]
     if unexpected := [traceback for traceback in found if not any(text in traceback for text in expected)]:

@@ -36,6 +36,11 @@ def log_file_option(path: Path) -> str:
     return f"--log-file={path}"
 
 
+def watched_logs() -> list[Path]:
+    """The log files of the running test's daemons."""
+    return [path for path in _watched if path.is_file()]
+
+
 def new_tracebacks() -> list[str]:
     """The tracebacks in the watched logs since the last call."""
     found = []

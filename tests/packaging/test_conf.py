@@ -173,7 +173,8 @@ def test_modules_are_named_one_a_line() -> None:
 
 
 SCRIPTS = [
-    ROOT / name for name in ("tests/run", ".ci/run", "tests/uml/run", "examples/lab/run", "examples/lab/picture")
+    ROOT / name
+    for name in ("tests/run", "tests/repeat", ".ci/run", "tests/uml/run", "examples/lab/run", "examples/lab/picture")
 ]
 SCRIPTS += [ROOT / "conf/deb" / name for name in ("postinst", "prerm", "postrm")]
 SCRIPTS += [ROOT / "tests/user", ROOT / "conf/init.d/keepalived", ROOT / "conf/package/steps"]

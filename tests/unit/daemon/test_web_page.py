@@ -27,9 +27,10 @@ from tests.unit.observe.example_status import OTHER, READY, WORST
 
 # Chromium reserves far more address space than it uses.
 LIMITED = resource.getrlimit(resource.RLIMIT_AS)[0] != resource.RLIM_INFINITY
-pytestmark = pytest.mark.skipif(
-    LIMITED or not shutil.which("chromium"), reason="needs chromium and unlimited address space"
-)
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(LIMITED or not shutil.which("chromium"), reason="needs chromium and unlimited address space"),
+]
 
 ARGUMENTS = (
     "--headless=new",
