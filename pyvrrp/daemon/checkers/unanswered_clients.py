@@ -2,17 +2,18 @@
 
 Packets come in and none go out if the kernel does not forward, or if the real servers answer through another gateway.
 IPVS counts both directions only with NAT. Over TCP, each client gets an answer within a moment. With DR and TUN, IPVS
-sees only whether clients have confirmed an answer.
+sees only whether clients have confirmed an answer. A firewall mark can also carry UDP that needs no answer, such as
+syslog, so only TCP clients that wait count there.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final
 
-from pyvrrp.core.lvs.ipvs_table import Dump, ServiceState
-from pyvrrp.kernel.ipvs_clients import HALF_OPEN, latest_states
+from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
+from pyvrrp.kernel.ipvs_clients import HALF_OPEN, latest_states, waiting_for
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros
@@ -54,7 +55,7 @@ class UnansweredClients:
         self._is_counted = is_counted
         self._seen: dict[ServiceKey, _Counters] = {}
         self.missing: dict[ServiceKey, Instant] = {}
-        """The services without answers, and since when."""
+        """The services without answers, and since when. `judge` must still confirm a firewall mark with NAT."""
 
     def observe(self, key: ServiceKey, received: int, sent: int, at: Instant) -> None:
         """Compare the numbers of packets of a service with earlier ones."""
@@ -82,22 +83,25 @@ class UnansweredClients:
             for _, destinations in dump.values()
             for destination in destinations.values()
         )
+        marked = {}
         for key, (state, destinations) in dump.items():
             self.observe(key, state.traffic.in_packets, state.traffic.out_packets, at)
-            if key.protocol is Protocol.TCP and key.endpoint is not None and not self._is_counted(key):
+            if key.protocol in (Protocol.TCP, None) and not self._is_counted(key):
                 # With many connections, the table takes long to read.
-                if destinations and connections <= _MOST and self._is_unanswered(key.endpoint):
+                if destinations and connections <= _MOST and self._is_unanswered(key, destinations):
                     self.missing.setdefault(key, at)
                 else:
                     self.missing.pop(key, None)
-        if self.missing.keys().isdisjoint(dump):
-            return dump
-        return {key: (self._marked(key, state), destinations) for key, (state, destinations) in dump.items()}
+            elif key.fwmark and key in self.missing and not waiting_for(destinations, _MOST):
+                continue
+            if key in self.missing:
+                marked[key] = replace(state, unanswered=self.missing[key]), destinations
+        return {**dump, **marked} if marked else dump
 
-    def _is_unanswered(self, virtual: Endpoint) -> bool:
+    def _is_unanswered(self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState]) -> bool:
         """Whether clients connect, but none gets an answer through DR or TUN."""
-        states = self._read_states(virtual)
+        if key.endpoint is None:
+            inactive = sum(destination.inactive_connections for destination in destinations.values())
+            return inactive >= CONNECTIONS and waiting_for(destinations, _MOST) >= CONNECTIONS
+        states = self._read_states(key.endpoint)
         return len(states) >= CONNECTIONS and set(states) == {HALF_OPEN}
-
-    def _marked(self, key: ServiceKey, state: ServiceState) -> ServiceState:
-        return replace(state, unanswered=self.missing[key]) if key in self.missing else state

@@ -14,6 +14,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | reading devices, routes and sysctls, for both commands | `own_network` |
 | reading all other facts, for doctor; the files of network managers and of sysctl | `gather`, `managers` |
 | whether firewall rules drop a packet; reading the rules | `firewall`, `iptables_rules`, `nft_rules` |
+| the addresses and ports of pools; their packets; their real clients | `frontends`, `pool_packets`, `pool_traffic` |
 | **Examinations of the file, for both commands** | |
 | VIPs and other addresses; unused definitions | `addresses`, `definitions` |
 | bridge ports and source addresses that do not fit this machine | `machine` |
@@ -31,6 +32,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
 | IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server` |
+| firewall marks that nothing sets; stateful firewalls, source NAT and FTP | `pool_marks`, `pool_nat` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon | `running` |

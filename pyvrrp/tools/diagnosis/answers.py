@@ -11,15 +11,19 @@ from typing import Final
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.ping import check
 from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.ipvs_clients import half_open_connections
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.pool_nat import uses_source_nat
+from pyvrrp.tools.diagnosis.pool_packets import blocked_servers, nat_paths
+from pyvrrp.tools.diagnosis.pool_traffic import served_by, waiting_servers
 from pyvrrp.units import SECOND
 
 
@@ -27,21 +31,28 @@ def judge_answers(
     case: Case, read: Callable[[], Mapping[tuple[Endpoint, Address], int]] = half_open_connections
 ) -> Iterator[ConfigProblem]:
     """The cause can only be found on the real server itself."""
-    methods: dict[tuple[Endpoint | None, Address], Forwarding] = {}
-    for service in case.loaded.config.virtual_servers:
-        for real_server in service.real_servers:
-            methods[service.key.endpoint, real_server.endpoint.address] = real_server.forwarding
+    waiting = read()
+    if not waiting:
+        return
+    blocked = blocked_servers(case)
+    methods: dict[Endpoint | None, dict[Address, Forwarding]] = {}
+    for pool in case.loaded.config.virtual_servers:
+        of_pool = {server.endpoint.address: server.forwarding for server in pool.real_servers}
+        for key in pool.services():
+            if key.protocol in (Protocol.TCP, None):  # the key None is for marks, and for all ports
+                methods.setdefault(key.endpoint if key.endpoint and key.endpoint.port else None, {}).update(of_pool)
     found: dict[tuple[Endpoint, Forwarding], dict[str, int]] = {}
-    for (virtual, real), clients in read().items():
-        method = methods.get((virtual, real), methods.get((None, real), Forwarding.NAT))  # None: a group or a mark
-        if method is not Forwarding.NAT:
+    for (virtual, real), clients in waiting.items():
+        method = methods.get(virtual, methods.get(None, {})).get(real, Forwarding.NAT)
+        if method is not Forwarding.NAT and real not in blocked:
             found.setdefault((virtual, method), {})[str(real)] = clients
     for (virtual, method), servers in found.items():
         if sum(servers.values()) < CONNECTIONS:
             continue
         noun = "real server" if len(servers) == 1 else "real servers"
         message = f"clients of {virtual} get no answer from the {noun} {listing(servers, short=True)}"
-        hint = f"a real server with {method.name} needs {virtual.address} on its device lo"
+        device = "its device lo" if method is Forwarding.DR else "its tunnel device"
+        hint = f"a real server with {method.name} needs {virtual.address} on {device}"
         command = f"pyvrrp doctor --real-server {quote(str(virtual))} --lb-kind {method.name}"
         where = f"the {noun} {listing(servers, short=True)}"
         yield finding("real-server-answers", message, "their requests time out", command, hint=hint, machine=where)
@@ -68,60 +79,61 @@ def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
     found = list(probes(case))
     if not found:
         return
-    wrong: dict[Address, list[str]] = {}
-    waiting = {real for (_, real), clients in half_open_connections().items() if clients >= CONNECTIONS}
-    waiting |= _unanswered(case)
-    for probe, lost in zip(found, asyncio.run(_all_lost(found)), strict=True):
-        # A server answers a ping from its own network without a gateway. Then only the clients show the fault.
-        if lost or (probe.is_one_armed and probe.real in waiting):
-            wrong.setdefault(probe.gateway, []).append(str(probe.real))
-    for gateway, servers in wrong.items():
-        message = f"answers to clients do not come back through this machine from the real server {', '.join(servers)}"
-        command = f"ip {'-6 ' if gateway.version == 6 else ''}route replace default via {gateway}"
+    returns = dict(zip(found, asyncio.run(_ping_all(found)), strict=True))
+    lost = {probe.real for probe in found if returns[probe] is False}
+    # A server can route its service and its pings differently, so the clients count more.
+    served = served_by(case, lost)
+    waiting = waiting_servers(case)
+    if waiting:
+        waiting -= blocked_servers(case)
+    wrong: dict[tuple[Address, bool], list[str]] = {}
+    for probe in found:
+        if probe.real in lost or (returns[probe] is None and probe.real in waiting):
+            wrong.setdefault((probe.gateway, probe.real in served), []).append(str(probe.real))
+    for (gateway, is_served), servers in wrong.items():
         where = f"the real server {', '.join(servers)}"
-        hint = f"its default gateway must be {gateway}. Clients in its own network need DR instead of NAT"
+        command = f"ip {'-6 ' if gateway.version == 6 else ''}route replace default via {gateway}"
+        if is_served:
+            message = f"{where} has answered its latest clients, but not a ping from the VIP"
+            effect, hint = "its default gateway may have changed", "run this only if new clients get no answer"
+            yield finding("return-path", message, effect, command, Severity.NOTICE, hint, machine=where)
+            continue
+        message = f"answers to clients do not come back through this machine from {where}"
+        hint = f"its default gateway must be {gateway}, unless both directors use source NAT."
+        hint += " Clients in its own network need DR or source NAT"
         yield finding("return-path", message, "clients drop them", command, hint=hint, machine=where)
 
 
-def _unanswered(case: Case) -> set[Address]:
-    """The real servers of the virtual servers whose clients get no answer, as the daemon has noticed."""
-    shown = () if case.status is None else case.status.virtual_servers
-    names = {server.address for server in shown if server.unanswered is not None}
-    servers = (server for server in case.config.virtual_servers if str(server.key.endpoint) in names)
-    return {real.endpoint.address for server in servers for real in server.real_servers}
-
-
 def probes(case: Case) -> Iterator[Probe]:
-    """One for each real server in a network of this machine, if this machine is master."""
-    host = case.host
-    virtual_addresses = case.config.vips
+    """Yields one for each real server in a network of this machine that needs it as its gateway, if it is master."""
+    host, own, virtual_addresses = case.host, case.host.own_addresses, case.config.vips
     seen = set()
-    for virtual in case.loaded.config.virtual_servers:
-        source = None if virtual.key.endpoint is None else virtual.key.endpoint.address
-        for real in virtual.real_servers:
-            address = real.endpoint.address
-            route = host.routes.get(address)
-            if source not in host.own_addresses or real.forwarding is not Forwarding.NAT or address in seen:
-                continue
-            device = None if route is None or route.gateway is not None else host.devices.get(route.device)
-            near = [] if device is None else [held for held in device.addresses if address in held.network]
-            if device is None or not near or device.loopback:
-                continue
-            seen.add(address)
-            # After a failover, only a virtual address is still on the master.
-            gateway = min((held.ip for held in near), key=lambda ip: ip not in virtual_addresses)
-            yield Probe(address, device.name, source, gateway, any(source in held.network for held in near))
+    for path in nat_paths(case):
+        source, address = path.frontend.address, path.server.endpoint.address
+        route = host.routes.get(address)
+        if source not in own or address in seen or uses_source_nat(case, path):
+            continue
+        device = None if route is None or route.gateway is not None else host.devices.get(route.device)
+        near = [] if device is None else [held for held in device.addresses if address in held.network]
+        if device is None or not near:
+            continue
+        seen.add(address)
+        # After a failover, only a virtual address is still on the master.
+        gateway = min((held.ip for held in near), key=lambda ip: ip not in virtual_addresses)
+        yield Probe(address, device.name, source, gateway, any(source in held.network for held in near))
 
 
-async def _all_lost(found: list[Probe]) -> list[bool]:
+async def _ping_all(found: list[Probe]) -> list[bool | None]:
     slots = asyncio.Semaphore(AT_A_TIME)
 
-    async def lost(probe: Probe) -> bool:
-        """Whether only requests from an address of the same network are answered."""
+    async def returns(probe: Probe) -> bool | None:
+        """Whether the server answers an address in another network; None if a ping cannot show that."""
         async with slots:
-            return not probe.is_one_armed and await _answers(probe, None) and not await _answers(probe, probe.source)
+            if probe.is_one_armed or not await _answers(probe, None):
+                return None
+            return await _answers(probe, probe.source)
 
-    return await asyncio.gather(*map(lost, found))
+    return await asyncio.gather(*map(returns, found))
 
 
 async def _answers(probe: Probe, source: Address | None) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
@@ -11,6 +11,7 @@ from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Result, Vip, Vi
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
+from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
@@ -20,6 +21,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
+from pyvrrp.tools.diagnosis.frontends import Frontend, all_frontends
 
 REFUSED: Final = "port-refused"
 SILENT: Final = "port-silent"
@@ -49,6 +51,8 @@ class Seen:
     answers: tuple[VipAnswer, ...] = ()
     why_not: str = ""
     """Why nothing was tested."""
+    not_tested: tuple[str, ...] = ()
+    """Sentences about what the pools need, but this machine cannot show."""
 
 
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
@@ -62,13 +66,20 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     for closed in closed_here:
         place = ip_address(closed.address), Port(closed.port, closed.protocol)
         of_master.setdefault(closed.instance, []).append(place)
+    marked: dict[Address, list[Frontend]] = {}
+    for frontend in all_frontends(case):
+        if frontend.key.fwmark:
+            marked.setdefault(frontend.address, []).append(frontend)
     for instance in case.instances:
         is_here = instance.name in mastered
         if named:
             wanted = [(vip.address, port) for port in named for vip in instance.addresses]
         else:
             wanted = [*map(place_of, ports.get(instance.name, ())), *of_master.get(instance.name, ())]
-        found = maker.vips(instance, wanted, is_here=is_here)
+        found = [
+            _with_marked_ports(vip, marked.get(vip.address.ip, ()), adds_ports=not named)
+            for vip in maker.vips(instance, wanted, is_here=is_here)
+        ]
         taken = mastered.get(instance.name) or _addresses_of_master(case, instance)
         vips += (vip for vip in found if (vip.address.ip in taken or (named and not taken)) and _has_link(case, vip))
     if not vips:
@@ -77,6 +88,19 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
         return Seen(tuple(ask(vips, virtual=maker.virtual)))
     except KernelError as error:
         return Seen(why_not=str(error))
+
+
+def _with_marked_ports(vip: Vip, frontends: Iterable[Frontend], *, adds_ports: bool) -> Vip:
+    """Returns the VIP with the virtual servers that only the rules for firewall marks show."""
+    ports = {port: port for port in vip.ports}
+    for frontend in frontends:
+        protocol, servers = frontend.protocol.name.lower(), frontend.pool.real_servers
+        nat = frozenset(real.endpoint.address for real in servers if real.forwarding is Forwarding.NAT)
+        balanced = [port for port in ports if port.protocol == protocol and port.number in frontend.ports]
+        if adds_ports and frontend.can_be_tested:
+            balanced.append(Port(frontend.ports[0], protocol))
+        ports |= {port: replace(port, is_virtual_server=True, nat_servers=nat) for port in balanced}
+    return replace(vip, ports=tuple(sorted(ports.values())))
 
 
 def _has_link(case: Case, vip: Vip) -> bool:

@@ -74,6 +74,10 @@ CHECKS: Final = {
     "Load balancing": {
         "ipvs": "The kernel lacks IPVS or one of its modules.",
         "expire-nodest-conn": "This sysctl is off although it would help TCP clients, or on although it harms them.",
+        "ipvs-conntrack": "A stateful firewall or source NAT needs `net.ipv4.vs.conntrack=1`.",
+        "source-nat": "Source NAT uses the address of another machine, or changes the requests of a DR pool.",
+        "firewall-mark": "No rule sets the firewall mark of a virtual server.",
+        "ftp": "Passive FTP through NAT needs the module `ip_vs_ftp`.",
         "kube-proxy": "kube-proxy would remove the virtual servers.",
         "quorum": "Too few real servers are up.",
         "lost-pool": "The master cannot serve a virtual server, but the backup can.",

@@ -35,7 +35,7 @@ from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import load_balancing, network
+from pyvrrp.tools.diagnosis import load_balancing, network, pool_nat
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
@@ -62,6 +62,7 @@ from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
+from pyvrrp.tools.diagnosis.pool_marks import missing_marks
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
 from pyvrrp.tools.diagnosis.programs import clock, confinement, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
@@ -156,7 +157,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
-    return found, seen
+    return found, replace(seen, not_tested=tuple(pool_nat.untested(case)))
 
 
 def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:
@@ -311,7 +312,9 @@ def to_json(findings: Iterable[ConfigProblem], status: int, seen: Seen | None = 
         }
         for problem in findings
     ]
-    asked = {} if seen is None else {"asked": as_rows(seen.answers), "not_asked": seen.why_not or None}
+    asked = {}
+    if seen is not None:
+        asked = {"asked": as_rows(seen.answers), "not_asked": seen.why_not or None, "not_tested": seen.not_tested}
     return json.dumps({"findings": rows, "status": status, **asked}) + "\n"
 
 
@@ -335,7 +338,7 @@ def render(
     room = UNLIMITED if width is None else width
     lines = _comment(_answer(findings, goal, successor, seen), room)
     if seen is not None:
-        lines += (line for text in describe(seen) for line in _comment(text, room, indent=4))
+        lines += (line for text in (*describe(seen), *seen.not_tested) for line in _comment(text, room, indent=4))
     labels = [_LABELS[problem.severity] for problem in findings]
     for number, (label, problem) in enumerate(zip(labels, findings, strict=True)):
         text = f"{problem.message}: {problem.effect}" if problem.effect else problem.message
@@ -418,6 +421,10 @@ MACHINE: Final[tuple[Examination, ...]] = (
     forwarding_at_boot,
     load_balancing.ipvs,
     load_balancing.kube_proxy,
+    missing_marks,
+    pool_nat.conntrack,
+    pool_nat.source_nat,
+    pool_nat.ftp,
     routes,
     arp,
     judge_return_path,

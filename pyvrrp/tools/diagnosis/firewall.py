@@ -14,8 +14,8 @@ from typing import Any, Final, TypeAlias
 
 from pyvrrp.net import Address, Network
 
-Value: TypeAlias = "int | str | Address | tuple[Network, ...]"
-"""A property of a packet. Networks: its address is in one of them."""
+Value: TypeAlias = "int | str | Address | tuple[Network, ...] | frozenset[str]"
+"""A property of a packet. Networks: its address is in one of them. A set: its device is one of these."""
 Wanted: TypeAlias = "int | str | Address | Network | tuple[Value, Value]"
 """A value, a network, a range, or a name that may end with ``*``."""
 _SENDER: Final = "sender"
@@ -28,6 +28,7 @@ HOOKS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The netfilter hooks, by the direction of a packet."""
 TCP_FLAGS: Final = {"fin": 1, "syn": 2, "rst": 4, "psh": 8, "ack": 16, "urg": 32, "ecn": 64, "cwr": 128}
+WHOLE_MARK: Final = 0xFFFFFFFF
 _CLIENT_PORT: Final = 54321
 _DEPTH: Final = 16
 """Maximum depth of jumps, as in the kernel."""
@@ -42,15 +43,29 @@ class Condition:
     negated: bool = False
     mask: int | None = None
     """The bits of a number that are compared; None: all."""
+    is_original: bool = False
+    """It is about the connection before NAT. A translated packet has such properties as `original daddr`."""
 
 
 @dataclass(frozen=True, slots=True)
 class Rule:
     conditions: tuple[Condition, ...]
     verdict: str
-    """`accept`, `drop`, `return`, `jump`, `goto`, `masquerade`, `snat`, `dnat`, or `unknown`: it may accept."""
+    """`accept`, `drop`, `return`, `jump`, `goto`, `masquerade`, `snat`, `dnat`, `mark`, or `unknown`: it may accept."""
     target: str = ""
     """The chain of `jump` and `goto`; the new port of `dnat`."""
+    to_address: str = ""
+    """The new address of `dnat` and `snat`; other text for a range or a map. Empty for a redirect."""
+    mark: int = 0
+    mark_mask: int = 0
+    """The verdict `mark` sets these bits of the packet's mark to those of `mark`. 0: the value is not understood."""
+
+    def matches(self, packet: Mapping[str, Value]) -> bool | None:
+        """Whether the rule applies to the packet; None if that depends on something unknown."""
+        results = {_matches(condition, packet) for condition in self.conditions}
+        if False in results:
+            return False
+        return None if None in results else True
 
     @property
     def names_service(self) -> bool:
@@ -87,6 +102,29 @@ class Chain:
     priority: int = 0
     policy: str = "accept"
     rules: tuple[Rule, ...] = ()
+    marks: tuple[Rule, ...] = ()
+    """The rules that set a mark. They decide nothing, and there can be thousands."""
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """Packets that the firewall must accept."""
+
+    what: str
+    effect: str
+    """What happens if they are dropped."""
+    direction: str
+    """`input`, `forward` or `output`."""
+    packet: Mapping[str, Value]
+    """Properties that decide: protocol, addresses, ports. `last dport` and `last sport` end a range of ports."""
+    neighbors_on: str = ""
+    """The interface with the senders, if only neighbors send such packets."""
+    context: Mapping[str, Value] = field(default_factory=dict)
+    """Further properties, which a new rule should not name."""
+    tracked_state: str = ""
+    """The state that the packets would have with net.ipv4.vs.conntrack=1, if that sysctl is a possible fix."""
+    doubt: str = ""
+    """Why clients may be served although the packets are dropped. The finding is then a notice with this hint."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -97,10 +135,47 @@ class Firewall:
 
     def translates(self, packet: Mapping[str, Value], ways: Collection[str] = ("masquerade", "snat")) -> bool:
         """Whether the packet may get another source address, as all do that go to the Internet."""
-        called = (
-            chain for chain in self.chains if chain.hook == "nat postrouting" and chain.family in _families(packet)
-        )
-        return any(set(ways) & self._outcomes(chain, packet, 0, everybody=False) for chain in called)
+        return any(not outcomes.isdisjoint(ways) for _, outcomes in self.source_nat(packet))
+
+    def source_nat(self, packet: Mapping[str, Value]) -> Iterator[tuple[Chain, set[str]]]:
+        """Yields the chains for source NAT, with what each may do to the packet. `snat` comes with `to ADDRESS`."""
+        for chain in self.chains:
+            if chain.hook == "nat postrouting" and chain.family in _families(packet):
+                yield chain, self._outcomes(chain, {"ipvs": 0, **packet}, 0, everybody=False)
+
+    def input_marks(self, version: int) -> Iterator[Rule]:
+        """Yields the rules that can mark a packet before IPVS gets it, with the conditions of the jumps to them."""
+        return self._reachable("mark", (*HOOKS["input"], "nat prerouting"), {"family": f"ipv{version}", "state": "new"})
+
+    def dnat_rules(self, packet: Mapping[str, Value]) -> list[Rule]:
+        """Returns the DNAT rules that may apply to an arriving packet."""
+        return list(self._reachable("dnat", ("nat prerouting",), _completed("input", packet)))
+
+    def _reachable(self, verdict: str, hooks: Collection[str], packet: Mapping[str, Value]) -> Iterator[Rule]:
+        """Yields the rules with this verdict that the packet may match. It follows jumps, and adds their conditions."""
+
+        def walk(chain: Chain, before: tuple[Condition, ...], depth: int) -> Iterator[Rule]:
+            for rule in (*chain.marks, *chain.rules):
+                if (matches := rule.matches(packet)) is False:
+                    continue
+                if rule.verdict == verdict:
+                    yield replace(rule, conditions=before + rule.conditions)
+                elif rule.verdict in ("jump", "goto") and depth < _DEPTH and (target := self.find(chain, rule.target)):
+                    yield from walk(target, before + rule.conditions, depth + 1)
+                if matches and rule.verdict not in ("mark", "jump", "unknown"):
+                    return
+
+        for chain in self.chains:
+            if chain.hook in hooks and chain.family in _families(packet):
+                yield from walk(chain, (), 0)
+
+    def needs_tracking(self, opening: Opening) -> list[Chain]:
+        """Returns the chains that drop the packets only because IPVS hides its connections from the firewall."""
+        if not opening.tracked_state:
+            return []
+        packet = {**opening.context, **opening.packet}
+        still = list(self.dropping(opening.direction, {**packet, "state": opening.tracked_state}))
+        return [chain for chain in self.dropping(opening.direction, packet) if chain not in still]
 
     def redirects(self, packet: Mapping[str, Value]) -> bool:
         """Whether DNAT sends the packet elsewhere, or leads other packets to its port."""
@@ -170,6 +245,8 @@ class Firewall:
             return {_at_the_end(chain)}
         if rule.verdict == "unknown":
             return {"accept", "drop", "continue"}
+        if rule.verdict == "snat":
+            return {"snat", f"to {rule.to_address}"}
         if rule.verdict not in ("jump", "goto"):
             return {rule.verdict}
         target = self.find(chain, rule.target)
@@ -199,7 +276,7 @@ def _at_the_end(chain: Chain) -> str:
 
 def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:
     """Add the properties that follow from the known ones, so that fewer rules depend on something unknown."""
-    more: dict[str, Value] = {"helper": "", "fragment": 0}
+    more: dict[str, Value] = {"helper": "", "fragment": 0, "ipvs": 0}
     destination, protocol = packet.get("daddr"), packet.get("protocol")
     if direction == "input":
         more["iiftype"] = "ether"
@@ -207,10 +284,10 @@ def _completed(direction: str, packet: Mapping[str, Value]) -> dict[str, Value]:
         more["pkttype"], more["addrtype"] = ("multicast", "multicast") if is_multicast else ("host", "local")
     if protocol == PROTOCOLS["vrrp"]:
         more["ttl"] = 255
+    if "dport" in packet or "sport" in packet:
+        more["sport"] = more["dport"] = _CLIENT_PORT
     if packet.get("state") == "new":
         more["direction"] = "original"
-        if "dport" in packet:
-            more["sport"] = _CLIENT_PORT
         if protocol == PROTOCOLS["tcp"]:
             more["flags"] = TCP_FLAGS["syn"]
     return {**more, **packet}
@@ -224,6 +301,11 @@ def _families(packet: Mapping[str, Value]) -> tuple[str, ...]:
 def _matches(condition: Condition, packet: Mapping[str, Value]) -> bool | None:
     """Whether the packet meets the condition; None if the packet's property is not known."""
     value = packet.get(condition.key or "")
+    if condition.is_original:
+        value = packet.get(f"original {condition.key}", value)
+    if isinstance(value, frozenset):
+        results = {_matches(condition, {condition.key or "": name}) for name in value}
+        return results.pop() if len(results) == 1 else None
     if value is None:
         # All packets come from other hosts or go there, and no address of theirs was translated.
         known = condition.key == "status" or (condition.key in ("iifname", "oifname") and condition.wanted == ("lo",))
@@ -297,15 +379,19 @@ class Chains:
 
     def all(self) -> Iterator[Chain]:
         for key, chain in self.heads.items():
-            yield replace(chain, rules=tuple(self.rules.get(key, ())))
+            rules = self.rules.get(key, ())
+            marks = tuple(rule for rule in rules if rule.verdict == "mark")
+            yield replace(chain, rules=tuple(rule for rule in rules if rule.verdict != "mark"), marks=marks)
 
 
 PROTOCOLS: Final = {
     "icmp": 1,
     "igmp": 2,
     "ipencap": 4,
+    "ipv4": 4,
     "tcp": 6,
     "udp": 17,
+    "ipv6": 41,
     "gre": 47,
     "esp": 50,
     "ah": 51,

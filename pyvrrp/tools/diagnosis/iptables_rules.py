@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable
-from dataclasses import replace
+from collections.abc import Callable, Iterator
 from ipaddress import ip_address
 from typing import Final
 
@@ -13,6 +12,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     _SENDER,
     PROTOCOLS,
     TCP_FLAGS,
+    WHOLE_MARK,
     Chain,
     Chains,
     Condition,
@@ -38,8 +38,8 @@ _VERDICTS: Final = {
 _UNKNOWN: Final = frozenset({"NFQUEUE", "QUEUE", "SYNPROXY"})
 """Targets that may accept or drop."""
 _CONTINUING: Final = frozenset(
-    {"AUDIT", "CHECKSUM", "CLASSIFY", "CONNMARK", "CONNSECMARK", "CT", "DSCP", "ECN", "HL", "HMARK", "IDLETIMER", "LED"}
-    | {"LOG", "MARK", "NFLOG", "NOTRACK", "RATEEST", "SECMARK", "SET", "TCPMSS", "TCPOPTSTRIP", "TEE", "TOS", "TRACE"}
+    {"AUDIT", "CHECKSUM", "CLASSIFY", "CONNMARK", "CONNSECMARK", "CT", "DSCP", "ECN", "HL", "IDLETIMER", "LED"}
+    | {"LOG", "NFLOG", "NOTRACK", "RATEEST", "SECMARK", "SET", "TCPMSS", "TCPOPTSTRIP", "TEE", "TOS", "TRACE"}
     | {"TTL", "ULOG"}
 )
 """Targets after which the next rule follows."""
@@ -56,12 +56,13 @@ def _protocol(text: str) -> Wanted | None:
     return int(text) if text.isdecimal() else PROTOCOLS.get(text, text)
 
 
-def _mark(text: str) -> Wanted | None:
-    """The value of a mark, without the mask."""
+def _mark(text: str) -> tuple[int, int]:
+    """Returns the value and the mask of a mark. Both are 0 if the text is not understood."""
+    value, _, mask = text.partition("/")
     try:
-        return int(text.partition("/")[0], 0)
+        return int(value, 0), int(mask, 0) if mask else WHOLE_MARK
     except ValueError:
-        return None
+        return 0, 0
 
 
 def _range(text: str) -> Wanted | None:
@@ -93,7 +94,6 @@ _OPTIONS: Final[dict[str, tuple[str, Callable[[str], Wanted | None]]]] = {
     "--ctstate": ("state", str.lower),
     "--state": ("state", str.lower),
     "--icmpv6-type": ("type", lambda text: _number(text.partition("/")[0])),
-    "--mark": ("mark", _mark),
     "--ports": ("dport", _number),
     "--src-range": ("saddr", _range),
     "--dst-range": ("daddr", _range),
@@ -105,8 +105,17 @@ _OPTIONS: Final[dict[str, tuple[str, Callable[[str], Wanted | None]]]] = {
     "--ctdir": ("direction", str.lower),
     "--ctproto": ("protocol", _protocol),
     "--ctstatus": ("status", str.lower),
+    "--ctorigdst": ("daddr", address),
+    "--ctorigdstport": ("dport", _number),
+    "--vaddr": ("daddr", address),
+    "--vport": ("dport", _number),
+    "--vproto": ("protocol", _protocol),
+    "--vdir": ("direction", str.lower),
+    "--vmethod": ("method", str),
 }
 """Options that select packets, and how their values are read."""
+_ORIGINAL: Final = frozenset({"--ctorigdst", "--ctorigdstport", "--vaddr", "--vport"})
+"""Options for the destination that the client has connected to."""
 
 
 def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]:
@@ -140,7 +149,7 @@ def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]
 
 
 def _rule(words: list[str]) -> Rule | None:
-    """Returns None for a rule that neither accepts nor drops."""
+    """Returns None for a rule that has no effect on the way of a packet."""
     conditions: list[Condition] = []
     rest = iter(words)
     negated = False
@@ -149,35 +158,58 @@ def _rule(words: list[str]) -> Rule | None:
             negated = True
             continue
         if word in ("-j", "-g"):
-            rule = _verdict(tuple(conditions), word, next(rest, ""))
-            port = re.search(r"(?:--to-ports |--to-destination \S*:)(\d+)(?!\S)", " ".join(rest))
-            return rule if rule is None or port is None or rule.verdict != "dnat" else replace(rule, target=port[1])
+            return _verdict(tuple(conditions), word, next(rest, ""), " ".join(rest))
         if word == "-m":
-            if next(rest, "") == "comment":
+            if (module := next(rest, "")) == "comment":
                 next(rest, ""), next(rest, "")
+            elif module == "ipvs" and "--ipvs" not in words:  # its other options imply this one
+                conditions.append(Condition("ipvs", (1,)))
             continue
-        if word in _OPTIONS:
-            key, read = _OPTIONS[word]
-            values = [read(value) for value in next(rest, "").split(",")]
-            known = tuple(value for value in values if value is not None)
-            conditions.append(Condition(key, known, negated) if None not in values else Condition(None))
-        elif word == "--tcp-flags":
-            mask, flags = _flags(next(rest, "")), _flags(next(rest, ""))
-            conditions.append(Condition("flags", (flags,), negated, mask))
-        elif word == "-f":
-            conditions.append(Condition("fragment", (0,), not negated))
-        elif word == "--match-set":
-            _, directions = next(rest, ""), next(rest, "")
-            conditions.append(Condition(_SENDER if directions.startswith("src") else None))
-        elif word.startswith("-"):
-            conditions.append(Condition(_SENDER if word == "--mac-source" else None))
+        if word.startswith("-"):
+            conditions.append(_condition(word, rest, negated=negated))
         negated = False
     return None
 
 
-def _verdict(conditions: tuple[Condition, ...], option: str, target: str) -> Rule | None:
+def _condition(option: str, rest: Iterator[str], *, negated: bool) -> Condition:
+    """Reads an option that selects packets, and takes its arguments from `rest`."""
+    if option in _OPTIONS:
+        key, read = _OPTIONS[option]
+        values = [read(value) for value in next(rest, "").split(",")]
+        known = tuple(value for value in values if value is not None)
+        return Condition(None) if None in values else Condition(key, known, negated, is_original=option in _ORIGINAL)
+    if option == "--tcp-flags":
+        mask, flags = _flags(next(rest, "")), _flags(next(rest, ""))
+        return Condition("flags", (flags,), negated, mask)
+    if option == "--mark":
+        mark, mask = _mark(next(rest, ""))
+        return Condition("mark", (mark,), negated, mask) if mask else Condition(None)
+    if option in ("-f", "--ipvs"):
+        return Condition("fragment" if option == "-f" else "ipvs", (0,), not negated)
+    if option == "--match-set":
+        _, directions = next(rest, ""), next(rest, "")
+        return Condition(_SENDER if directions.startswith("src") else None)
+    return Condition(_SENDER if option == "--mac-source" else None)
+
+
+def _nat_target(arguments: str) -> tuple[str, str]:
+    """Returns the new address, and the new port unless it is a range. Each can be empty."""
+    found = re.search(r"--to-(ports|source|destination) (\S+)", arguments)
+    if found is None:
+        return "", ""
+    host, port = ("", found[2]) if found[1] == "ports" else (found[2], "")
+    if "]:" in host or host.count(":") == 1:
+        host, _, port = host.rpartition(":")
+    return host.strip("[]"), port if port.isdecimal() else ""
+
+
+def _verdict(conditions: tuple[Condition, ...], option: str, target: str, arguments: str) -> Rule | None:
+    if target in ("MARK", "HMARK") or "--restore-mark" in arguments:
+        mark, mask = _mark(arguments.rpartition(" ")[2]) if target == "MARK" else (0, 0)
+        return Rule(conditions, "mark", mark=mark, mark_mask=mask)
     if target in _VERDICTS:
-        return Rule(conditions, _VERDICTS[target])
+        new_address, port = _nat_target(arguments)
+        return Rule(conditions, _VERDICTS[target], port, new_address)
     if target in _UNKNOWN:
         return Rule(conditions, "unknown")
     if option == "-j" and target in _CONTINUING:

@@ -11,6 +11,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     _SENDER,
     PROTOCOLS,
     TCP_FLAGS,
+    WHOLE_MARK,
     Chain,
     Chains,
     Condition,
@@ -70,6 +71,7 @@ _CONNECTION: Final = {
 """Keys of `ct`. For the first packet of a connection, they are properties of the packet."""
 _NOT_OURS: Final = frozenset({"udplite", "dccp", "comp", "arp", "gre"})
 """Protocols whose packets no examination asks about."""
+_MARK: Final = {"meta": {"key": "mark"}}
 _LARGEST: Final = 2**32
 _FAMILIES: Final = {"ip": "ipv4", "ip6": "ipv6"}
 _HARMLESS: Final = frozenset(
@@ -128,6 +130,8 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
     conditions: tuple[Condition, ...] = ()
     for number, expression in enumerate(expressions):
         ((kind, value),) = expression.items()
+        if kind == "mangle" and value["key"] == _MARK:
+            yield from _mark_rules(conditions, value["value"], sets)
         if kind == "match":
             alternatives = list(_alternatives(value, sets))
             if len(alternatives) != 1:
@@ -146,7 +150,7 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
             details = value if isinstance(value, dict) else {}
             if details.get("type") == "tcp reset":  # nft does not list the condition that it has added
                 conditions += _implied("tcp")
-            yield Rule(conditions, _RESULTS[kind], str(details.get("port", "")))
+            yield Rule(conditions, _RESULTS[kind], str(details.get("port", "")), str(details.get("addr", "")))
             return
         elif kind == "synproxy":
             yield Rule((*conditions, *_implied("tcp")), "unknown")
@@ -158,6 +162,24 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
             conditions += (*_implied_by(value), Condition(None))
         else:
             conditions += _implied_by(value)
+
+
+def _mark_rules(conditions: tuple[Condition, ...], value: Any, sets: dict[str, list[Any]]) -> Iterator[Rule]:
+    """Yields the rule for `meta mark set VALUE`, or one for each entry of a map."""
+    match value:
+        case int():
+            yield Rule(conditions, "mark", mark=value, mark_mask=WHOLE_MARK)
+        case {"|": [old, int(bits)]} if old == _MARK:
+            yield Rule(conditions, "mark", mark=bits, mark_mask=bits)
+        case {"|": [{"&": [old, int(kept)]}, int(bits)]} if old == _MARK:
+            yield Rule(conditions, "mark", mark=bits, mark_mask=WHOLE_MARK & ~kept | bits)
+        case {"map": {"key": key, "data": data}}:
+            entries = sets.get(data.removeprefix("@"), []) if isinstance(data, str) else _elements(data["set"])
+            for wanted, mark in entries:
+                for chosen in _alternatives({"op": "==", "left": key, "right": {"set": [wanted]}}, sets):
+                    yield from _mark_rules(conditions + chosen, mark, sets)
+        case _:
+            yield Rule(conditions, "mark")
 
 
 def _uses_map(statement: Any) -> bool:
@@ -208,7 +230,7 @@ def _match(value: dict[str, Any], sets: dict[str, list[Any]]) -> tuple[Condition
         wanted, operator = ((limit + 1, _LARGEST),), "==" if ">" in operator else "!="
     if key is None or wanted is None or operator not in ("==", "!=", "in"):
         return (*implied, Condition(_SENDER if key in ("saddr", _SENDER) else None))
-    return (*implied, Condition(key, wanted, negated=operator == "!=", mask=mask))
+    return (*implied, Condition(key, wanted, negated=operator == "!=", mask=mask, is_original="ct" in left))
 
 
 def _property(left: Any) -> tuple[str | None, tuple[Condition, ...]]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from shlex import quote
 from typing import Final
@@ -11,15 +11,14 @@ from typing import Final
 from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.config import Config
-from pyvrrp.model.lvs import VirtualServer
-from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import AuthType, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Interface, Network
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import Chain, Condition, Firewall, Rule, Value
+from pyvrrp.tools.diagnosis.firewall import Chain, Condition, Firewall, Opening, Rule, Value
+from pyvrrp.tools.diagnosis.pool_packets import check_openings, client_openings
 
 IGMP: Final = 2
 TCP: Final = 6
@@ -31,29 +30,16 @@ MLD_QUERY: Final = 130
 NEIGHBOR_SOLICITATION: Final = 135
 NEIGHBOR_ADVERTISEMENT: Final = 136
 UNREADABLE: Final = "unless a rule that pyvrrp does not understand accepts them"
+_TUNNELS: Final = (4, 41, 47)
 _PORT_NAMES: Final = {TCP: "tcp", UDP: "udp", SCTP: "sctp"}
-_NAMES: Final = {IPPROTO_VRRP: "vrrp", IPPROTO_AH: "ah", IGMP: "igmp"}
-
-
-@dataclass(frozen=True, slots=True)
-class Opening:
-    """Packets that the firewall must accept."""
-
-    what: str
-    effect: str
-    """What happens if they are dropped."""
-    direction: str
-    """`input` or `output`."""
-    packet: Mapping[str, Value]
-    """Properties that decide: protocol, addresses, ports."""
-    neighbors_on: str = ""
-    """The interface with the senders, if only neighbors send such packets."""
+_NAMES: Final = {IPPROTO_VRRP: "vrrp", IPPROTO_AH: "ah", IGMP: "igmp", 41: "ipv6", 47: "gre"}
+"""The other protocols that ufw knows."""
 
 
 def firewall(case: Case) -> Iterator[ConfigProblem]:
     """One finding for all that a chain drops, with the command that opens it."""
-    host, found = case.host, dict[tuple[str, Severity], dict[str, tuple[str, str]]]()
-    if host.firewall is None:
+    host, found = case.host, dict[tuple[str, Severity, str], list[tuple[Opening, str]]]()
+    if host.firewall is None or not host.firewall.chains:
         return
     virtual = [vip.interface for instance in case.instances for vip in instance.addresses]
     unreadable: set[str] = set()
@@ -63,31 +49,37 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
         return _networks((*host.devices[device].addresses, *virtual), family) if device in host.devices else ()
 
     # All instances on an interface need the same packets.
-    different = {
-        (rule.what, rule.direction, rule.neighbors_on, *rule.packet.items()): rule for rule in openings(case.config)
-    }
+    every = sorted((*openings(case.config), *client_openings(case)), key=lambda opening: bool(opening.doubt))
+    different = {(rule.what, rule.direction, rule.neighbors_on, *rule.packet.items()): rule for rule in every}
+    printed: set[str] = set()
     for opening in different.values():
-        packet = of_directors = opening.packet
+        packet = of_directors = {**opening.context, **opening.packet}
         if near := neighbors(opening.neighbors_on, str(packet["family"])):
             packet = {"saddr": near, **packet}
             of_directors = {"saddr" if opening.direction == "input" else "daddr": near, **opening.packet}
         severity, chains = Severity.WARNING, list(host.firewall.dropping(opening.direction, packet))
         if not chains and opening.direction == "input":
             chains = list(host.firewall.dropping(opening.direction, packet, everybody=True))
-            if opening.neighbors_on or "saddr" in packet or has_unreadable_rules(host.firewall, chains):
+            if opening.neighbors_on or "saddr" in opening.packet or has_unreadable_rules(host.firewall, chains):
                 severity = Severity.NOTICE  # the rule could be for the other director
-        for chain in chains:
-            dropped = found.setdefault((chain_name(chain), severity), {})
-            if opening.what not in dropped:
-                needed = of_directors if opening.neighbors_on else None
-                dropped[opening.what] = opening.effect, accept(chain, opening.packet, host.firewall, needed=needed)
+        by_sysctl = host.firewall.needs_tracking(opening) if chains else []  # `pool_nat` reports these
+        for chain in (chain for chain in chains if chain not in by_sysctl):
+            needed = of_directors if opening.neighbors_on else None
+            command = accept(chain, opening.packet, host.firewall, needed=needed)
+            if opening.context and command in printed:  # the rule for the first packet accepts the later ones too
+                continue
+            printed.add(command)
+            key = chain_name(chain), Severity.NOTICE if opening.doubt else severity, opening.doubt
+            found.setdefault(key, []).append((opening, command))
             if has_unreadable_rules(host.firewall, [chain]):
                 unreadable.add(chain_name(chain))
-    for (name, severity), dropped in found.items():
-        (effect, command), what = next(iter(dropped.values())), listing(dropped, short=True)
-        command = " && ".join(dict.fromkeys(command for _, command in dropped.values()))
+    for (name, severity, doubt), dropped in found.items():
+        effect, what = dropped[0][0].effect, listing(dict.fromkeys(opening.what for opening, _ in dropped), short=True)
+        command = " && ".join(dict.fromkeys(command for _, command in dropped))
         message, hint = f"the firewall drops {what} ({name})", zone(command)
-        if severity is Severity.NOTICE and name in unreadable:
+        if doubt:
+            hint = doubt
+        elif severity is Severity.NOTICE and name in unreadable:
             message, hint = f"{message}, {UNREADABLE}", "run this if no such rule is meant for them"
         elif severity is Severity.NOTICE:
             message, hint = f"the firewall accepts {what} only from single addresses", "run this only if it is missing"
@@ -151,7 +143,7 @@ def openings(config: Config) -> Iterator[Opening]:
         if instance.options is not None and instance.options.keep_connections:
             yield from _copies(instance)
     for virtual in config.virtual_servers:
-        yield from _clients(virtual)
+        yield from check_openings(virtual)
     ipvs = config.global_defs.ipvs
     if (
         ipvs is not None
@@ -233,30 +225,6 @@ def _copies(instance: VrrpInstance) -> Iterator[Opening]:
             yield Opening(what, "connections break at a failover", direction, packet, instance.interface)
 
 
-def _clients(virtual: VirtualServer) -> Iterator[Opening]:
-    protocol = virtual.key.protocol
-    is_direct = any(real.forwarding is not Forwarding.NAT for real in virtual.real_servers)
-    for endpoint in (key.endpoint for key in virtual.services()):
-        if protocol is not None and endpoint is not None and endpoint.port:
-            address, port = endpoint.address, endpoint.port
-            packet = _packet(address.version, int(protocol), daddr=address, dport=port, state="new")
-            yield Opening(f"connections to {endpoint}", "clients do not reach the virtual server", "input", packet)
-            if is_direct and int(protocol) == TCP:  # the firewall sees no answers, and thus not the end of connections
-                what, effect = f"the last packets to {endpoint} as invalid", "IPVS keeps finished connections"
-                yield Opening(what, effect, "input", {**packet, "state": "invalid"})
-    for real in virtual.real_servers:
-        address, port = real.endpoint.address, real.endpoint.port
-        if protocol is not None and port:
-            packet = _packet(address.version, int(protocol), daddr=address, dport=port, state="new")
-            effect = "health checks fail, and the real server gets no traffic"
-            yield Opening(f"connections from this machine to {real.endpoint}", effect, "output", packet)
-            answer = _packet(address.version, int(protocol), saddr=address, sport=port, state="established")
-            yield Opening("answers to health checks", effect, "input", answer)
-            if real.forwarding is Forwarding.NAT:
-                what, effect = f"answers from {real.endpoint} to clients", "clients get no answers from the real server"
-                yield Opening(what, effect, "forward", {key: value for key, value in answer.items() if key != "state"})
-
-
 def zone(command: str) -> str | None:
     """The hint for a firewalld command."""
     is_for_default = command.startswith("firewall-cmd")
@@ -276,25 +244,46 @@ def accept(
     `needed`: the packet with the addresses of the other directors. The new rule comes before a ban of those. It comes
     after any other ban, so that a banned client stays banned.
     """
-    if chain.hook in ("input", "output") and "sport" not in packet and packet.get("state") != "invalid":
+    if chain.hook in ("input", "output") and packet.get("state") not in ("established", "invalid"):
         if chain.table == "firewalld" and chain.hook == "input":
             return _firewalld(packet)
         if (command := _ufw(chain, packet, rules, needed)) is not None:
             return command
+    return insert_rule(chain, packet, "accept")
+
+
+def insert_rule(
+    chain: Chain, packet: Mapping[str, Value], verdict: str, *, iptables: str = "", at_end: bool = False
+) -> str:
+    """Returns the command that puts a rule for the packet at the top of the chain, or at its end.
+
+    `verdict` is for nft. `iptables` is the target for that program, if it is not the same word.
+    """
     if chain.tool != "nft":
         program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
         table = [] if chain.table == "filter" else ["-t", chain.table]
-        return " ".join([program, *table, "-I", quote(chain.name), *_iptables_words(packet), "-j", "ACCEPT"])
+        target = iptables or verdict.upper()
+        return " ".join(
+            [program, *table, "-A" if at_end else "-I", quote(chain.name), *_iptables_words(packet), "-j", target]
+        )
     place = map(quote, (chain.family, chain.table, chain.name))
-    return " ".join(["nft", "insert", "rule", *place, *_nft_words(packet), "accept"])
+    return " ".join(["nft", "add" if at_end else "insert", "rule", *place, *_nft_words(packet), verdict])
+
+
+def _ports(packet: Mapping[str, Value], key: str, separator: str) -> str:
+    """Returns a port of the packet, or its range."""
+    return separator.join(str(packet[name]) for name in (key, f"last {key}") if name in packet)
 
 
 def _firewalld(packet: Mapping[str, Value]) -> str:
     protocol = int(str(packet["protocol"]))
     if "dport" in packet:
-        opening = f"--add-port={packet['dport']}/{_PORT_NAMES[protocol]}"
+        opening = f"--add-port={_ports(packet, 'dport', '-')}/{_PORT_NAMES[protocol]}"
+    elif protocol in _PORT_NAMES and "daddr" in packet:
+        rule = f"rule family={packet['family']} destination address={packet['daddr']}"
+        opening = f"--add-rich-rule='{rule} protocol value={_PORT_NAMES[protocol]} accept'"
     else:
-        opening = f"--add-protocol={_NAMES.get(protocol, 'ipv6-icmp')}"
+        opening = f"--add-protocol={'ipv6-icmp' if protocol == ICMPV6 else _NAMES.get(protocol, protocol)}"
     return f"firewall-cmd --permanent {opening} && firewall-cmd --reload"
 
 
@@ -304,9 +293,9 @@ def _ufw(
     """Returns None if ufw does not manage the chain, or if none of its commands helps."""
     protocol = int(str(packet["protocol"]))
     prefix = "ufw6-" if chain.family == "ip6" else "ufw-"
-    if protocol in (SCTP, ICMPV6) or not any(rule.target.startswith(prefix) for rule in chain.rules):
+    if protocol not in (TCP, UDP, *_NAMES) or not any(rule.target.startswith(prefix) for rule in chain.rules):
         return None
-    port = f" port {packet['dport']}" if "dport" in packet else ""
+    port = f" port {_ports(packet, 'dport', ':')}" if "dport" in packet else ""
     name = _PORT_NAMES.get(protocol) or _NAMES[protocol]
     rule = f"allow out proto {name}" if chain.hook == "output" else f"allow proto {name}"
     rule += f" from {packet.get('saddr', 'any')} to {packet.get('daddr', 'any')}{port}"
@@ -336,11 +325,13 @@ def _nft_words(packet: Mapping[str, Value]) -> list[str]:
     family = "ip" if packet["family"] == "ipv4" else "ip6"
     protocol = int(str(packet["protocol"]))
     words = [f"{family} {key} {packet[key]}" for key in ("saddr", "daddr") if key in packet and protocol in _PORT_NAMES]
-    ports = [f"{_PORT_NAMES[protocol]} {key} {packet[key]}" for key in ("sport", "dport") if key in packet]
+    ports = [f"{_PORT_NAMES[protocol]} {key} {_ports(packet, key, '-')}" for key in ("sport", "dport") if key in packet]
     if "type" in packet:
         return [f"icmpv6 type {packet['type']}"]
     if ports:
         return words + ports
+    if words or protocol in _TUNNELS:  # an IPv6 tunnel can have an extension header
+        return [*words, f"meta l4proto {protocol}"]
     return [f"ip protocol {protocol}" if family == "ip" else f"ip6 nexthdr {protocol}"]
 
 
@@ -351,5 +342,5 @@ def _iptables_words(packet: Mapping[str, Value]) -> list[str]:
     words = ["-p", _PORT_NAMES.get(protocol, "icmpv6" if protocol == ICMPV6 else str(protocol))]
     if protocol in _PORT_NAMES:
         words += [f"-{key[0]} {packet[key]}" for key in ("saddr", "daddr") if key in packet]
-    words += [f"--{key} {packet[key]}" for key in ("sport", "dport") if key in packet]
+    words += [f"--{key} {_ports(packet, key, ':')}" for key in ("sport", "dport") if key in packet]
     return words + ([f"--icmpv6-type {packet['type']}"] if "type" in packet else [])

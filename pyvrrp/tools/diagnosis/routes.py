@@ -29,12 +29,13 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
     networks = [network for found in case.subnets.values() for network in found] if case.host.has_routes else []
     if not networks:
         return
+    translated = _without_gateway(case, for_neighbors=True)
     for server in case.config.virtual_servers:
         virtual = [key.endpoint for key in server.services() if key.endpoint is not None]
         for network in networks:
             port = next((endpoint.port for endpoint in virtual if endpoint.address in network), None)
             near = () if port is None else (real for real in server.real_servers if _is_near(case, real, network))
-            first = next(iter(near), None)
+            first = next((real for real in near if real.endpoint.address not in translated), None)
             if first is not None:
                 address = first.endpoint.address
                 message = f"with NAT, {address} answers clients in {network} directly, from its own address"
@@ -46,6 +47,15 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
                 has_router = address.version in case.host.default_routes
                 yield case.problem(line, message, effect, fix, minor=has_router)
                 break
+
+
+def _without_gateway(case: Case, *, for_neighbors: bool = False) -> set[Address]:
+    """Returns the real servers that need no director as their gateway. Only doctor reads the firewall."""
+    if case.host.firewall is None:
+        return set()
+    from pyvrrp.tools.diagnosis.pool_nat import translated_servers
+
+    return translated_servers(case, for_neighbors=for_neighbors)
 
 
 def _is_near(case: Case, server: RealServer, network: Network) -> bool:
@@ -64,11 +74,13 @@ def routes(case: Case) -> Iterator[ConfigProblem]:
     places: dict[Address, tuple[VirtualServer, RealServer]] = {
         real.endpoint.address: (server, real) for server in case.config.virtual_servers for real in server.real_servers
     }
+    translated = _without_gateway(case)
     for address, (_, real) in places.items():
         route = case.host.routes.get(address)
         if route is not None or address in case.host.routes:
             for problem in _route_problems(case, real, route):
-                found.setdefault(problem, []).append(address)
+                if problem.check != "real-server-gateway" or address not in translated:
+                    found.setdefault(problem, []).append(address)
     for problem, some in found.items():
         noun = "the real server" if len(some) == 1 else "the real servers"
         line = real_server(case, places[some[0]][0], some[0]).line
@@ -100,6 +112,7 @@ def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterat
             message = f"there is no virtual address in {networks[0]}, the network of"
             effect = "after a failover, answers go to the wrong director"
             hint = "add one to virtual_ipaddress_excluded on both directors: the default gateway of the real servers"
+            hint += ". With source NAT on both directors, they need none"
             yield finding("real-server-gateway", message, effect, edit(case.file), hint=hint)
 
 

@@ -7,6 +7,7 @@ import pytest
 from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Service, ServiceState
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.daemon.checkers.unanswered_clients import UnansweredClients
+from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
@@ -54,6 +55,25 @@ def test_connections_that_nobody_answers_with_direct_routing(states: list[str], 
     server = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.DR, weight=1)
     destinations = {server.endpoint: DestinationState(server, active)}
     assert (answers.judge({KEY: (state, destinations)}, SECOND)[KEY][0].unanswered is not None) == is_missing
+
+
+@pytest.mark.parametrize("is_nat", [True, False])
+@pytest.mark.parametrize(
+    ("real", "state", "is_missing"),
+    [("", "", False), ("0A000001", "SYN_RECV", True), ("0A000001", "FIN_WAIT", False), ("0A000002", "SYN_RECV", False)],
+    ids=["only UDP", "TCP waits", "TCP is served", "another pool waits"],
+)
+def test_a_mark_counts_only_tcp_clients(
+    real: str, state: str, is_missing: bool, is_nat: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    row = ["TCP", "C6336464", "9C40", "C000020A", "0050", real, "0050", state, "50"]
+    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda limit: [row] * 3 if real else [])
+    answers, key = UnansweredClients(lambda key: is_nat), ServiceKey(KEY.family, None, None, 7)
+    server = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.NAT, weight=1)
+    for second in (0, 10):
+        service = ServiceState(service=Service(key=key, scheduler="rr"), traffic=Traffic(in_packets=second))
+        found = answers.judge({key: (service, {server.endpoint: DestinationState(server, 0, 3)})}, second * SECOND)
+    assert (found[key][0].unanswered is not None) == is_missing
 
 
 def test_other_services_have_no_answers_to_count() -> None:

@@ -1,0 +1,264 @@
+"""Examines what pools need from connection tracking: behind a stateful firewall, for source NAT, and for FTP."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Final
+
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.lvs import Protocol
+from pyvrrp.model.real_server import Forwarding
+from pyvrrp.net import Address
+from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis import firewall, openings
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Module
+from pyvrrp.tools.diagnosis.finding import finding, set_sysctls, write_file
+from pyvrrp.tools.diagnosis.firewall import Chain, Value
+from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, all_frontends, network_of
+from pyvrrp.tools.diagnosis.openings import chain_name, insert_rule
+from pyvrrp.tools.diagnosis.own_network import Asked
+from pyvrrp.tools.diagnosis.pool_packets import (
+    CONNTRACK,
+    ServerPath,
+    client_openings,
+    is_tracked,
+    nat_paths,
+    remote_client,
+    server_paths,
+)
+from pyvrrp.tools.diagnosis.pool_traffic import answer_counts, served_by, waiting_servers
+from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
+from pyvrrp.tools.distribution import module_hint
+
+_IS_OFF: Final = "net.ipv4.vs.conntrack is 0"
+_NO_ANSWERS: Final = "clients get no answers"
+_FTP_PORT: Final = 21
+_FTP_MODULE: Final = "ip_vs_ftp"
+_FIRST_DATA_PORT: Final = 1024
+
+
+def conntrack(case: Case) -> Iterator[ConfigProblem]:
+    """Without this sysctl, no packet of IPVS is established, and no rule for source NAT applies to it."""
+    if not case.config.virtual_servers or case.host.firewall is None or not case.host.firewall.chains:
+        return
+    if not is_tracked(case):
+        found = [*_stateful_rules(case), *_idle_source_nat(case)]
+        if found:  # all have the same fix
+            worst = min(found, key=lambda problem: problem.severity is Severity.NOTICE)
+            yield finding(
+                "ipvs-conntrack", worst.message, worst.effect, _enable(case), worst.severity, worst.suggestion
+            )
+    elif translated_servers(case) or any(_stateful_rules(_with_tracking(case, 0))):
+        effect = "after a reboot, the firewall rules do not work for NAT pools, unless another program sets it"
+        yield from lost_at_boot(case, CONNTRACK, effect, is_sure=False)
+
+
+def _with_tracking(case: Case, value: int) -> Case:
+    sysctls = Asked[str, int](case.host.sysctls.get)
+    sysctls[CONNTRACK] = value
+    return replace(case, host=replace(case.host, sysctls=sysctls))
+
+
+def _enable(case: Case) -> str:
+    """Returns the command for the sysctl. Rules come first if it would harm other pools, as it can with DR."""
+
+    def steps(examined: Case) -> list[str]:
+        found = *openings.firewall(examined), *_translated_direct_routing(examined)
+        return [step for p in found if p.severity is not Severity.NOTICE for step in p.command.split(" && ")]
+
+    printed = set(steps(case))
+    rules = [step for step in steps(_with_tracking(case, 1)) if step not in printed]
+    load = ["modprobe ip_vs"] if case.host.sysctls.get(CONNTRACK) is None else []
+    return " && ".join([*rules, *load, set_sysctls((CONNTRACK, 1))])
+
+
+def _stateful_rules(case: Case) -> Iterator[ConfigProblem]:
+    rules = case.host.firewall or firewall.Firewall()
+    dropped = [(opening, chain) for opening in client_openings(case) for chain in rules.needs_tracking(opening)]
+    if dropped:
+        first, chain = min(dropped, key=lambda pair: bool(pair[0].doubt))
+        names = dict.fromkeys(opening.what for opening, other in dropped if other is chain)
+        message = f"{_IS_OFF}, so the firewall drops {listing(names, short=True)} ({chain_name(chain)})"
+        hint = first.doubt or "with 1, the firewall tracks the connections of IPVS. Run this on both directors"
+        severity = Severity.NOTICE if first.doubt else Severity.WARNING
+        yield finding("ipvs-conntrack", message, first.effect, severity=severity, hint=hint)
+
+
+# ---- Source NAT.
+
+
+def _translations(case: Case, path: ServerPath, changes: Mapping[str, Value]) -> list[tuple[Chain, set[str]]]:
+    """Returns the chains that may change the source of a request while the sysctl is on, with their outcomes."""
+    if case.host.firewall is None:
+        return []
+    # The mark 0 keeps the rules of VPNs and of Kubernetes from counting. A pool with a mark replaces it.
+    packet: dict[str, Value] = {"state": "new", "saddr": remote_client(path.frontend.address), "mark": 0}
+    packet |= {**path.request_context(case), **path.request, **changes}
+    return [pair for pair in case.host.firewall.source_nat(packet) if pair[1] & {"snat", "masquerade"}]
+
+
+def _for_clients(case: Case, path: ServerPath, **changes: Value) -> list[tuple[Chain, set[str]]]:
+    """Returns the translations for remote clients, or else for those in the network of the VIP."""
+    found, vip = _translations(case, path, changes), path.frontend.address
+    network = None if found else network_of(case, path.server.endpoint.address)
+    if found or (network is not None and vip in network):
+        return found
+    return _translations(case, path, {"saddr": vip, **changes})
+
+
+def _is_meant_for_pool(case: Case, path: ServerPath) -> bool:
+    """Whether source NAT applies to the pool, but not to all that leaves through the same interface."""
+    other = remote_client(path.frontend.address)
+    unrelated: dict[str, Value] = {"ipvs": 0, "mark": 0, "daddr": other, "original daddr": other}
+    return bool(_for_clients(case, path)) and not _for_clients(case, path, **unrelated)
+
+
+def uses_source_nat(case: Case, path: ServerPath) -> bool:
+    """Whether the real server answers to an address of this machine, or would after the fix of `conntrack`."""
+    return bool(_for_clients(case, path))
+
+
+def translated_servers(case: Case, *, for_neighbors: bool = False) -> set[Address]:
+    """Returns the real servers with source NAT. `for_neighbors`: it must work now, for clients in their network."""
+
+    def is_translated(path: ServerPath) -> bool:
+        if for_neighbors:
+            is_handled = is_tracked(case) or _is_meant_for_pool(case, path)
+            return is_handled and bool(_translations(case, path, {"saddr": path.frontend.address}))
+        return uses_source_nat(case, path)
+
+    return {path.server.endpoint.address for path in nat_paths(case) if is_translated(path)}
+
+
+def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
+    """A rule without effect does no harm if the director is the gateway of the real servers anyway."""
+    paths = {path.server.endpoint.address: path for path in nat_paths(case) if uses_source_nat(case, path)}
+    if not paths:
+        return
+    served, waiting, vips = served_by(case, set(paths)), waiting_servers(case), case.config.vips
+    networks = {server: network_of(case, server) for server in paths}
+    without_gateway = {net for net in set(networks.values()) if net and vips and not any(vip in net for vip in vips)}
+    failing = [server for server in paths if server in waiting or networks[server] in without_gateway]
+    if not failing and not served:
+        failing = [server for server, path in paths.items() if _is_meant_for_pool(case, path)]
+    message = f"{_IS_OFF}, so source NAT does not apply to the requests for {listing(failing or paths, short=True)}"
+    if failing:
+        hint = "run this on both directors. Without source NAT, a VIP must be the default gateway of the real servers"
+        yield finding("ipvs-conntrack", message, _NO_ANSWERS, hint=hint)
+    elif not served:
+        effect = "without clients, it cannot be tested whether the answers return"
+        hint = "run this unless a VIP is the default gateway of the real servers"
+        yield finding("ipvs-conntrack", message, effect, severity=Severity.NOTICE, hint=hint)
+
+
+def source_nat(case: Case) -> Iterator[ConfigProblem]:
+    """Finds source NAT after which the answers cannot reach the clients."""
+    yield from _translated_direct_routing(case)
+    local = case.config.vips | case.host.own_addresses | {own.address for own in case.config.static_ipaddress}
+    foreign: dict[tuple[str, str], list[tuple[Chain, ServerPath]]] = {}
+    for path in nat_paths(case) if is_tracked(case) else ():
+        for chain, outcomes in _for_clients(case, path)[:1]:
+            target, *others = (outcome.removeprefix("to ") for outcome in outcomes - {"snat"})
+            address, network = firewall.address(target), network_of(case, path.server.endpoint.address)
+            # The servers may have a route through this machine to an address in another network.
+            if not others and address and network and address in network and address not in local:
+                foreign.setdefault((target, chain_name(chain)), []).append((chain, path))
+    for (target, name), pairs in foreign.items():
+        if not served_by(case, {path.server.endpoint.address for _, path in pairs}):
+            message = f"source NAT uses {target}, which is neither a VIP nor an address of this machine ({name})"
+            command = " && ".join(
+                dict.fromkeys(insert_rule(chain, path.request, "masquerade") for chain, path in pairs)
+            )
+            hint = "correct the address in the rule, or run this to use the address of this machine"
+            yield finding("source-nat", message, _NO_ANSWERS, command, hint=hint)
+
+
+def _translated_direct_routing(case: Case) -> Iterator[ConfigProblem]:
+    direct = (path for path in server_paths(case) if path.server.forwarding is Forwarding.DR)
+    commands = {
+        insert_rule(chain, path.request, "accept"): str(path.frontend)
+        for path in (direct if is_tracked(case) else ())
+        for chain, outcomes in _translations(case, path, {})
+        if "accept" not in outcomes and path.frontend.needs_answers
+    }
+    if commands:
+        message = f"source NAT changes the requests for {listing(dict.fromkeys(commands.values()), short=True)}"
+        effect = "with DR, the real servers then answer this machine instead of the clients"
+        yield finding("source-nat", message, effect, " && ".join(commands))
+
+
+# ---- FTP.
+
+
+def ftp(case: Case) -> Iterator[ConfigProblem]:
+    """A server names its own address and a new port for each transfer. With NAT, a module must translate them."""
+    control = {str(path.frontend): path.frontend for path in _ftp_paths(case)}
+    state = case.host.modules.get(_FTP_MODULE) if control else None
+    if not control or state is Module.LOADED:
+        return
+    # With persistence, IPVS itself sends all high ports to the server of port 21. A mark needs a rule for them.
+    with_data_ports = {
+        frontend.address
+        for frontend in all_frontends(case)
+        if frontend.ports[-1] >= _FIRST_DATA_PORT and (frontend.ports[1:] or frontend.pool.group)
+    }
+    failing = [
+        name
+        for name, frontend in control.items()
+        if frontend.address not in with_data_ports
+        and not (frontend.pool.persistence_timeout and (frontend.is_guess or not frontend.key.fwmark))
+    ]
+    message = f"the module {_FTP_MODULE} is not loaded"
+    command = f"modprobe {_FTP_MODULE} && {write_file('/etc/modules-load.d/pyvrrp-ftp.conf', _FTP_MODULE)}"
+    if failing:
+        effect = f"clients of {listing(failing, short=True)} can log in, but passive FTP transfers fail"
+        hint = module_hint() if state is Module.ABSENT else "run this on both directors"
+        yield finding("ftp", message, effect, command, hint=hint)
+    else:
+        effect = f"passive FTP through {listing(control, short=True)} works only if the servers announce the VIP"
+        hint = "that cannot be tested here. Run this unless they do, as with pasv_address in vsftpd"
+        yield finding("ftp", message, effect, command, Severity.NOTICE, hint)
+
+
+def _ftp_paths(case: Case) -> Iterator[ServerPath]:
+    tcp = (path for path in nat_paths(case) if path.frontend.protocol is Protocol.TCP)
+    return (path for path in tcp if _FTP_PORT in path.frontend.ports and path.frontend.ports != ALL_PORTS)
+
+
+# ---- What only a client can show.
+
+
+def untested(case: Case) -> Iterator[str]:
+    """Yields sentences about the parts of the pools that no examination can see from this machine."""
+    paths, own = list(server_paths(case)), case.host.own_addresses
+    counts = answer_counts() if paths else {}
+    of_backup: dict[Address, None] = {}
+    unused: dict[Address, None] = {}
+    direct: dict[Address, None] = {}
+    for path in paths:
+        server = path.server.endpoint.address
+        if not path.is_nat:
+            if path.frontend.protocol is not Protocol.TCP:
+                direct[server] = None
+        elif not path.frontend.needs_answers or uses_source_nat(case, path):
+            continue
+        elif path.frontend.address not in own:
+            of_backup[server] = None
+        elif not counts.get(server):
+            unused[server] = None
+    if of_backup:
+        yield (
+            f"The return path from {listing(of_backup, short=True)} cannot be tested on a backup."
+            " If the master has a rule for source NAT, this machine needs it too."
+        )
+    if unused:
+        yield f"No client has got an answer from {listing(unused, short=True)} through this machine yet."
+    if direct:
+        yield (
+            f"The answers of {listing(direct, short=True)} bypass this machine, so they cannot be tested here."
+            " Run pyvrrp doctor --real-server there."
+        )
+    if any(path.frontend.ports[-1] == _FTP_PORT for path in paths):
+        yield "FTP transfers cannot be tested here. Download a file from a client."
