@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.tools.diagnosis.severity import is_minor
-from tests.property.pools.cluster import Settings
+from tests.property.pools.cluster import Cluster, Server, Settings
 from tests.unit.cli.examined import examine
 from tests.unit.config.files import only
 
@@ -82,3 +82,20 @@ def test_doctor_calls_it_a_problem_only_if_a_healthy_pool_refuses_clients() -> N
 def test_tracking_that_needs_more_than_a_minute_gets_a_notice(settings: Settings, seconds: list[int]) -> None:
     notices = " ".join(found.message for found in examine(settings.text(100)) if found.severity is Severity.NOTICE)
     assert list(map(int, re.findall(r"track_virtual_servers needs up to (\d+) s", notices))) == seconds
+
+
+@pytest.mark.slow
+def test_the_time_in_the_notice_is_that_of_the_slowest_takeover() -> None:
+    """The servers become silent at different moments between two checks."""
+    times = []
+    for delay in range(60, 120, 5):
+        cluster = Cluster(Settings(virtual="", urls=1))
+        cluster.run(delay)
+        (backup,) = (director for director in cluster.directors if not director.is_master)
+        cluster.master.set_servers(Server.SILENT)
+        seconds = 0
+        while not backup.is_master and seconds < 300:
+            cluster.run(1)
+            seconds += 1
+        times.append(seconds)
+    assert 210 <= max(times) <= 216
