@@ -44,14 +44,15 @@ def _check_duration(drain: Micros | None) -> None:
 
 
 def check_successor(status: Status, name: str) -> None:
-    """Raise RefusedError if the other director fails a check that succeeds here, or lacks a port."""
-    failures = status.other_failures
+    """Raise RefusedError if it is known that no backup would take over, or that it would serve clients worse."""
+    takeovers = status.takeovers
     for instance in status.instances:
-        is_affected = instance.state == "MASTER" and name == (instance.sync_group or instance.name)
-        there = failures.get(instance.name) if is_affected else None
-        if there is not None and there.fail_only_there(instance):
-            error = RefusedError(f"{name} stays master here. {status.successors[instance.name].text}")
-            error.advice = f"Run pyvrrp doctor on {there.address}. To hand over anyway, add --force."
+        takeover = takeovers.get(instance.name) if name == (instance.sync_group or instance.name) else None
+        if takeover is not None and takeover.harms_clients(instance):
+            error = RefusedError(f"{name} stays master here. {takeover.text}")
+            error.advice = f"Run pyvrrp doctor on {takeover.director}. To hand over anyway, add --force."
+            if takeover.problem:
+                error.advice += " The VIPs may then be on no director."
             raise error
 
 
