@@ -13,6 +13,8 @@ class DrainFlags:
         """`first`: the configuration at the start."""
         self.awaiting = {i.name for i in first.vrrp_instances if i.drain_timeout and i.preempt}
         """The instances that do not preempt until a drain is prepared."""
+        self.progressing: set[str] = set()
+        """Those of them that may wait longer, because a slow preparation makes progress."""
         self.is_stopping = False
         """Whether all instances give up mastership, because the daemon stops after its drains."""
 
@@ -24,4 +26,6 @@ class DrainFlags:
     def _flagged(self, instance: VrrpInstance) -> VrrpInstance:
         if self.is_stopping:
             return replace(instance, failover=Failover.FORCED, is_stopping=True)
-        return replace(instance, awaits_drain=True) if instance.name in self.awaiting else instance
+        if instance.name in self.awaiting:
+            return replace(instance, awaits_drain=True, is_drain_progressing=instance.name in self.progressing)
+        return instance

@@ -29,6 +29,17 @@ class Group(NamedTuple):
     def timeout(self) -> Micros:
         return max(instance.drain_timeout or 0 for instance in self.instances)
 
+    @property
+    def preempt_delay(self) -> Micros:
+        return max(instance.preempt_delay for instance in self.instances)
+
+    @property
+    def names(self) -> list[str]:
+        return [instance.name for instance in self.instances]
+
+    def is_master(self, by_name: Mapping[str, InstanceSnapshot]) -> bool:
+        return any(state.is_master for state in self.states(by_name))
+
     def states(self, by_name: Mapping[str, InstanceSnapshot]) -> list[InstanceSnapshot]:
         return [by_name[instance.name] for instance in self.instances if instance.name in by_name]
 

@@ -2,6 +2,7 @@
 
 Until an instance has been master, it has `awaits_drain`. This module clears that flag when the drain is ready or not
 possible. The VRRP worker has its own time limit, and does not wait for a master that is silent or lowers its priority.
+That limit is longer while this module reports progress.
 """
 
 from __future__ import annotations
@@ -13,10 +14,10 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
+from pyvrrp.daemon.drain_timeout.decisions import NOT_CONNECTED, is_preempting, master_failures, pending_groups
 from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, draining_groups, merged
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.others import own_addresses
 from pyvrrp.units import SECOND, Micros
 
 if TYPE_CHECKING:
@@ -27,6 +28,8 @@ _IDLE_SECONDS: Final = 1.0
 _POLL_SECONDS: Final = 0.2
 _LEAD_TIME: Final[Micros] = 5 * SECOND
 """The preparation begins this long before the end of preempt_delay."""
+_SLOW: Final[Micros] = 2 * SECOND
+"""Progress is reported from this long after the end of preempt_delay. Each report reloads the VRRP worker."""
 
 
 class _Attempt:
@@ -34,21 +37,29 @@ class _Attempt:
 
     def __init__(self, daemon: Daemon, group: Group) -> None:
         self._daemon, self.group = daemon, group
-        self._due = monotonic() + _delay(group) - _LEAD_TIME
+        self._delay_end = monotonic() + group.preempt_delay
         self._task: asyncio.Task[None] | None = None
         self._drain: NewMaster | None = None
         self.is_decided = False
         """Whether the group may preempt."""
-        self.problem = "no other director is connected (keep_connections)"
+        self.problem = NOT_CONNECTED
         """Why a preemption would have no drain now."""
 
     def begin_if_due(self) -> None:
-        link = self._daemon.services.link
+        link, is_due = self._daemon.services.link, monotonic() >= self._delay_end - _LEAD_TIME
         if link is None or not link.is_configured:
             self.is_decided = True
-        elif self._task is None and not self.is_decided and link.directors and monotonic() >= self._due:
+        elif self._task is None and not self.is_decided and link.directors and is_due:
             self.problem = "it was not ready in time"
             self._task = self._daemon.services.run_later(self._prepare())
+
+    @property
+    def needs_more_time(self) -> bool:
+        """Whether the preparation is slow, but makes progress."""
+        link = self._daemon.services.link
+        if link is None or self._task is None or self.is_decided or monotonic() < self._delay_end + _SLOW:
+            return False
+        return link.drains.is_progressing(self.group.instances)
 
     async def _prepare(self) -> None:
         from pyvrrp.daemon.commands.failover_drain import connected_drains  # a backup may never need it
@@ -95,74 +106,47 @@ class FirstPreemption:
         while self._pending and not flags.is_stopping:
             # While nothing is going to happen, the last snapshot is enough: `Services` refreshes it.
             states = await workers.read_instances() if self._attempts else workers.instances()
-            if states and (awaiting := self._update(states)) != flags.awaiting:
-                flags.awaiting = awaiting
+            awaiting = self._update(states) if states else flags.awaiting
+            slow = (attempt for attempt in set(self._attempts.values()) if attempt.needs_more_time)
+            progressing = {name for attempt in slow for name in attempt.group.names}
+            if (awaiting, progressing) != (flags.awaiting, flags.progressing):
+                flags.awaiting, flags.progressing = awaiting, progressing
                 await self._running.reapply()
             await asyncio.sleep(_POLL_SECONDS if self._attempts else _IDLE_SECONDS)
 
     def _update(self, all_states: Sequence[InstanceSnapshot]) -> set[str]:
         """Return the instances that must wait."""
         by_name = {state.name: state for state in all_states}
-        failures = self._master_failures([state for state in all_states if _preempts(state)])
-        groups = draining_groups(self._running.config)
-        pending, preempting = set[str](), list[Group]()
-        for group in groups:
-            names = self._pending.intersection(instance.name for instance in group.instances)
-            states = group.states(by_name)
-            if names and not any(state.is_master for state in states):
-                pending |= names
-                preempting += [group] if states and all(map(_preempts, states)) else []
-        self._pending = pending
+        groups, link = draining_groups(self._running.config), self._daemon.services.link
+        pending = pending_groups(groups, by_name, self._pending)
+        self._pending &= {name for group in pending for name in group.names}
+        preempting = [group for group in pending if is_preempting(group, by_name)]
+        backups = [state for group in preempting for state in group.states(by_name)]
+        failures = master_failures(backups, () if link is None else link.other_directors)
         masters = {state.name: state.cause for state in all_states if state.is_master}
-        self._end_attempts({instance.name for group in preempting for instance in group.instances}, masters)
+        self._end_attempts({name for group in preempting for name in group.names}, masters)
 
         def failure(group: Group) -> str:
-            return next((failures[instance.name] for instance in group.instances if instance.name in failures), "")
+            return next((failures[name] for name in group.names if name in failures), "")
 
         new = [group for group in preempting if not any(i.name in self._attempts for i in group.instances)]
         if len(groups) > MAX_SEPARATE:
-            new = merged(new, lambda g: (failure(g), _delay(g), g.states(by_name)[0].master_address))
+            new = merged(new, lambda g: (failure(g), g.preempt_delay, g.states(by_name)[0].master_address))
         for group in new:
-            self._attempts |= dict.fromkeys((i.name for i in group.instances), _Attempt(self._daemon, group))
+            self._attempts |= dict.fromkeys(group.names, _Attempt(self._daemon, group))
         for attempt in dict.fromkeys(self._attempts.values()):
             if reason := failure(attempt.group):
                 attempt.cancel(reason)  # its clients are better off with a new connection
             attempt.begin_if_due()
-        return pending - {name for name, attempt in self._attempts.items() if attempt.is_decided}
+        return self._pending - {name for name, attempt in self._attempts.items() if attempt.is_decided}
 
     def _end_attempts(self, preempting: set[str], masters: dict[str, Cause]) -> None:
         """End the attempts that no instance needs any more. `masters`: why each of them became master."""
         former = self._attempts
         self._attempts = {name: attempt for name, attempt in former.items() if name in preempting}
         for attempt in set(former.values()).difference(self._attempts.values()):
-            names = {instance.name for instance in attempt.group.instances}
+            names = set(attempt.group.names)
             if any(masters.get(name) is Cause.HIGHER for name in names):
                 attempt.log_preemption()
             if names.isdisjoint(masters):
                 attempt.cancel("the backup does not preempt")
-
-    def _master_failures(self, states: Sequence[InstanceSnapshot]) -> dict[str, str]:
-        """By instance: what fails on its master, and not here."""
-        found = {
-            state.name: f"the priority of {seen.address} fell from {seen.highest} to {seen.last}"
-            for state in states
-            if (seen := state.seen_priority) is not None and 0 < seen.last < seen.highest
-        }
-        link = self._daemon.services.link
-        for other in link.other_directors if link is not None and states else ():
-            theirs = other.counterparts({state.name: own_addresses(state) for state in states})
-            for state in states:
-                there = theirs.get(state.name)
-                failures = there.failures(other.address) if there is not None and there.state == "MASTER" else None
-                if failures is not None and failures.fail_only_there(state):
-                    found[state.name] = f"{other.address} was master, and {failures.text}"
-        return found
-
-
-def _preempts(state: InstanceSnapshot) -> bool:
-    priority = state.master_priority
-    return state.state == "BACKUP" and state.preempt and priority is not None and priority < state.effective_priority
-
-
-def _delay(group: Group) -> Micros:
-    return max(instance.preempt_delay for instance in group.instances)

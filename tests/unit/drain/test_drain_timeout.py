@@ -1,0 +1,214 @@
+"""What `drain_timeout` decides at a stop and at the first preemption. The clock is simulated."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Coroutine
+from dataclasses import replace
+from typing import Any
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from pyvrrp.config import load
+from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, InstanceTracker, SeenPriority
+from pyvrrp.daemon.drain_timeout import decisions, preemption, stop
+from pyvrrp.daemon.drain_timeout.flags import DrainFlags
+from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups, merged
+from pyvrrp.model.config import Config
+from pyvrrp.observe.others import predict_takeovers
+from pyvrrp.units import SECOND
+from tests.unit.config.files import source
+from tests.unit.observe.example_status import OTHER, READY
+from tests.unit.observe.samples import ALONE
+
+MASTER = replace(ALONE, name="a")
+BACKUP = replace(MASTER, state="BACKUP", since=0, last_advert=None, preempt=True, master_priority=90)
+FAILED = (InstanceTracker(kind="track_script", name="web", failure="fails"),)
+
+
+def config(*timeouts: int, group: str = "") -> Config:
+    """The instances a, b, c … with these timeouts. `group`: the members of the sync group G."""
+    text = "vrrp_sync_group G {\ngroup {\n" + "\n".join(group) + "\n}\n}\n" if group else ""
+    for number, (name, timeout) in enumerate(zip("abcd", timeouts, strict=False), 10):
+        text += f"vrrp_instance {name} {{\ninterface eth0\nvirtual_router_id {number}\ndrain_timeout {timeout}\n"
+        text += f"virtual_ipaddress {{\n192.0.2.{number}/24\n}}\n}}\n"
+    return load(source(text)).config
+
+
+@pytest.fixture(scope="module")
+def group() -> Group:
+    return draining_groups(config(60, 0, group="ab"))[0]
+
+
+def states(first: InstanceSnapshot, **second: Any) -> dict[str, InstanceSnapshot]:
+    return {"a": first, "b": replace(first, name="b", **second)}
+
+
+def test_a_sync_group_has_the_longest_timeout_of_its_members() -> None:
+    found = draining_groups(config(0, 60, 30, 0, group="ab"))
+    assert [(g.name, g.names, g.timeout // SECOND) for g in found] == [("G", ["a", "b"], 60), ("c", ["c"], 30)]
+
+
+@pytest.mark.parametrize(
+    ("timeouts", "keys", "expected"),
+    [((60, 60, 60), "xxx", ["abc"]), ((60, 5, 60), "xxx", ["ac", "b"]), ((60, 60, 60), "xxy", ["ab", "c"])],
+)
+def test_only_similar_groups_share_a_drain(timeouts: tuple[int, ...], keys: str, expected: list[str]) -> None:
+    found = merged(draining_groups(config(*timeouts)), lambda group: keys["abc".index(group.name)])
+    assert ["".join(group.names) for group in found] == expected
+
+
+@pytest.mark.parametrize(
+    ("state", "backup", "facts", "expected"),
+    [
+        (MASTER, {}, {}, ""),
+        (MASTER, {"failed_trackers": FAILED}, {}, ""),
+        (MASTER, {"problem": "it stops"}, {}, "192.0.2.2 would not take over: it stops"),
+        (MASTER, {}, {"is_connected": False}, decisions.NOT_CONNECTED),
+        (MASTER, {}, {"is_testing": True}, "a failover test is running"),
+        (BACKUP, {}, {}, "this director is not the master"),
+    ],
+)
+def test_obstacles(
+    group: Group, state: InstanceSnapshot, backup: dict[str, Any], facts: dict[str, bool], expected: str
+) -> None:
+    takeovers = predict_takeovers({"b": ["192.0.2.10"]}, [replace(OTHER, instances=(replace(READY, **backup),))])
+    facts = {"is_connected": True, "is_testing": False} | facts
+    assert decisions.stop_obstacle(group, states(state), takeovers, **facts) == expected
+
+
+@pytest.mark.parametrize(
+    ("both", "second", "ends_at"),
+    [
+        ({"cause": Cause.STOP_DRAIN, "master_priority": None}, {}, 3),  # no backup takes over
+        ({"last_advert": 10 * SECOND, "master_priority": 0}, {}, 13),  # the new master stops
+        ({"last_advert": 10 * SECOND}, {}, 15),  # it dies
+        ({"last_advert": 10 * SECOND, "master_advert_int": 5 * SECOND}, {}, 31),
+        ({}, {"last_advert": 20 * SECOND}, 25),
+        ({}, {"state": "FAULT"}, 61),
+        ({"last_advert": 60 * SECOND}, {}, 61),
+    ],
+)
+def test_how_long_the_stop_waits_for_a_drain(
+    group: Group, both: dict[str, Any], second: dict[str, Any], ends_at: int
+) -> None:
+    seen = states(replace(BACKUP, **both), **second)
+    assert not decisions.reason_to_stop(group, seen, began=0, now=(ends_at - 1) * SECOND)
+    expected = "drain_timeout is over" if ends_at > 60 else "no other director is master"
+    assert decisions.reason_to_stop(group, seen, began=0, now=ends_at * SECOND) == expected
+
+
+@pytest.mark.parametrize(
+    ("second", "preempts"),
+    [
+        ({}, True),
+        ({"preempt": False}, False),
+        ({"master_priority": 100}, False),
+        ({"master_priority": None}, False),
+        ({"state": "FAULT"}, False),
+    ],
+)
+def test_a_group_preempts_only_with_all_members(group: Group, second: dict[str, Any], preempts: bool) -> None:
+    assert decisions.is_preempting(group, states(BACKUP, **second)) is preempts
+
+
+@pytest.mark.parametrize(("state", "before", "count"), [(BACKUP, {"a"}, 1), (MASTER, {"a"}, 0), (BACKUP, set(), 0)])
+def test_only_the_first_preemption_drains(group: Group, state: InstanceSnapshot, before: set[str], count: int) -> None:
+    assert len(decisions.pending_groups([group], states(state), before)) == count
+
+
+@pytest.mark.parametrize(
+    ("priority", "here", "there", "expected"),
+    [
+        (90, (), {"state": "MASTER"}, None),
+        (0, (), {}, None),
+        (50, (), {}, "the priority of 192.0.2.2 fell from 90 to 50"),
+        (
+            90,
+            (),
+            {"state": "MASTER", "failed_trackers": FAILED},
+            "192.0.2.2 was master, and track_script web fails there",
+        ),
+        (90, FAILED, {"state": "MASTER", "failed_trackers": FAILED}, None),
+        (90, (), {"state": "BACKUP", "failed_trackers": FAILED}, None),
+    ],
+)
+def test_master_failures(
+    priority: int, here: tuple[InstanceTracker, ...], there: dict[str, Any], expected: str | None
+) -> None:
+    seen = SeenPriority(address=OTHER.address, highest=90, last=priority, at=0)
+    other = replace(OTHER, instances=(replace(READY, **there),))
+    assert decisions.master_failures([replace(BACKUP, seen_priority=seen, trackers=here)], [other]).get("a") == expected
+
+
+class SlowDaemon:
+    """A supervisor whose drain makes progress until the second `stalls_at`, and is ready at `ready_at`."""
+
+    def __init__(self, state: InstanceSnapshot, timeout: int, stalls_at: int, ready_at: int) -> None:
+        self.second, self._ready_at = 0, ready_at
+        self.mock = Mock()
+        running, link = self.mock.running, self.mock.services.link
+        running.config, running.test, running.reapply = config(timeout), None, AsyncMock()
+        running.drain_flags = DrainFlags(running.config)
+        running.workers = Mock(instances=lambda: (state,), read_instances=AsyncMock(return_value=(state,)))
+        link.other_directors, link.drain_snapshots = (OTHER,), ()
+        link.drains = Mock(snapshots=(), hand_over=self._prepare, take_over=self._prepare)
+        link.drains.is_progressing = lambda instances: self.second < min(stalls_at, ready_at)
+        self.mock.services.run_later = asyncio.create_task
+
+    async def _prepare(self, *arguments: object, force: bool) -> None:
+        while self.second < self._ready_at:
+            await asyncio.sleep(0)
+
+    async def run(self, work: Coroutine[Any, Any, Any], seconds: int) -> Any:
+        """Return the result of the work, or None if it takes longer."""
+        with pytest.MonkeyPatch.context() as patch:
+            for module in (stop, preemption):
+                patch.setattr(module, "monotonic", lambda: self.second * SECOND)
+                patch.setattr(module, "_POLL_SECONDS", 0)
+            task = asyncio.create_task(work)
+            for self.second in range(seconds + 1):
+                for _ in range(12):  # enough turns of the event loop for several polls
+                    await asyncio.sleep(0)
+                if task.done():
+                    return task.result()
+            task.cancel()
+            return None
+
+
+@pytest.mark.parametrize(
+    ("drain_timeout", "stalls_at", "ready_at", "ends_at"),
+    [(60, 99, 25, 25), (60, 99, 99, 30), (60, 0, 99, 12), (60, 20, 99, 20), (4, 99, 11, 11), (4, 99, 99, 12)],
+)
+async def test_how_long_the_stop_waits_for_the_preparation(
+    drain_timeout: int, stalls_at: int, ready_at: int, ends_at: int
+) -> None:
+    daemon = SlowDaemon(MASTER, drain_timeout, stalls_at, ready_at)
+    ready = await daemon.run(stop.StopDrain(daemon.mock).prepare(), 99)
+    assert daemon.second == ends_at
+    assert bool(ready) is (ready_at == ends_at)
+    assert daemon.mock.service_manager.extend_timeout.call_args.args[0] > ends_at * SECOND
+
+
+async def test_a_stop_without_a_backup_does_not_wait() -> None:
+    daemon = SlowDaemon(MASTER, 600, 99, 99)
+    daemon.mock.services.link.directors = []
+    assert await daemon.run(stop.StopDrain(daemon.mock).prepare(), 0) == []
+
+
+@pytest.mark.parametrize(
+    ("second", "stalls_at", "ready_at", "waits", "is_extended"),
+    [(1, 99, 99, True, False), (5, 99, 99, True, True), (5, 4, 99, True, False), (5, 99, 4, False, False)],
+)
+async def test_the_vrrp_worker_knows_the_progress(
+    second: int, stalls_at: int, ready_at: int, waits: bool, is_extended: bool
+) -> None:
+    daemon = SlowDaemon(BACKUP, 60, stalls_at, ready_at)
+    running = daemon.mock.running
+    sent = [running.drain_flags.apply(running.config)]
+    running.reapply.side_effect = lambda: sent.append(running.drain_flags.apply(running.config))
+    await daemon.run(preemption.FirstPreemption(daemon.mock).run(), second)
+    (instance,) = sent[-1].vrrp_instances
+    assert instance.awaits_drain is waits
+    assert instance.is_drain_progressing is is_extended
