@@ -1,0 +1,89 @@
+"""The order in which the helper of `keep_connections` changes its role, the uplink and its privileges."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from pyvrrp.daemon.connections import program
+
+
+@dataclass
+class Task:
+    is_master: bool
+    dhcp_address: str | None = None
+    messages: tuple = ()
+    instance: str = "web"
+
+
+@pytest.fixture
+def play(monkeypatch):
+    """Runs the helper with some tasks, and returns its steps after each task and at its end."""
+    steps = []
+
+    class Role:
+        was_master = False
+
+        def __init__(self, *arguments, **options):
+            steps[-1].append(type(self).__name__)
+
+        async def stop(self, *, taken_over):
+            steps[-1].append("keep copies" if taken_over else "stop")
+            return {}
+
+    def step(name):
+        return AsyncMock(side_effect=lambda *_: steps[-1].append(name))
+
+    def uplink(address, *_):
+        return Mock(
+            address=address, take=lambda _: steps[-1].append("take"), release=step("release"), remove=step("remove")
+        )
+
+    for name in ("Master", "Backup"):
+        monkeypatch.setattr(program, name, type(name, (Role,), {}))
+    for name in ("SupervisorReports", "Messages", "Conntrack", "stop_daemon", "become_nobody"):
+        monkeypatch.setattr(program, name, Mock())
+    monkeypatch.setattr(program, "SavedSettings", lambda suffix: Mock(entries={}, adopt=dict))
+    monkeypatch.setattr("pyvrrp.daemon.connections.dhcp.Internet", uplink)
+    monkeypatch.setattr("pyvrrp.kernel.uplink.restore", lambda _: steps[-1].append("restore"))
+
+    async def play(*tasks):
+        async def frames():
+            for number in range(len(tasks)):
+                steps.append([])
+                yield str(number)
+            steps.append([])
+
+        monkeypatch.setattr(program, "frames", frames)
+        monkeypatch.setattr(program, "from_json", lambda _, number: tasks[number])
+        await program._main()
+        return steps
+
+    return play
+
+
+async def test_the_uplink_comes_first_at_a_takeover_and_goes_last(play) -> None:
+    assert await play(Task(False, "eth1"), Task(True, "eth1"), Task(False, "eth1")) == [
+        ["release", "Backup"],
+        ["take", "keep copies", "Master"],
+        ["stop", "release", "Backup"],
+        ["stop", "remove", "restore"],
+    ]
+
+
+async def test_a_new_message_does_not_restart_the_role(play) -> None:
+    assert await play(Task(True), Task(True, messages=(("status", "new"),))) == [["Master"], [], ["stop"]]
+    program.Messages().publish.assert_called_with({"status": "new"})
+
+
+async def test_an_edited_uplink_replaces_the_old_one(play) -> None:
+    steps = await play(Task(True, "eth1"), Task(True, "eth2"))
+    assert steps[1][:2] == ["remove", "take"]
+
+
+@pytest.mark.parametrize(("uplink", "more"), [(None, ()), ("eth1", ("CAP_NET_RAW",))])
+async def test_only_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> None:
+    await play(Task(False, uplink), Task(True, uplink))
+    program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", *more)

@@ -1,0 +1,86 @@
+"""When `pyvrrp restart` replaces the program, and when the daemon refuses and continues."""
+
+from __future__ import annotations
+
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from pyvrrp.daemon.commands import restart
+from pyvrrp.observe.control import BadRequestError
+
+COMMAND = ["/usr/bin/pyvrrpd", "-n"]
+
+
+@pytest.fixture
+def supervisor(monkeypatch, tmp_path):
+    supervisor = Mock(blocks_downgrade=(), sockets=str(tmp_path))
+    supervisor.services.link.reports = {"drains": ()}
+    supervisor.services.leave = AsyncMock()
+    supervisor.running.reload = AsyncMock(return_value=Mock(applied=True))
+    monkeypatch.setattr(restart, "own_command", lambda: COMMAND)
+    monkeypatch.setattr(restart, "test_command", Mock(return_value=None))
+    monkeypatch.setattr(restart, "in_child", AsyncMock(side_effect=lambda work, timeout: work()))
+    monkeypatch.setattr(restart, "_REPLY_DELAY_SECONDS", 0)
+    monkeypatch.setattr("pyvrrp.observe.restart_obstacle.restart_obstacle", lambda drains, now: "web is draining")
+    return supervisor
+
+
+async def refusal(supervisor) -> str:
+    with pytest.raises(BadRequestError) as raised:
+        await restart.run(supervisor, {})
+    supervisor.run_later.assert_not_called()
+    assert str(raised.value) in supervisor.log.call_args.args[1]
+    return str(raised.value)
+
+
+def during_the_reload(supervisor, change) -> None:
+    supervisor.running.reload.side_effect = lambda: change() or Mock(applied=True)
+
+
+async def test_the_client_gets_its_answer_before_the_replacement(supervisor) -> None:
+    assert await restart.run(supervisor, {}) == {"program": COMMAND[0]}
+    supervisor.replace_program.assert_not_called()
+    await supervisor.run_later.call_args.args[0]
+    assert [name for name, _, _ in supervisor.method_calls[-2:]] == ["services.leave", "replace_program"]
+
+
+async def test_a_dry_run_only_tests_the_program(supervisor) -> None:
+    await restart.run(supervisor, {"plan": True})
+    restart.test_command.assert_called_once_with(COMMAND, ())
+    assert supervisor.method_calls == []
+
+
+@pytest.mark.parametrize("result", ["it is broken", OSError("it is broken")])
+async def test_a_broken_program_causes_no_reload(supervisor, result) -> None:
+    restart.test_command.side_effect = [result]
+    assert "it is broken" in await refusal(supervisor)
+    supervisor.running.reload.assert_not_called()
+
+
+async def test_a_refused_configuration(supervisor) -> None:
+    supervisor.running.reload.return_value = Mock(applied=False, problems=["a brace is missing"])
+    assert "a brace is missing" in await refusal(supervisor)
+
+
+async def test_systemd_stops_waiting_if_the_old_program_cannot_reload(supervisor) -> None:
+    supervisor.running.reload.side_effect = ImportError
+    assert "Undo the change" in await refusal(supervisor)
+    supervisor.service_manager.notify.assert_called_once_with("READY=1")
+
+
+async def test_keywords_that_the_reload_adds_are_tested_too(supervisor) -> None:
+    during_the_reload(supervisor, lambda: supervisor.configure_mock(blocks_downgrade=("run_unit",)))
+    restart.test_command.side_effect = lambda command, keywords: f"it lacks {keywords[0]}" if keywords else None
+    assert "it lacks run_unit" in await refusal(supervisor)
+
+
+async def test_a_drain_prevents_the_reload(supervisor) -> None:
+    supervisor.services.link.reports["drains"] = ["web"]
+    assert await refusal(supervisor) == "web is draining"
+    supervisor.running.reload.assert_not_called()
+
+
+async def test_a_drain_that_begins_during_the_reload(supervisor) -> None:
+    during_the_reload(supervisor, lambda: supervisor.services.link.reports.update(drains=["web"]))
+    assert await refusal(supervisor) == "web is draining"
