@@ -45,6 +45,8 @@ class Device:
     mac: str = ""
     addresses: tuple[Interface, ...] = ()
     """With their prefix lengths."""
+    tunnel_protocol: int = 0
+    """What an IP-in-IP tunnel carries: 4 for IPv4, 41 for IPv6, 0 for both."""
 
     @property
     def is_asked(self) -> bool:

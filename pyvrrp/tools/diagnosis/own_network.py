@@ -23,6 +23,7 @@ from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
 _SINGLE_LOOKUPS: Final = 200
 """Listing the routes of a BGP router takes far longer than this many lookups."""
+_IFLA_IPTUN_PROTO: Final = 9
 K = TypeVar("K")
 V = TypeVar("V")
 
@@ -97,6 +98,7 @@ def read_network() -> Host:
             mtu=link.mtu,
             mac=link.mac.hex(":"),
             addresses=tuple(held.get(link.index, ())),
+            tunnel_protocol=_tunnel_protocol(*rt.link_info(more)),
         )
         for link, more in links
     }
@@ -109,6 +111,10 @@ def read_network() -> Host:
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
+
+
+def _tunnel_protocol(kind: str, settings: bytes) -> int:
+    return attributes(settings).get(_IFLA_IPTUN_PROTO, b"\0")[0] if kind in ("ipip", "sit", "ip6tnl") else 0
 
 
 def find_route(address: Address, source: Address | None = None) -> Route | None:
