@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import gc
 import os
+import socket
 import traceback
+from collections.abc import Callable
 from importlib import import_module
 from pathlib import Path
 from pkgutil import resolve_name
@@ -12,9 +14,11 @@ from pkgutil import resolve_name
 from pyroute2 import netns
 
 from pyvrrp.cli import compat
+from pyvrrp.kernel import child
 from tests.topology.net import Host
 
-_MODULES = ("start", "main_process", "supervisor", "worker", "checkers.role", "vrrp.role", "reload.dry_run")
+_MODULES = ("start", "main_process", "supervisor", "worker", "checkers.role", "vrrp.role", "vrrp.trackers")
+_MODULES += ("commands.reload", "reload.dry_run", "processes.kernel_cleanup", "checkers.ip_forwarding")
 _SKIPPED = (
     ("pyvrrp.daemon.processes.own_program", "prepare"),
     ("pyvrrp.daemon.events.history:History", "_write"),
@@ -24,11 +28,24 @@ _SKIPPED = (
 """Work that has no part in load balancing, and takes half of the CPU time in the guest: the copy of the program, the
 file of events, the search for a split brain, and the garbage collection of inherited objects."""
 
+for _module in _MODULES:
+    import_module(f"pyvrrp.daemon.{_module}")
+
+
+class _DirectCall(child.Call):
+    """Reads or writes a file without a child process. The disk of the guest does not hang, and a fork is slow there."""
+
+    def __init__(self, function: Callable[[], object], keep: object = ()) -> None:
+        self._line, line = socket.socketpair()
+        with line:
+            child._answer(function, line)
+
+    def close(self, *, kill: bool = True) -> None:
+        self._line.close()
+
 
 def fork_daemon(host: Host, base: Path) -> int:
     """Run the daemon with BASE.conf, and its log in BASE.log. Returns its process id."""
-    for module in _MODULES:
-        import_module(f"pyvrrp.daemon.{module}")
     skipped = [(resolve_name(owner), name) for owner, name in _SKIPPED]
     with base.with_suffix(".log").open("a") as log:
         if pid := os.fork():
@@ -41,6 +58,7 @@ def fork_daemon(host: Host, base: Path) -> int:
             os.closerange(3, 1024)
             for owner, name in skipped:
                 setattr(owner, name, lambda *_: None)
+            child.Call = _DirectCall
             os.environ["STATE_DIRECTORY"] = str(base)
             pid_files = [word for option in "prc" for word in (f"-{option}", f"{base}-{option}.pid")]
             compat.run(["-n", "-l", "-G", "-f", f"{base}.conf", *pid_files])

@@ -6,6 +6,7 @@ the installed kernel, with iptables-legacy.
 
 from __future__ import annotations
 
+import ctypes
 import os
 import subprocess
 import sys
@@ -13,6 +14,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[3]
+_CLONE_NEWNS = 0x20000
 _PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 
 
@@ -33,3 +35,9 @@ def prepare() -> None:
     for program in ("iptables", "ip6tables"):
         subprocess.run(["update-alternatives", "--quiet", "--set", program, f"/usr/sbin/{program}-legacy"], check=True)
     subprocess.run(["modprobe", "-a", "ip_tables", "ip6_tables", "ipip", "ip6_tunnel"], check=True)
+
+
+def hide_other_daemons() -> None:
+    """Give this process its own directory of control sockets, because doctor asks every daemon that it finds."""
+    assert ctypes.CDLL(None).unshare(_CLONE_NEWNS) == 0
+    subprocess.run(["mount", "--mkdir", "-t", "tmpfs", "-o", "mode=755", "tmpfs", "/run/pyvrrp"], check=True)
