@@ -17,6 +17,8 @@ from pyvrrp.observe.others import OtherInstance
 
 _USABLE: Final = "usable"
 _DOWN: Final = "down"
+_MAX_POOLS: Final = 20
+"""Maximum number of pools that the status names for one VIP."""
 
 
 class Pool(NamedTuple):
@@ -80,7 +82,9 @@ def with_drained_pools(
             for address in pool.addresses or (None,):
                 by_address[address].append(failure)
     for instance in instances:
-        found = dict.fromkeys(failure for vip in (*instance.addresses, None) for failure in by_address.get(vip, ()))
+        found = dict.fromkeys(
+            failure for vip in (*instance.addresses, None) for failure in by_address[vip][:_MAX_POOLS]
+        )
         if found and instance.state == "BACKUP":
             yield replace(instance, failed_trackers=(*(instance.failed_trackers or ()), *found))
         else:

@@ -18,13 +18,13 @@ from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.control import RefusedError
-from pyvrrp.observe.others import OtherDirector
+from pyvrrp.observe.others import OtherDirector, OtherServer
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.running import successor
 from tests.unit.config.files import source
-from tests.unit.daemon.test_pair import B, seen, state, told
+from tests.unit.daemon.directors import B, seen, state, told
 from tests.unit.lvs.samples import Driver
-from tests.unit.observe.example_status import OTHER, READY
+from tests.unit.observe.example_status import EXAMPLE_STATUS, OTHER, READY, SERVICE
 from tests.unit.observe.samples import ADDRESS, ALONE, of
 
 FAILED = (InstanceTracker(kind="track_script", name="web", failure="fails"),)
@@ -78,6 +78,13 @@ def test_a_ready_or_unknown_backup_is_no_reason_to_refuse(others: tuple[OtherDir
 def test_a_failure_on_both_directors_is_no_reason_but_hides_none() -> None:
     master, others = replace(ALONE, trackers=FAILED), (backup(failed_trackers=FAILED),)
     check_successor(of(master, other_directors=others), "web")
+    pool = f"TCP {SERVICE.address}"
+    down = tuple(
+        OtherServer(virtual_server=pool, real_server=real.address, is_up=False) for real in SERVICE.real_servers
+    )
+    status = replace(of(master, other_directors=(replace(others[0], servers=down),)), lvs=EXAMPLE_STATUS.lvs)
+    with pytest.raises(RefusedError, match="has no healthy real server"):
+        check_successor(status, "web")
     master = replace(master, addresses=(ADDRESS, replace(ADDRESS, address="192.0.2.11/24")))
     with pytest.raises(RefusedError, match=r"but without 192\.0\.2\.11"):
         check_successor(of(master, other_directors=others), "web")
