@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from functools import cache
 from shlex import quote
 from typing import Final
 
@@ -17,7 +18,7 @@ from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Interface
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
@@ -108,6 +109,12 @@ def probes(case: Case) -> Iterator[Probe]:
     """Yields one for each real server in a network of this machine that needs it as its gateway, if it is master."""
     host, own, virtual_addresses = case.host, case.host.own_addresses, case.config.vips
     seen = set()
+
+    @cache
+    def gateway_in(held: Interface) -> Address:
+        """After a failover, only a VIP is still on the master. It can be a /32, or on a VMAC device."""
+        return min((vip for vip in virtual_addresses & own if vip in held.network), key=int, default=held.ip)
+
     for path in nat_paths(case):
         source, address = path.frontend.address, path.server.endpoint.address
         route = host.routes.get(address)
@@ -118,8 +125,7 @@ def probes(case: Case) -> Iterator[Probe]:
         if device is None or not near:
             continue
         seen.add(address)
-        # After a failover, only a virtual address is still on the master.
-        gateway = min((held.ip for held in near), key=lambda ip: ip not in virtual_addresses)
+        gateway = gateway_in(near[0])
         yield Probe(address, device.name, source, gateway, any(source in held.network for held in near))
 
 

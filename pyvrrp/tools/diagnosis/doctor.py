@@ -63,6 +63,7 @@ from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
 from pyvrrp.tools.diagnosis.openings import firewall
 from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.pool_marks import missing_marks
+from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
 from pyvrrp.tools.diagnosis.programs import clock, confinement, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
@@ -164,6 +165,9 @@ def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, 
     """The status of the running daemon if it uses this configuration, and what a reload would change."""
     try:
         found = find_daemon(netns=netns, part=OVERVIEW)
+        if any(pool.unanswered is not None for pool in found.status.virtual_servers):
+            time.sleep(UPDATE_SECONDS)  # right after a repair, the counters do not have the first answers yet
+            found = find_daemon(netns=netns, part=OVERVIEW)
     except ControlError:
         return None, None
     if os.path.realpath(path) != os.path.realpath(found.status.daemon.config_file):

@@ -14,6 +14,7 @@ from pyroute2 import IPRoute, NetlinkError
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
+from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
@@ -90,7 +91,9 @@ def _fix(
         and not any(listener.port == port and listener.accepts(address) for listener in case.host.listeners)
     ]
     hint = "the file does not say which packets need the mark: check the address and the port before you run this"
-    if len({address for address, _, _ in places}) != 1:
+    # NAT often leads a port such as 80 to one such as 8080.
+    is_translated = any(real.forwarding is Forwarding.NAT and real.endpoint.port >= 1024 for real in pool.real_servers)
+    if is_translated or len({address for address, _, _ in places}) != 1:
         places = [("VIP", protocol, "PORT") for protocol in protocols]
         hint = "replace VIP and PORT with the address and the port that clients connect to"
     steps = [f"nft '{_NFT_CHAIN}'"] if chain.tool == "nft" else []

@@ -19,7 +19,7 @@ from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
 
 K = TypeVar("K")
-_UPDATE_SECONDS: Final = 2.2
+UPDATE_SECONDS: Final = 2.2
 """The kernel updates the counters every two seconds."""
 
 
@@ -52,7 +52,7 @@ def rising(read: Callable[[], Counter[K]], keys: Collection[K]) -> set[K]:
     found = {key for key in keys if before[key]}
     for _ in range(2):  # the first rise can come from packets before the fault
         if found:
-            time.sleep(_UPDATE_SECONDS)
+            time.sleep(UPDATE_SECONDS)
             after = read()
             found, before = {key for key in found if after[key] > before[key]}, after
     return found

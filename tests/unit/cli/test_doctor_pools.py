@@ -49,7 +49,7 @@ MASQUERADE = "nat POSTROUTING -o eth1 -j MASQUERADE"
 @pytest.fixture(autouse=True)
 def _without_traffic(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pool_traffic, "_read_counters", dict)
-    monkeypatch.setattr(pool_traffic, "_UPDATE_SECONDS", 0)
+    monkeypatch.setattr(pool_traffic, "UPDATE_SECONDS", 0)
     monkeypatch.setattr(ipvs_clients, "connection_rows", list)
     monkeypatch.setattr(pool_marks, "_read_other_users", lambda: (False, set()))
 
@@ -219,10 +219,11 @@ def test_commands_for_nftables(conf: str, hook: str, rules: str, tracks: int, ex
         (MARK, "-p tcp -d 192.0.2.10 --dport 80"),
         (MARK.replace("protocol TCP", "protocol UDP"), "-p udp -d 192.0.2.10 --dport 80"),
         (web() + pool("DR").replace("192.0.2.10 80", "fwmark 7"), "-p tcp -d 192.0.2.10 --dport 80"),
+        (MARK.replace(" 80", " 8080"), "-p tcp -d VIP --dport PORT"),
         (MARK + pool(), "-p tcp -d VIP --dport PORT"),
         (MARK.replace("10.0.0.254", "192.0.2.11"), "-p tcp -d VIP --dport PORT"),
     ],
-    ids=["TCP", "UDP", "DR", "port of another pool", "two VIPs"],
+    ids=["TCP", "UDP", "DR", "translated port", "port of another pool", "two VIPs"],
 )
 def test_the_rule_for_a_mark_takes_no_other_clients(conf: str, words: str) -> None:
     (found,) = pool_marks.missing_marks(director(conf, ""))
@@ -300,6 +301,13 @@ def test_a_server_that_answers_no_ping_from_the_vip(
     monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: [row] * 3 if state else [])
     monkeypatch.setattr(pool_traffic, "answer_counts", lambda: Counter({SERVER: 9}))
     assert names(answers.judge_return_path(director(conf, rules, 1, is_master=True))) == expected
+
+
+def test_the_gateway_can_be_a_single_address_on_a_vmac_device() -> None:
+    case = director(NAT, "")
+    vmac = Device(name="vrrp.60", addresses=(ip_interface("192.0.2.10/32"), ip_interface("10.0.0.254/32")))
+    case.host = replace(case.host, devices={**case.host.devices, vmac.name: vmac})
+    assert [str(probe.gateway) for probe in answers.probes(case)] == ["10.0.0.254"]
 
 
 @pytest.mark.parametrize(("rules", "count"), [("", 1), (SNAT, 0)])
