@@ -31,7 +31,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
-| IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server` |
+| IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports` |
 | firewall marks that nothing sets; stateful firewalls, source NAT and FTP | `pool_marks`, `pool_nat` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |

@@ -9,26 +9,31 @@ from shlex import quote
 from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import removal
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, SOCKETS, Device, Host, Service
+from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, Device, Host, Module, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 from pyvrrp.tools.diagnosis.openings import accept, zone
+from pyvrrp.tools.diagnosis.real_server_ports import Target, examine_target, find_redirects
 
 SILENT: Final = frozenset({1, 2, 8})
 """Values of arp_ignore with which a device does not answer for addresses of the loopback device."""
 BEST_SOURCE: Final = 2
 """The value of arp_announce with which ARP requests never come from the virtual address."""
 STRICT: Final = 1
+_LOOSE: Final = 2
 TUNNELS: Final = {4: ("ipip", "tunl0"), 6: ("ip6_tunnel", "ip6tnl0")}
 """Kernel module and its first device, by address family."""
 TUNNEL_KINDS: Final = frozenset({"ipip", "ip6tnl", "gre", "ip6gre", "sit"})
+_USUAL_KINDS: Final = {4: "ipip", 6: "ip6tnl"}
+_IP_IN_IP: Final = {4: 4, 6: 41}
+"""The protocol number of an encapsulated packet, by its IP version."""
 
 
 def real_server(case: Case) -> Iterator[ConfigProblem]:
@@ -43,22 +48,60 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         )
         yield finding("director", message, "--real-server is for real servers", "pyvrrp doctor")
         return
+    tunnel = _find_tunnel(service, host)
+    if tunnel is not None:
+        yield from _tunnel_state(service, host, tunnel)
+    is_local = bool(_holders(host, service.address)) or _has_local_route(host, service.address)
+    redirected = find_redirects(service, host, tunnel, is_local=is_local)
     # The ARP settings come first: without them, adding the address takes it away from the director.
-    if isinstance(service.address, IPv4Address):
-        yield from arp_settings(host, service.address)
-    yield from _holds(service, host)
-    tunnels = [device for device in host.devices.values() if device.kind in TUNNEL_KINDS]
-    if service.forwarding is Forwarding.TUN or (service.forwarding is None and any(tunnel.up for tunnel in tunnels)):
-        yield from _tunnel(service, host, tunnels)
+    if is_local or not redirected:
+        yield from _hides_address(service.address, host, tunnel)
+    is_missing = not (is_local or redirected)
+    if is_missing:
+        yield _missing_address(service, tunnel)
+    yield from _holds(service, host, tunnel)
+    if tunnel is not None:
+        yield from _reverse_path(service.address, host, tunnel, gets_address=is_missing)
+        yield from _tunnel_firewall(service, host, tunnel)
     if service.address.version not in host.default_routes:
         family = "-6 " if service.address.version == 6 else ""
         message = f"there is no default route for IPv{service.address.version}"
         hint = "write the router of this network for GATEWAY, not a director"
         command = f"ip {family}route add default via GATEWAY"
         yield finding("default-route", message, "clients in other networks get no answers", command, hint=hint)
-    if all(fact.what != SOCKETS for fact in host.unread):
-        yield from _listens(service, host)
-    yield from _firewall(service, host)
+    for target in redirected or [Target((service.address,), service.port)]:
+        yield from examine_target(service, host, target, tunnel)
+
+
+def _has_local_route(host: Host, address: Address) -> bool:
+    """Whether the machine accepts the address after `ip route add local`, as for the many VIPs of a firewall mark."""
+    route = host.routes.get(address)
+    return route is not None and route.device in host.devices and host.devices[route.device].loopback
+
+
+def _add_address(address: Address, device: str) -> str:
+    return f"ip addr add {address}/{address.max_prefixlen} dev {quote(device)}"
+
+
+def _missing_address(service: Service, tunnel: Device | None) -> ConfigProblem:
+    """An IPv4 tunnel gets the VIP itself, because rp_filter drops all packets of a device without an address."""
+    address = service.address
+    command = _add_address(address, tunnel.name if tunnel is not None and address.version == 4 else "lo")
+    message, hint = f"this machine does not have {address}", None
+    if service.forwarding is None:
+        hint = "only DR and TUN need it. With NAT or source NAT, run pyvrrp doctor on the master instead"
+    return finding("address-missing", message, "it drops the packets of clients", command, hint=hint)
+
+
+def _hides_address(address: Address, host: Host, tunnel: Device | None) -> Iterator[ConfigProblem]:
+    """Behind a tunnel, the VIP is often in another network. Then no neighbor asks for it."""
+    if not isinstance(address, IPv4Address):
+        return
+    networks = (held.network for device in host.devices.values() if device.is_asked for held in device.addresses)
+    is_needed = tunnel is None or any(address in network for network in networks)
+    for found in arp_settings(host, address):
+        effect = "this matters if the VIP is used in the same network segment"
+        yield found if is_needed else replace(found, severity=Severity.NOTICE, effect=effect)
 
 
 def _holders(host: Host, address: Address) -> list[tuple[Device, int]]:
@@ -78,15 +121,11 @@ def _is_own(address: Address, device: Device) -> bool:
     return held[0] == address and (address.version == 4 or len(held) == 1)
 
 
-def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
+def _holds(service: Service, host: Host, tunnel: Device | None) -> Iterator[ConfigProblem]:
     """The address must be on a device that does not answer ARP for it, and have a host prefix."""
     address, length = service.address, service.address.max_prefixlen
     holders = _holders(host, address)
-    add = f"ip addr add {address}/{length} dev lo"
-    if not holders:
-        yield finding(
-            "address-missing", f"this machine does not have {address}", "it drops the packets of clients", add
-        )
+    add = _add_address(address, "lo")
     for device, prefix in holders:
         held = VirtualAddress(interface=ip_interface(f"{address}/{prefix}"), dev=device.name)
         remove = removal(held, promote=host.loses_others(held.interface, device.name))
@@ -105,9 +144,9 @@ def _holds(service: Service, host: Host) -> Iterator[ConfigProblem]:
                 if device.loopback
                 else "the route to it is wrong"
             )
-            readd = f"ip addr add {address}/{length} dev {quote(device.name)}"
+            readd = _add_address(address, device.name)
             yield finding("address-length", message, effect, f"{remove} && {readd}")
-        elif not device.up:
+        elif not device.up and device != tunnel:
             command = f"ip link set dev {quote(device.name)} up"
             yield finding(
                 "interface-down", f"{device.name} is down", f"this machine does not answer for {address}", command
@@ -138,66 +177,85 @@ def _for_all(host: Host, name: str, devices: list[str], value: int) -> Iterator[
             yield f"net/ipv4/conf/{device}/{name}", value
 
 
-def _tunnel(service: Service, host: Host, tunnels: list[Device]) -> Iterator[ConfigProblem]:
-    module, first = TUNNELS[service.address.version]
-    working = [device for device in tunnels if device.up]
-    if not working:
-        name = tunnels[0].name if tunnels else first
-        load = "" if tunnels else f"modprobe {module} && "
-        message = f"{name} is down" if tunnels else "there is no tunnel device"
-        command = f"{load}ip link set dev {quote(name)} up"
-        yield finding("tunnel", message, "packets from the director are not decapsulated", command)
-    if service.address.version != 4:
+def _find_tunnel(service: Service, host: Host) -> Device | None:
+    """Return the device that should decapsulate the packets of clients. It may not exist yet. None means DR."""
+    if service.forwarding is Forwarding.DR:
+        return None
+    version = service.address.version
+    name, kind = TUNNELS[version][1], _USUAL_KINDS[version]
+    holders = [device for device, _ in _holders(host, service.address)]
+    tunnels = [
+        device
+        for device in host.devices.values()
+        if device.kind in TUNNEL_KINDS
+        and device.tunnel_protocol in (0, _IP_IN_IP[version])
+        and (device.kind, version) != ("ipip", 6)
+        and (device.up or device in holders)
+    ]
+    if tunnels:
+        return max(tunnels, key=lambda device: (device in holders, device.up, device.kind == kind, device.name == name))
+    if service.forwarding is None:
+        return None
+    return host.devices.get(name, Device(name=name, kind=kind, up=False, arp=False))
+
+
+def _tunnel_state(service: Service, host: Host, tunnel: Device) -> Iterator[ConfigProblem]:
+    version = service.address.version
+    module, usual = TUNNELS[version]
+
+    def switch_on(name: str) -> str:
+        return f"{'' if name in host.devices else f'modprobe {module} && '}ip link set dev {quote(name)} up"
+
+    if not tunnel.up:
+        exists = tunnel.name in host.devices
+        message = f"{tunnel.name} is down" if exists else f"there is no tunnel device for IPv{version}"
+        yield finding("tunnel", message, "packets from the director are not decapsulated", switch_on(tunnel.name))
+    elif tunnel.kind != _USUAL_KINDS[version] and all(held.ip != service.address for held in tunnel.addresses):
+        message = f"{tunnel.name} is a tunnel of the type {tunnel.kind}"
+        effect = "whether the directors use this type cannot be tested here"
+        hint = f"run this if they have a plain `lb_kind TUN`, and an IPv{version} address for this real server"
+        yield finding("tunnel", message, effect, switch_on(usual), Severity.NOTICE, hint)
+
+
+def _reverse_path(address: Address, host: Host, tunnel: Device, *, gets_address: bool) -> Iterator[ConfigProblem]:
+    """Answers do not leave through the tunnel. Loose mode allows that, but only on a device with an IPv4 address.
+
+    Switching the filter off would need a change of `all`, which protects the other devices too.
+    """
+    mode = host.effective("rp_filter", tunnel.name if tunnel.name in host.devices else "default")
+    if address.version != 4 or not mode:
         return
-    for device in working:
-        if host.effective("rp_filter", device.name) == STRICT:
-            command = set_sysctls((f"net/ipv4/conf/{device.name}/rp_filter", 2))
-            message = (
-                f"rp_filter drops the packets of clients on {device.name}, because the route back uses another device"
-            )
-            yield finding("rp-filter", message, "clients get no answers", command)
+    commands, reason = [], "the device has no IPv4 address"
+    if not gets_address and all(held.version != 4 for held in tunnel.addresses):
+        commands.append(_add_address(address, tunnel.name))
+    if mode == STRICT:
+        commands.append(set_sysctls((f"net/ipv4/conf/{tunnel.name}/rp_filter", _LOOSE)))
+        reason = "the route back uses another device"
+    if commands:
+        message = f"rp_filter drops the packets of clients on {tunnel.name}, because {reason}"
+        yield finding("rp-filter", message, "clients get no answers", " && ".join(commands))
 
 
-def _listeners(service: Service, host: Host) -> list[Listener]:
-    """The sockets that accept packets to the address itself, or to all addresses."""
-    return [socket for socket in host.listeners if socket.accepts(service.address)]
-
-
-def _listens(service: Service, host: Host) -> Iterator[ConfigProblem]:
-    fitting, effect = _listeners(service, host), "clients are refused"
-    if service.port is None:
-        if not any(listener.protocol == "tcp" for listener in fitting):
-            yield finding("service", f"no service listens on {service.address}", effect, "ss -lntup")
-    elif any(socket.port == service.port for socket in fitting):
+def _tunnel_firewall(service: Service, host: Host, tunnel: Device) -> Iterator[ConfigProblem]:
+    """The firewall sees each packet twice. This is about the first time, when it is still encapsulated."""
+    if host.firewall is None:
         return
-    elif any(s.port == service.port and s.ipv6_only and s.address.is_unspecified for s in host.listeners):
-        message, hint = f"the service on port {service.port} accepts only IPv6", "let it listen on 0.0.0.0 too"
-        yield finding("service-address", message, effect, f"ss -lntup 'sport = :{service.port}'", hint=hint)
-    else:
-        others = sorted({str(listener.address) for listener in host.listeners if listener.port == service.port})
-        where = f", only on {', '.join(others)}" if others else ""
-        message = f"no service listens on port {service.port} of {service.address}{where}"
-        yield finding("service", message, effect, f"ss -lntup 'sport = :{service.port}'")
+    protocol = PROTOCOLS["gre"] if tunnel.kind.endswith("gre") else _IP_IN_IP[service.address.version]
+    family = "ipv6" if tunnel.kind.startswith("ip6") else "ipv4"
+    packet: dict[str, Value] = {"family": family, "protocol": protocol, "state": "new"}
+    for chain in host.firewall.dropping("input", packet):
+        message = f"the firewall drops the tunnel packets of the directors (IP protocol {protocol})"
+        effect, severity = "clients get no answers", Severity.WARNING
+        if host.modules.get("fou") is Module.LOADED and any(_may_be_gue(socket) for socket in host.listeners):
+            effect, severity = f"{effect}, unless the directors use `type gue`", Severity.NOTICE
+        command = accept(chain, packet, host.firewall)
+        hints = ("a tunnel accepts any sender, so limit this rule to the directors' addresses", zone(command))
+        yield finding("firewall", message, effect, command, severity, "; ".join(filter(None, hints)))
 
 
-def _firewall(service: Service, host: Host) -> Iterator[ConfigProblem]:
-    """It must accept the protocols of the service; TCP if nothing listens yet."""
-    if host.firewall is None or service.port is None:
-        return
-    protocols = {listener.protocol for listener in _listeners(service, host) if listener.port == service.port}
-    for protocol in sorted(protocols or {"tcp"}):
-        packet: dict[str, Value] = {
-            "family": f"ipv{service.address.version}",
-            "protocol": PROTOCOLS[protocol],
-            "daddr": service.address,
-            "dport": service.port,
-            "state": "new",
-        }
-        chain = host.firewall.dropped_by("input", packet)
-        if chain is not None:
-            message = f"the firewall drops {protocol.upper()} packets to port {service.port} of {service.address}"
-            command = accept(chain, packet, host.firewall)
-            yield finding("firewall", message, "clients get no answers", command, hint=zone(command))
+def _may_be_gue(socket: Listener) -> bool:
+    """The socket of `ip fou add` belongs to the kernel."""
+    return socket.protocol == "udp" and not socket.owners
 
 
 def arp(case: Case) -> Iterator[ConfigProblem]:
