@@ -45,6 +45,10 @@ class Loaded:
     """Network devices that do not exist on this machine, if dynamic_interfaces is not set."""
     ah_places: tuple[tuple[str, Span], ...] = ()
     """The names of the instances with `auth_type AH`, each with the place of that line."""
+    includes_empty_folder: bool = False
+    """See `Source`."""
+    missing_parts: frozenset[str] = frozenset()
+    """See `Source`."""
 
     @property
     def fatal(self) -> tuple[ConfigProblem, ...]:
