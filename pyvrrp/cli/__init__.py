@@ -1,9 +1,26 @@
-import os
-import sys
-from contextlib import suppress
+"""The command lines. This file runs before the slow imports of each program."""
 
-if os.path.basename(sys.argv[0] if sys.argv else "") == "keepalived":
+import _signal  # type: ignore[import-not-found]  # `signal` would first import several other modules
+import sys
+
+_PROGRAM = sys.argv[0].rpartition("/")[2] if sys.argv else ""
+
+blocked_signals: set[int] = set()
+"""The requests for a reload or a dump that this file has blocked, because they would end a daemon that starts."""
+if _PROGRAM in ("pyvrrpd", "keepalived"):
+    blocked_signals = {_signal.SIGHUP, _signal.SIGUSR1, _signal.SIGUSR2, _signal.SIGRTMIN + 2, _signal.SIGRTMAX - 1}
+    blocked_signals -= _signal.pthread_sigmask(_signal.SIG_BLOCK, blocked_signals)
+
+
+def unblock_signals() -> None:
+    """Let the signals work as usual in a program that does not become the daemon."""
+    _signal.pthread_sigmask(_signal.SIG_UNBLOCK, blocked_signals)
+
+
+if _PROGRAM == "keepalived":
     # Scripts look for the name soon after the start (pidof keepalived). The other modules take most of the start.
+    from contextlib import suppress
+
     from pyvrrp.kernel.process_title import set_command_line
 
     with suppress(OSError):  # /proc is missing

@@ -42,6 +42,8 @@ def defer_signals() -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGHUP})
     for request in DUMPS:
         signal.signal(request.value, signal.SIG_IGN)
+    # `pyvrrp.cli` and `pyvrrp restart` have blocked them until now.
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, {request.value for request in DUMPS})
 
 
 def handle_signal(

@@ -4,14 +4,12 @@ from __future__ import annotations
 
 import json
 import os
-import signal
 import socket
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from pyvrrp.daemon.processes._former_readers import end_readers, find_scripts
 from pyvrrp.daemon.processes.spawn import StartedWorker
-from pyvrrp.daemon.signals import DUMPS
 from pyvrrp.kernel.child import given_up
 
 if TYPE_CHECKING:
@@ -32,7 +30,6 @@ class FormerWorkers:
     @classmethod
     def of_former_program(cls, descriptor: int) -> FormerWorkers:
         """`descriptor`: a file with what the old program has written (`execute`)."""
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, {request.value for request in DUMPS})
         with open(descriptor, "rb") as file:
             state = json.load(file)
         workers = []
