@@ -2,4 +2,5 @@
 
 - `edits` chooses the edits, `instance_files` and `pool_files` write the files.
 - `comparison` reloads and judges. `instances` and `pools` tell it what the kernel has and what must stay.
+- `route_programs` changes the networks too, and compares the routes with those of keepalived or of another release.
 """

@@ -1,6 +1,8 @@
 """Files whose routes share their destination with each other, and with routes of other programs.
 
 Routes with an odd number are for IPv6. A step `machine.f0=ORDER,PROTOCOL,WAY` changes a route of another program.
+The machine also has the point-to-point device ppp0. `machine.uplink` adds default routes through it, in the main table
+or behind policy rules. With `machine.tuning`, a script changes our IPv4 route before the stop.
 """
 
 from __future__ import annotations
@@ -11,21 +13,25 @@ from random import Random
 
 from tests.chaos.reloads import instance_files
 from tests.chaos.reloads.edits import STOP, Editor, Settings, block, choices_of, defaults
-from tests.chaos.reloads.instance_files import ROUTES, STATIC, Entry, InstanceFile, lan
+from tests.chaos.reloads.instance_files import ROUTES, RULES, STATIC, Entry, InstanceFile, lan
 from tests.chaos.sequences import JUDGE
 
 FOREIGN = tuple(f"machine.f{number}" for number in range(6))
 DESTINATIONS = {4: "0.0.0.0/0", 6: "fd40::/64"}
+PEERS = {4: "100.64.0.1", 6: "fd64::1"}
+"""The other end of ppp0."""
+MACHINE = choices_of(["machine"], uplink="none|main|rule", tuning="none|src|initcwnd")
 CHOICES = {
     **choices_of(
         ROUTES,
         owner="v0|v0|v1|v1|static|none",
-        way="lan|lan|other|gateway|device|blackhole|multipath",
+        way="lan|lan|other|gateway|device|blackhole|multipath|ppp|peer",
         option="none|none|mtu|smaller|source|source|metric|append|protocol|untracked",
     ),
+    **choices_of(RULES[:2], owner="none|v0|static", match="none|mark|suppress", table="7|8"),
     **choices_of(["v0"], track="none|none|eth2"),
 }
-DEFAULTS = defaults(instance_files.CHOICES | instance_files.FIXED | CHOICES) | dict.fromkeys(FOREIGN, "none")
+DEFAULTS = defaults(instance_files.CHOICES | instance_files.FIXED | CHOICES | MACHINE) | dict.fromkeys(FOREIGN, "none")
 _FOREIGN_CHOICES = (
     ("prepend", "append"),
     ("dhcp", "static", "18"),
@@ -43,6 +49,7 @@ def sequence(seed: int, reloads: int) -> Iterator[str]:
             yield editor.set(key, "none" if random.random() < 0.3 else ",".join(map(random.choice, _FOREIGN_CHOICES)))
 
     yield from foreign_changes(random.sample(FOREIGN, 4))
+    yield from (editor.set(key, random.choice(values)) for key, values in MACHINE.items())
     yield from editor.first_file()
     yield JUDGE
     for _ in range(reloads):
@@ -83,6 +90,8 @@ class RouteFile(InstanceFile):
             "device": device,
             "blackhole": f"blackhole {to}" if family == 4 else device,
             "multipath": to,
+            "ppp": f"{to} dev ppp0" + (" scope link" if family == 4 else "") if number < 2 else device,
+            "peer": f"{to} via {PEERS[family]}" if number < 2 else f"{to} {other}",
         }[own["way"]]
         options = {"mtu": "mtu 1400", "smaller": "mtu 1300", "metric": "metric 5", "append": "append"}
         options |= {"source": f"src {lan('eth0', family, 1)}", "protocol": "protocol 4 no_track"}

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from tests.chaos.reloads.route_programs import compare
 from tests.chaos.reloads.runs import play
+from tests.topology.daemons import KEEPALIVED
 
 pytestmark = pytest.mark.root
 
@@ -13,3 +15,9 @@ pytestmark = pytest.mark.root
 def test_random_edits(seed: int) -> None:
     failure = play("routes", seed, reloads=4)
     assert failure is None, f"{failure}\n{failure.report}"
+
+
+@pytest.mark.keepalived
+def test_random_changes_beside_keepalived() -> None:
+    differences = compare(seed=0, steps=12, others=[KEEPALIVED])
+    assert [difference for difference in differences if difference.step == "takeover"] == []
