@@ -1,4 +1,7 @@
-"""The examples of docs/examples.md do what the page says, and keepalived accepts them."""
+"""The examples of docs/examples.md do what the page says, and keepalived accepts them.
+
+Those that need IPVS and iptables get their clients in tests/chaos/pools.
+"""
 
 from __future__ import annotations
 

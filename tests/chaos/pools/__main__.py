@@ -15,6 +15,7 @@ from pathlib import Path
 from typer import echo
 
 from tests.chaos.pools import guest
+from tests.chaos.pools.examples import EXAMPLES
 from tests.chaos.pools.results import Verdict, read_results, result_line, summary
 from tests.chaos.pools.setups import Setup
 from tests.chaos.pools.steps import generate, needed_steps
@@ -26,7 +27,7 @@ _TIMEOUT_SECONDS = 600
 
 def _setup(text: str) -> Setup:
     try:
-        setup = Setup.parse(text.split())
+        setup = EXAMPLES.get(text) or Setup.parse(text.split())
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
     if setup.without not in (Setup.without, *needed_steps(setup)):

@@ -144,6 +144,13 @@ class Setup:
             return (self.server_network,)
         return (FRONT, BACK) if self.is_nat else (FRONT,)
 
+    def leaves_out(self, machine: str, step: str) -> bool:
+        return f"{machine}:{step}" == self.without
+
+    def script(self, machine: str) -> str:
+        """Return shell commands that run after the steps. Only the examples of the manual have any."""
+        return ""
+
     def configuration(self, fault_file: Path) -> str:
         """Return the file of a director. It gives up the VIPs while `fault_file` contains 1."""
         lines = ["track_file fault {", f"file {fault_file}", "weight 0", "}"]
@@ -151,6 +158,10 @@ class Setup:
         lines += ["priority 250", "track_file {", "fault", "}", "virtual_ipaddress {"]
         lines += ["fe80::10/64"] if self.ip == "6" else []
         lines += [*self.vips, *([f"{self.gateway_vip} dev eth1"] if self.is_nat else []), "}", "}"]
+        return "\n".join([*lines, self.virtual_server()])
+
+    def virtual_server(self) -> str:
+        lines = []
         if self.match == "group":
             lines += ["virtual_server_group shop {", *(f"{vip} {self.port}" for vip in self.vips), "}"]
         head = {"address": f"{self.vips[0]} {self.port}", "group": "group shop"}.get(self.match, f"fwmark {MARK}")

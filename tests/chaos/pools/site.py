@@ -77,6 +77,8 @@ class Site:
         self._apply(self._router, router)
         for name, host in self.hosts.items():
             self._apply(host, commands[name])
+            if name != "client" and (script := setup.script(name)):
+                host.run("sh", "-ec", script)
 
     def _apply(self, host: Host, commands: Iterable[str]) -> None:
         """Run the commands of `steps`, with one process for each program."""

@@ -40,7 +40,9 @@ def needed_steps(setup: Setup) -> list[str]:
 
 
 def commands(setup: Setup, machine: str) -> list[str]:
-    return [command for name, command in _steps(setup, machine) if f"{machine}:{name}" != setup.without]
+    return [
+        command for name, command in _steps(setup, machine) if name == _ALWAYS or not setup.leaves_out(machine, name)
+    ]
 
 
 def _steps(setup: Setup, machine: str) -> Iterator[Step]:

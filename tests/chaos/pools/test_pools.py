@@ -8,6 +8,7 @@ import sys
 
 import pytest
 
+from tests.chaos.pools.examples import EXAMPLES
 from tests.chaos.pools.guest import ROOT
 from tests.chaos.pools.setups import CHOICES, VARIANTS, Setup
 from tests.chaos.pools.steps import commands, generate
@@ -22,7 +23,7 @@ SETUPS = [generate(seed) for seed in range(100, 300)]
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")
 def test_doctor_agrees_with_clients() -> None:
-    setups = [*(str(generate(seed)) for seed in SEEDS), *FOUND]
+    setups = [*(str(generate(seed)) for seed in SEEDS), *FOUND, *EXAMPLES]
     command = [sys.executable, "-m", "tests.chaos.pools", *setups]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

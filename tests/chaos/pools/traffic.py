@@ -43,8 +43,9 @@ def serving(setup: Setup, hosts: Mapping[str, Host]) -> Iterator[None]:
     for name, own in setup.servers.items():
         needs_vips = not setup.is_nat and setup.variant != "redirect-port"
         with inside(hosts[name].namespace):
-            sockets.append(_socket(setup, "tcp", "" if needs_vips else own, setup.check_port))
-            sockets[-1].listen(128)
+            for port in {setup.check_port, setup.server_port} if setup.protocol == "tcp" else {setup.check_port}:
+                sockets.append(_socket(setup, "tcp", "" if needs_vips else own, port))
+                sockets[-1].listen(128)
             if setup.protocol == "udp":  # a socket for all addresses would not answer from the VIP
                 addresses = [own, *setup.vips] if needs_vips else [own]
                 sockets += (_socket(setup, "udp", address, setup.server_port) for address in addresses)

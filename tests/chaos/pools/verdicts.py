@@ -1,7 +1,8 @@
 """Compares doctor with the clients of a setup.
 
 1. If clients are served by both directors, doctor reports no problem on any machine.
-2. If not, doctor on the faulty machine reports a problem, or says what it could not test.
+2. If not, doctor on the faulty machine reports a problem, or says what it could not test. A notice about the missing
+   step counts as the latter.
 3. After the printed commands, clients are served, and the problem is no longer reported.
 
 The backup is examined before it has ever served a client. The master examines real servers with NAT.
@@ -18,7 +19,15 @@ from tests.chaos.pools.setups import DIRECTORS, MASTER, ROUTER, SERVER, Setup
 from tests.chaos.pools.site import Finding, Site, StalledError, running
 
 _ATTEMPTS = 3
-_UNTESTED = re.compile(r"(cannot|could not) (be )?test|not tested")
+_SUBJECTS = {
+    "source-nat": "source NAT|return path",
+    "gateway": "gateway|return path",
+    "conntrack": "conntrack",
+    "mark": r"\bmark\b",
+    "open-port": "firewall (drops|accepts)",
+    "open-forward": "firewall (drops|accepts)",
+}
+"""For the steps that doctor cannot always test, what it must mention instead. Any other remark is no excuse."""
 _NO_REPAIRS = ("${EDITOR", "pyvrrp doctor", "pyvrrp show", "ss ", "ping ")
 """Commands that only inspect, or that need a person."""
 
@@ -43,8 +52,8 @@ def _problems(findings: Iterable[Finding]) -> list[Finding]:
     return [finding for finding in findings if finding["severity"] == "problem"]
 
 
-def _is_untested(finding: Finding) -> bool:
-    return finding["severity"] == "not checked" or bool(_UNTESTED.search(f"{finding['message']} {finding['effect']}"))
+def _mentions(finding: Finding, step: str) -> bool:
+    return step in _SUBJECTS and bool(re.search(_SUBJECTS[step], "{message} {effect} {command}".format(**finding)))
 
 
 class _Trial:
@@ -54,7 +63,7 @@ class _Trial:
         self._transcript = transcript
 
     def run(self) -> Verdict:
-        faulty = self._setup.without.rpartition(":")[0]
+        faulty, _, step = self._setup.without.rpartition(":")
         machines = DIRECTORS if self._setup.is_nat else (*DIRECTORS, SERVER)
         examiner = faulty if faulty in machines else MASTER
         failed = self._clients()
@@ -70,7 +79,7 @@ class _Trial:
         if problems := _problems(findings):
             self._run_commands(examiner, problems)
             return self._after_repair(examiner, Verdict.REPAIRED)
-        untested = list(filter(_is_untested, findings))
+        untested = [finding for finding in findings if _mentions(finding, step)]
         if not untested:
             return Verdict.MISSED
         if self._run_commands(examiner, untested):
