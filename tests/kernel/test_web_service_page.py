@@ -7,6 +7,7 @@ import subprocess
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from textwrap import dedent
 
 import pytest
 
@@ -45,6 +46,8 @@ def played(section: str) -> Iterator[tuple[Sequence[str], str]]:
     """The machines and the commands of each code block of a section."""
     if section == "Two machines":  # the directors are the web servers
         for where, block in played("One network"):
+            if "expire_nodest_conn" in block:  # the page says to skip this step
+                continue
             machines = [name.replace("web", "director") for name in where]
             yield machines, re.sub(r"192\.0\.2\.2([12])\b", r"192.0.2.\1", block)
         return
@@ -58,6 +61,18 @@ def serve(machines: Machines, name: str, stack: ExitStack) -> None:
     process = subprocess.Popen(machines.command(name, script), stderr=subprocess.DEVNULL, text=True)
     stack.callback(process.wait)
     stack.callback(process.kill)
+
+
+def open_connections(machines: Machines, stack: ExitStack) -> subprocess.Popen[str]:
+    """Open four connections to the VIP. After a line of input, the process prints the page that each one gets."""
+    script = r"""exec 3<>$0 4<>$0 5<>$0 6<>$0; echo connected; read
+        for fd in 3 4 5 6; do printf "GET / HTTP/1.0\r\n\r\n" >&$fd; timeout 30 tail -n 1 <&$fd; done"""
+    command = machines.command("client", f"exec bash -c '{script}' /dev/tcp/192.0.2.10/80")
+    process = stack.enter_context(subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True))
+    stack.callback(process.kill)
+    assert process.stdout is not None
+    assert process.stdout.readline() == "connected\n"
+    return process
 
 
 @pytest.mark.parametrize("section", ADDRESSES)
@@ -75,9 +90,7 @@ def test_the_page(section: str, tmp_path: Path) -> None:
                 machines.play(where, block)
 
         def answers() -> set[str]:
-            """wlc avoids a server with a half-open connection, such as the probe of `pyvrrp doctor`, for a minute. So
-            another connection stays open after each question."""
-            script = f"for _ in 1 2 3 4; do {question} && exec {{held}}<>/dev/tcp/192.0.2.10/80 || exit; done"
+            script = f"for _ in 1 2 3 4; do {question} || exit; done"
             return set(machines.run("client", f"timeout 20 bash -c '{script}' || echo failed").split())
 
         def describe() -> str:
@@ -86,9 +99,10 @@ def test_the_page(section: str, tmp_path: Path) -> None:
             return "\n".join([*shown, (tmp_path / "daemons.log").read_text()])
 
         until(lambda: answers() == servers, "both web servers answer", within=60, describe=describe)
-        shown = machines.run("director1", "pyvrrp show")
-        assert "MASTER" in shown
-        assert "2/2 up" in shown
+        summary = dedent(re.findall(r"begins with:\n\n *```text\n(.*?) *```", PAGE, re.DOTALL)[0])
+        if section == "Two networks":  # the gateway is a VIP too
+            summary = summary.replace("192.0.2.10;", "192.0.2.10 and 10.0.0.1;")
+        until(lambda: machines.run("director1", "pyvrrp show").startswith(summary), summary, describe=describe)
 
         machines.run("director1", "ip link set eth0 down")  # as without power: its addresses are unreachable
         until(lambda: "192.0.2.10/" in machines.run("director2", "ip -o addr"), "director2 takes over")
@@ -100,6 +114,14 @@ def test_the_page(section: str, tmp_path: Path) -> None:
         # `failover` refuses until the health checks of director1 have recovered, and director2 has heard of it.
         until(lambda: "2/2 up" in machines.run("director1", "pyvrrp show"), "director1 reaches the servers", within=60)
         until(lambda: machines.run("director2", "pyvrrp status --takeover >&2; echo $?") == "0\n", "director2 knows")
+        until(lambda: answers() == servers, "director2 uses both web servers", within=60, describe=describe)
+        client = open_connections(machines, stack)
+
+        def has_copies() -> bool:
+            return machines.run("director1", "cat /proc/net/ip_vs_conn").count("ESTABLISHED") >= 4
+
+        until(has_copies, "director1 knows the open connections", describe=describe)
         for where, block in played("Test it"):
             machines.play(where, block)
         until(lambda: "192.0.2.10/" in machines.run("director1", "ip -o addr show dev eth0"), "the planned failover")
+        assert sorted(client.communicate("\n")[0].split()) == sorted([*servers] * 2), "open connections continue"
