@@ -35,7 +35,7 @@ from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import load_balancing, network, pool_nat
+from pyvrrp.tools.diagnosis import load_balancing, network, pool_ftp, pool_nat
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
@@ -428,7 +428,9 @@ MACHINE: Final[tuple[Examination, ...]] = (
     missing_marks,
     pool_nat.conntrack,
     pool_nat.source_nat,
-    pool_nat.ftp,
+    pool_nat.untranslated_ports,
+    pool_ftp.ftp_module,
+    pool_ftp.ftp_firewall,
     routes,
     arp,
     judge_return_path,

@@ -132,6 +132,8 @@ class Firewall:
     chains: tuple[Chain, ...] = ()
     sets_marks: bool = False
     """Rules set packet marks. Otherwise a packet has none."""
+    assigns_helpers: bool = False
+    """Rules may give connections the conntrack helper for FTP."""
 
     def translates(self, packet: Mapping[str, Value], ways: Collection[str] = ("masquerade", "snat")) -> bool:
         """Whether the packet may get another source address, as all do that go to the Internet."""

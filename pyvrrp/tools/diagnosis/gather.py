@@ -81,6 +81,7 @@ _LINK_DOWN: Final = 16
 """The type of an ordinary route (RTN_UNICAST), and the flag of one whose device has no link (RTNH_F_LINKDOWN)."""
 _PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
 _SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
+_HELPERS: Final = r'-j CT .*--helper ftp|"type": "ftp"'
 """In the rules of iptables and nftables."""
 _TIMEOUT_SECONDS: Final = 20
 """Timeout for programs that list rules."""
@@ -213,7 +214,11 @@ def _firewall() -> Firewall:
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnreadableError(f"the output of nft is not understood: {error!r}", "nft list ruleset") from error
     every = "\n".join([*texts, rules or ""])
-    return Firewall(tuple(chains), sets_marks=re.search(_SETS_MARKS, every) is not None)
+    return Firewall(
+        tuple(chains),
+        sets_marks=re.search(_SETS_MARKS, every) is not None,
+        assigns_helpers=re.search(_HELPERS, every) is not None,
+    )
 
 
 def _has_legacy_tables(program: str) -> bool:

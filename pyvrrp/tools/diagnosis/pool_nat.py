@@ -1,11 +1,15 @@
-"""Examines what pools need from connection tracking: behind a stateful firewall, for source NAT, and for FTP."""
+"""Examines what pools need from connection tracking: behind a stateful firewall, and for source NAT."""
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from dataclasses import replace
+from itertools import groupby
 from typing import Final
 
+from pyvrrp.checkers.ask.vips import TIMEOUT_SECONDS
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
@@ -13,14 +17,14 @@ from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis import firewall, openings
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import Module
-from pyvrrp.tools.diagnosis.finding import finding, set_sysctls, write_file
+from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import Chain, Value
-from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, all_frontends, network_of
+from pyvrrp.tools.diagnosis.frontends import network_of
 from pyvrrp.tools.diagnosis.openings import chain_name, insert_rule
 from pyvrrp.tools.diagnosis.own_network import Asked
 from pyvrrp.tools.diagnosis.pool_packets import (
     CONNTRACK,
+    FTP_PORT,
     ServerPath,
     client_openings,
     is_tracked,
@@ -30,13 +34,9 @@ from pyvrrp.tools.diagnosis.pool_packets import (
 )
 from pyvrrp.tools.diagnosis.pool_traffic import answer_counts, served_by, waiting_servers
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
-from pyvrrp.tools.distribution import module_hint
 
 _IS_OFF: Final = "net.ipv4.vs.conntrack is 0"
 _NO_ANSWERS: Final = "clients get no answers"
-_FTP_PORT: Final = 21
-_FTP_MODULE: Final = "ip_vs_ftp"
-_FIRST_DATA_PORT: Final = 1024
 
 
 def conntrack(case: Case) -> Iterator[ConfigProblem]:
@@ -134,7 +134,8 @@ def translated_servers(case: Case, *, for_neighbors: bool = False) -> set[Addres
 
 def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
     """A rule without effect does no harm if the director is the gateway of the real servers anyway."""
-    paths = {path.server.endpoint.address: path for path in nat_paths(case) if uses_source_nat(case, path)}
+    untracked = (path for path in nat_paths(case) if not is_tracked(case, path))
+    paths = {path.server.endpoint.address: path for path in untracked if uses_source_nat(case, path)}
     if not paths:
         return
     served, waiting, vips = served_by(case, set(paths)), waiting_servers(case), case.config.vips
@@ -189,42 +190,34 @@ def _translated_direct_routing(case: Case) -> Iterator[ConfigProblem]:
         yield finding("source-nat", message, effect, " && ".join(commands))
 
 
-# ---- FTP.
+# ---- Ports.
 
 
-def ftp(case: Case) -> Iterator[ConfigProblem]:
-    """A server names its own address and a new port for each transfer. With NAT, a module must translate them."""
-    control = {str(path.frontend): path.frontend for path in _ftp_paths(case)}
-    state = case.host.modules.get(_FTP_MODULE) if control else None
-    if not control or state is Module.LOADED:
-        return
-    # With persistence, IPVS itself sends all high ports to the server of port 21. A mark needs a rule for them.
-    with_data_ports = {
-        frontend.address
-        for frontend in all_frontends(case)
-        if frontend.ports[-1] >= _FIRST_DATA_PORT and (frontend.ports[1:] or frontend.pool.group)
-    }
-    failing = [
-        name
-        for name, frontend in control.items()
-        if frontend.address not in with_data_ports
-        and not (frontend.pool.persistence_timeout and (frontend.is_guess or not frontend.key.fwmark))
-    ]
-    message = f"the module {_FTP_MODULE} is not loaded"
-    command = f"modprobe {_FTP_MODULE} && {write_file('/etc/modules-load.d/pyvrrp-ftp.conf', _FTP_MODULE)}"
-    if failing:
-        effect = f"clients of {listing(failing, short=True)} can log in, but passive FTP transfers fail"
-        hint = module_hint() if state is Module.ABSENT else "run this on both directors"
-        yield finding("ftp", message, effect, command, hint=hint)
-    else:
-        effect = f"passive FTP through {listing(control, short=True)} works only if the servers announce the VIP"
-        hint = "that cannot be tested here. Run this unless they do, as with pasv_address in vsftpd"
-        yield finding("ftp", message, effect, command, Severity.NOTICE, hint)
+def untranslated_ports(case: Case) -> Iterator[ConfigProblem]:
+    """Finds real servers whose port gets no request, because IPVS ignores it for a persistent mark."""
+    known = (path for path in server_paths(case) if path.is_nat and path.server.endpoint.port)
+    for _, of_pool in groupby(known, key=lambda path: path.frontend.pool.key):
+        paths = list(of_pool)
+        if any(path.server.endpoint.port in path.ports for path in paths):
+            continue
+        frontend, server = paths[0].frontend, paths[0].server.endpoint
+        if not _accepts_requests(case, paths[0]):
+            message = (
+                f"IPVS sends the requests for {frontend} to the same port of the real servers, not to {server.port}"
+            )
+            effect = "NAT does not change ports if a firewall mark has persistence"
+            hint = f"let the servers listen on port {frontend.ports[0]}, or replace persistence_timeout by `lb_algo mh`"
+            place = case.place(frontend.pool, "persistence_timeout")
+            yield finding("firewall-mark", message, effect, edit(place.file, place.line), hint=hint)
 
 
-def _ftp_paths(case: Case) -> Iterator[ServerPath]:
-    tcp = (path for path in nat_paths(case) if path.frontend.protocol is Protocol.TCP)
-    return (path for path in tcp if _FTP_PORT in path.frontend.ports and path.frontend.ports != ALL_PORTS)
+def _accepts_requests(case: Case, path: ServerPath) -> bool:
+    address = path.server.endpoint.address
+    if path.frontend.protocol is not Protocol.TCP:
+        return bool(served_by(case, {address}))
+    with suppress(OSError), socket.create_connection((str(address), path.ports[0]), TIMEOUT_SECONDS):
+        return True
+    return False
 
 
 # ---- What only a client can show.
@@ -260,5 +253,5 @@ def untested(case: Case) -> Iterator[str]:
             f"The answers of {listing(direct, short=True)} bypass this machine, so they cannot be tested here."
             " Run pyvrrp doctor --real-server there."
         )
-    if any(path.frontend.ports[-1] == _FTP_PORT for path in paths):
+    if any(path.frontend.ports[-1] == FTP_PORT for path in paths):
         yield "FTP transfers cannot be tested here. Download a file from a client."

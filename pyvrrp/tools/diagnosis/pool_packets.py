@@ -27,11 +27,14 @@ from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer, TunnelType
 from pyvrrp.net import Address, Network
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Module
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, TCP_FLAGS, Opening, Value
 from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, Frontend, all_frontends, network_of, place_name
 
 CONNTRACK: Final = "net/ipv4/vs/conntrack"
 """It applies to IPv6 too."""
+FTP_PORT: Final = 21
+FTP_MODULE: Final = "ip_vs_ftp"
 _SYN: Final = TCP_FLAGS["syn"]
 _ACK: Final = TCP_FLAGS["ack"]
 _GUESS: Final = "it cannot be tested which of the marked packets clients use: run this only if they need these"
@@ -51,7 +54,10 @@ class ServerPath:
     @property
     def ports(self) -> range:
         port = self.server.endpoint.port
-        return range(port, port + 1) if port and self.is_nat else self.frontend.ports
+        # With persistence, IPVS translates only the port of the virtual server itself.
+        key = self.frontend.key
+        keeps_port = self.frontend.pool.persistence_timeout and not (key.endpoint and key.endpoint.port)
+        return range(port, port + 1) if port and self.is_nat and not keeps_port else self.frontend.ports
 
     @property
     def request(self) -> dict[str, Value]:
@@ -66,7 +72,11 @@ class ServerPath:
         return found if route is None else {**found, "oifname": route.device}
 
 
-def is_tracked(case: Case) -> bool:
+def is_tracked(case: Case, path: ServerPath | None = None) -> bool:
+    """Whether the firewall tracks the connections of IPVS. The module for FTP switches that on for its own."""
+    is_ftp = path is not None and path.is_nat and path.frontend.ports[-1] == FTP_PORT
+    if is_ftp and case.host.modules.get(FTP_MODULE) is Module.LOADED:
+        return True
     return bool(case.host.sysctls.get(CONNTRACK))
 
 
@@ -132,9 +142,9 @@ class _Packets:
     """Creates the openings for the clients of one director."""
 
     def __init__(self, case: Case) -> None:
-        self._case, self._is_tracked = case, is_tracked(case)
+        self._case = case
         # The sysctl would make the packets of DR and TUN invalid, so rules are the better fix beside those.
-        self._can_track = not self._is_tracked and all(real.forwarding is Forwarding.NAT for real in case.real_servers)
+        self._can_track = not is_tracked(case) and all(real.forwarding is Forwarding.NAT for real in case.real_servers)
         self._devices = {
             vip.address: {vip.dev, instance.interface} for instance in case.instances for vip in instance.addresses
         }
@@ -179,7 +189,7 @@ class _Packets:
         if frontend.protocol is not Protocol.TCP or not paths:
             return
         later = replace(first, what=f"the packets to {frontend} after the first one", effect="connections hang")
-        if self._is_tracked:
+        if is_tracked(self._case, paths[0]):
             yield self._with(later, "established" if all(path.is_nat for path in paths) else "invalid", _ACK)
             return
         is_strict = self._case.host.sysctls.get("net/netfilter/nf_conntrack_tcp_loose") == 0
@@ -196,8 +206,8 @@ class _Packets:
             return
         what = f"requests that IPVS sends to {place_name(server.endpoint.address, path.ports)}"
         opening = Opening(what, effect, "output", path.request, context=context)
-        yield self._with(opening, "new" if self._is_tracked else "untracked", _SYN, "new")
-        if self._is_tracked and path.frontend.protocol is Protocol.TCP:
+        yield self._with(opening, "new" if is_tracked(self._case, path) else "untracked", _SYN, "new")
+        if is_tracked(self._case, path) and path.frontend.protocol is Protocol.TCP:
             yield self._with(opening, "established" if path.is_nat else "invalid", _ACK)
 
     def _returning(self, path: ServerPath) -> Iterator[Opening]:
@@ -205,7 +215,7 @@ class _Packets:
         if not path.is_nat or not frontend.needs_answers:
             return
         context = self._clients(frontend, path, "daddr", "oifname")
-        if self._is_tracked:
+        if is_tracked(self._case, path):
             context |= {"original daddr": frontend.address, "original dport": frontend.ports[0]}
         if (route := self._case.host.routes.get(address)) is not None:
             network = network_of(self._case, route.gateway or address)
@@ -213,7 +223,7 @@ class _Packets:
         what = f"answers from {place_name(address, path.ports)} to clients"
         packet = _packet(frontend.protocol, "s", address, path.ports)
         opening = Opening(what, "clients get no answers from the real server", "forward", packet, context=context)
-        if self._is_tracked:
+        if is_tracked(self._case, path):
             yield self._with(opening, "established", _SYN | _ACK)
             return
         yield self._with(opening, "new", _ACK, "established")

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 import subprocess
 from collections import Counter
 from collections.abc import Iterator
@@ -18,7 +19,18 @@ import pytest
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel import ipvs_clients
 from pyvrrp.kernel.netns import visit
-from pyvrrp.tools.diagnosis import answers, asking, doctor, gather, openings, pool_marks, pool_nat, pool_traffic, routes
+from pyvrrp.tools.diagnosis import (
+    answers,
+    asking,
+    doctor,
+    gather,
+    openings,
+    pool_ftp,
+    pool_marks,
+    pool_nat,
+    pool_traffic,
+    routes,
+)
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.facts import Device, Module, Route
@@ -30,7 +42,13 @@ from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST, pool, web
 
-EXAMINATIONS = (openings.firewall, pool_marks.missing_marks, pool_nat.conntrack, pool_nat.source_nat, pool_nat.ftp)
+EXAMINATIONS = (
+    openings.firewall,
+    pool_marks.missing_marks,
+    pool_nat.conntrack,
+    pool_nat.source_nat,
+    pool_ftp.ftp_firewall,
+)
 SERVER = ip_address("10.0.0.5")
 VIPS = web("192.0.2.10/24\n10.0.0.254/24 dev eth1")
 NAT, DR, TUN = (VIPS + pool(kind) for kind in ("NAT", "DR", "TUN"))
@@ -127,6 +145,8 @@ RULES = {
     "restored mark": (MARK, "mangle PREROUTING -j CONNMARK --restore-mark", 0, "(firewall-mark)"),
     "closed range": (MARK, f"{MARKING.replace('80', '80:90')}; INPUT -p tcp --dport 1:99 -j DROP", 0, "firewall"),
     "open by mark": (MARK, f"{MARKING}; INPUT -m mark --mark 0x7 -j ACCEPT; INPUT -p tcp --dport 80 -j DROP", 0, ""),
+    "FTP data": (FTP, f"INPUT {ESTABLISHED}; INPUT -p tcp ! --dport 21 -j DROP", 1, "ftp"),
+    "FTP range": (FTP, f"INPUT {ESTABLISHED}; INPUT -p tcp -m multiport ! --dports 21,3000:3100 -j DROP", 1, ""),
     "source NAT": (NAT, SNAT, 1, ""),
     "source NAT, untracked": (NAT, SNAT, 0, "ipvs-conntrack"),
     "source NAT of another VIP": (NAT, SNAT.replace("2.10", "2.11"), 0, ""),
@@ -190,6 +210,7 @@ NFT_SNAT = "meta l4proto tcp ct original ip daddr 192.0.2.10 ct original proto-d
         (NAT, "forward", "drop", 0, "firewall"),
         (NAT, "forward", "drop", 1, "firewall"),
         (DR, "input", "ct state invalid drop", 1, "firewall"),
+        (FTP, "input", "ct state established accept; tcp dport != 21 drop", 1, "ftp"),
         (DR, "output", "drop", 0, "firewall"),
         (TUN, "output", "drop", 0, "firewall"),
         (MARK, "prerouting", "ip daddr 192.0.2.10 tcp dport { 80, 443 } meta mark set 7", 0, ""),
@@ -272,7 +293,7 @@ def test_protocol_and_port_beside_a_mark_are_notices(kind: str) -> None:
 def test_ftp(conf: str, rules: str, module: Module, expected: str) -> None:
     case = director(conf, rules)
     case.host = replace(case.host, modules={"ip_vs_ftp": module})
-    assert names(pool_nat.ftp(case)) == expected
+    assert names(pool_ftp.ftp_module(case)) == expected
 
 
 @pytest.mark.parametrize(
@@ -301,6 +322,31 @@ def test_a_server_that_answers_no_ping_from_the_vip(
     monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: [row] * 3 if state else [])
     monkeypatch.setattr(pool_traffic, "answer_counts", lambda: Counter({SERVER: 9}))
     assert names(answers.judge_return_path(director(conf, rules, 1, is_master=True))) == expected
+
+
+def test_the_module_for_ftp_needs_no_sysctl() -> None:
+    case = director(FTP, STATEFUL)
+    case.host = replace(case.host, modules={"ip_vs_ftp": Module.LOADED})
+    assert names(diagnose(case, EXAMINATIONS)) == ""
+
+
+@pytest.mark.parametrize(
+    ("line", "ports", "expected"),
+    [("persistence_timeout 60", "81", "firewall-mark"), ("persistence_timeout 60", "80,81", ""), ("", "81", "")],
+)
+def test_a_persistent_mark_keeps_the_port(line: str, ports: str, expected: str) -> None:
+    case = director(MARK.replace("lb_algo rr", line), MARKING.replace("tcp --dport 80", f"udp --dports {ports}"))
+    assert names(pool_nat.untranslated_ports(case)) == expected
+
+
+def test_a_server_may_listen_on_the_marked_port_too() -> None:
+    conf = MARK.replace("lb_algo rr", "persistence_timeout 60").replace("10.0.0.5", "127.0.0.1")
+    with socket.socket() as server:
+        server.bind(("127.0.0.1", 0))
+        case = director(conf, MARKING.replace("80", str(server.getsockname()[1])))
+        assert names(pool_nat.untranslated_ports(case)) == "firewall-mark"
+        server.listen()
+        assert names(pool_nat.untranslated_ports(case)) == ""
 
 
 def test_the_gateway_can_be_a_single_address_on_a_vmac_device() -> None:
