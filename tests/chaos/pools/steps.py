@@ -30,6 +30,8 @@ def generate(seed: int) -> Setup:
     chance = random.Random(seed)
     values = {name: chance.choice(choices) for name, choices in CHOICES.items()}
     setup = Setup(**values, variant=chance.choice(VARIANTS[values["method"]]))
+    if setup.has_mark and setup.persistent == "yes" and setup.variant == "other-port":
+        setup = replace(setup, variant="plain")  # the kernel does not translate the port of such a pool
     return setup if chance.random() < 0.25 else replace(setup, without=chance.choice(needed_steps(setup)))
 
 

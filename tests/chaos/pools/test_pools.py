@@ -13,8 +13,9 @@ from tests.chaos.pools.guest import ROOT
 from tests.chaos.pools.setups import CHOICES, VARIANTS, Setup
 from tests.chaos.pools.steps import commands, generate
 
-SEEDS = ()
-FOUND = ("method=dr without=server:arp-ignore",)
+SEEDS = (104, 107, 109)
+"""NAT, source NAT and DR. A setup takes about 12 s of CPU time."""
+FOUND = ("method=tun rp_filter=1 without=server:rp-filter",)
 """Setups in which doctor was once wrong."""
 SETUPS = [generate(seed) for seed in range(100, 300)]
 
