@@ -299,10 +299,21 @@ class Netlink(_Socket):
                 if error.errno != errno.ENOBUFS:  # the answers before the loss are still there
                     raise
 
-    def dump(self, kind: int, flags: int, body: bytes, operation: str = "netlink dump") -> list[bytes]:
-        """Read the bodies of all objects. It starts again if they change meanwhile. Raises KernelError if refused."""
+    def dump(
+        self,
+        kind: int,
+        flags: int,
+        body: bytes,
+        operation: str = "netlink dump",
+        *,
+        keep: Callable[[bytes], bool] | None = None,
+    ) -> list[bytes]:
+        """Read the bodies of all objects. It starts again if they change meanwhile. Raises KernelError if refused.
+
+        Bodies for which `keep` returns False are dropped at once, and do not count for the size of the answer.
+        """
         for _ in range(_DUMP_ATTEMPTS):
-            bodies, interrupted = self._ask(kind, flags | NLM_F_DUMP, body, operation)
+            bodies, interrupted = self._ask(kind, flags | NLM_F_DUMP, body, operation, keep)
             if not interrupted:
                 break
         return bodies
@@ -311,14 +322,19 @@ class Netlink(_Socket):
         """Read the bodies of the answers to a request that is no dump. Raises KernelError if refused."""
         return self._ask(kind, flags | NLM_F_ACK, body, operation)[0]
 
-    def get_each(self, kind: int, bodies: Sequence[bytes], operation: str) -> list[bytes | None]:
-        """Read one object for each request; many are sent at once. None for those that do not exist."""
+    def get_each(
+        self, kind: int, bodies: Sequence[bytes], operation: str, *, may_fail: bool = False
+    ) -> list[bytes | None]:
+        """Read one object for each request; many are sent at once. None for those that do not exist.
+
+        With `may_fail`, the result is also None for requests that the kernel refuses for another reason.
+        """
         found: list[bytes | None] = []
         while len(found) < len(bodies):
-            found += self._get_some(kind, bodies[len(found) : len(found) + self._batch], operation)
+            found += self._get_some(kind, bodies[len(found) : len(found) + self._batch], operation, may_fail=may_fail)
         return found
 
-    def _get_some(self, kind: int, bodies: Sequence[bytes], operation: str) -> list[bytes | None]:
+    def _get_some(self, kind: int, bodies: Sequence[bytes], operation: str, *, may_fail: bool) -> list[bytes | None]:
         """The answers to the first requests: as many as the receive buffer holds, and at least one."""
         first = self._sequence + 1
         self._sequence += len(bodies)
@@ -334,7 +350,7 @@ class Netlink(_Socket):
                 for answer, flags, sequence, data in _messages(buffer):
                     if sequence != (first + len(found)) & 0xFFFFFFFF:
                         continue
-                    if answer == _NLMSG_ERROR:
+                    if answer == _NLMSG_ERROR and not may_fail:
                         error = kernel_error(-_INT.unpack_from(data)[0], operation, _explanation(flags, bytes(data)))
                         if error.fault is not KernelFault.ABSENT:
                             raise error
@@ -343,7 +359,9 @@ class Netlink(_Socket):
             raise kernel_error(errno.ENOBUFS, operation, _LOST)
         return found
 
-    def _ask(self, kind: int, flags: int, body: bytes, operation: str) -> tuple[list[bytes], bool]:
+    def _ask(
+        self, kind: int, flags: int, body: bytes, operation: str, keep: Callable[[bytes], bool] | None = None
+    ) -> tuple[list[bytes], bool]:
         self._sequence += 1
         expected = self._sequence & 0xFFFFFFFF
         bodies: list[bytes] = []
@@ -367,8 +385,13 @@ class Netlink(_Socket):
                             detail = _explanation(answer_flags, bytes(data)) if answer == _NLMSG_ERROR else ""
                             raise kernel_error(number, operation, detail)
                         return bodies, interrupted
-                    if answer != NLMSG_NOOP:
-                        bodies.append(bytes(data))
+                    if answer == NLMSG_NOOP:
+                        continue
+                    found = bytes(data)
+                    if keep is None or keep(found):
+                        bodies.append(found)
+                    else:
+                        size -= HEADER.size + len(found)
         if bodies and flags & NLM_F_ACK:  # the answer has filled the buffer, so only the acknowledgement is missing
             return bodies, False
         raise kernel_error(errno.ENOBUFS, operation, _LOST)

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import sys
+from collections.abc import Iterator, Sequence
 from contextlib import closing
+from functools import cache, lru_cache
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from socket import IPPROTO_TCP
 from typing import Final, NamedTuple
@@ -37,6 +39,9 @@ _DOWN: Final = 0x11
 """RTNH_F_DEAD and RTNH_F_LINKDOWN."""
 _RTA_IIF, _RTA_MARK, _RTA_IP_PROTO, _RTA_SPORT = 3, 16, 27, 28
 _RTPROT_KERNEL: Final = 2
+_FRA_FWMASK: Final = 16
+_AT_ONCE: Final = 1000
+"""The number of lookups whose requests and answers are in memory at the same time."""
 
 
 class Packet(NamedTuple):
@@ -61,20 +66,22 @@ def find_route(address: Address) -> tuple[int, Address | None]:
 
 def look_up(address: Address, source: Address | None = None) -> tuple[int, Address | None, int]:
     """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
-    return _look_up(Packet(address, source))
+    found = attributes(_ask(Packet(address, source), 0), RTMSG.size)
+    return *_hop(found), int.from_bytes(found.get(RTA_TABLE, b""), sys.byteorder)
 
 
-def next_hop(packet: Packet) -> tuple[int, Address | None]:
-    """`find_route` for a packet."""
-    return _look_up(packet)[:2]
+def next_hops(packets: Sequence[Packet]) -> list[tuple[int, Address | None] | None]:
+    """Return the device and the gateway for each packet; None if it has no route. Raises KernelError."""
+    return [None if answer is None else _hop(attributes(answer, RTMSG.size)) for answer in _ask_each(packets, 0)]
 
 
-def _look_up(packet: Packet) -> tuple[int, Address | None, int]:
-    answer = _ask(packet, _LOOKUP_TABLE if packet.destination.version == 4 else 0)
-    found = attributes(answer, RTMSG.size)
-    device, table = (int.from_bytes(found.get(kind, b""), sys.byteorder) for kind in (RTA_OIF, RTA_TABLE))
-    packed = found.get(RTA_GATEWAY)
-    return device, None if packed is None else ip_address(packed), table
+def _hop(found: dict[int, bytes]) -> tuple[int, Address | None]:
+    return _decode_hop(found.get(RTA_OIF, b""), found.get(RTA_GATEWAY))
+
+
+@lru_cache(maxsize=256)
+def _decode_hop(device: bytes, gateway: bytes | None) -> tuple[int, Address | None]:
+    return int.from_bytes(device, sys.byteorder), None if gateway is None else ip_address(gateway)
 
 
 def precedence(address: Address, source: Address) -> tuple[int, int]:
@@ -85,7 +92,13 @@ def precedence(address: Address, source: Address) -> tuple[int, int]:
 
 def find_entry(packet: Packet) -> RouteEntry:
     """Return the route that the kernel uses for a packet. Raises KernelError."""
-    return _entry(_ask(packet, _FIB_MATCH | (_LOOKUP_TABLE if packet.destination.version == 4 else 0)))
+    return _entry(_ask(packet, _FIB_MATCH))
+
+
+def find_entries(packets: Sequence[Packet]) -> list[RouteEntry | None]:
+    """Return the route that the kernel uses for each packet; None if there is none. Raises KernelError."""
+    decode = cache(_entry)
+    return [None if answer is None else decode(answer) for answer in _ask_each(packets, _FIB_MATCH)]
 
 
 def _entry(body: bytes) -> RouteEntry:
@@ -97,17 +110,42 @@ def _entry(body: bytes) -> RouteEntry:
 
 
 def _ask(packet: Packet, flags: int) -> bytes:
-    address, source = packet.destination, packet.source
-    length = address.max_prefixlen
-    request = RTMSG.pack(family(address), length, 0 if source is None else length, 0, 0, 0, 0, 0, flags)
-    request += attribute(RTA_DST, address.packed) + (b"" if source is None else attribute(RTA_SRC, source.packed))
-    if packet.tcp_source_port:
-        request += attribute(_RTA_IP_PROTO, bytes([IPPROTO_TCP]))
-        request += attribute(_RTA_SPORT, packet.tcp_source_port.to_bytes(2, "big"))
-    for kind, number in ((_RTA_MARK, packet.mark), (_RTA_IIF, packet.input_device)):
-        request += attribute(kind, number.to_bytes(4, sys.byteorder)) if number else b""
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        return netlink.get(RTM_GETROUTE, 0, request, f"find the route to {address}")[0]
+        return netlink.get(RTM_GETROUTE, 0, _request(packet, flags), f"find the route to {packet.destination}")[0]
+
+
+def _ask_each(packets: Sequence[Packet], flags: int) -> Iterator[bytes | None]:
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        for start in range(0, len(packets), _AT_ONCE):
+            requests = [_request(packet, flags) for packet in packets[start : start + _AT_ONCE]]
+            yield from netlink.get_each(RTM_GETROUTE, requests, "find routes", may_fail=True)
+
+
+def _request(packet: Packet, flags: int) -> bytes:
+    destination = packet.destination.packed
+    return _request_start(len(destination), flags, packet[1:]) + destination
+
+
+@lru_cache(maxsize=256)
+def _request_start(size: int, flags: int, selectors: tuple[Address | None, int, int, int]) -> bytes:
+    """Encode a request without the last `size` bytes, which are the destination. Many lookups differ only in those."""
+    source, port, mark, input_device = selectors
+    version, flags = (AF_INET, flags | _LOOKUP_TABLE) if size == 4 else (AF_INET6, flags)
+    request = RTMSG.pack(version, 8 * size, 0 if source is None else 8 * size, 0, 0, 0, 0, 0, flags)
+    if source is not None:
+        request += attribute(RTA_SRC, source.packed)
+    if port:
+        request += attribute(_RTA_IP_PROTO, bytes([IPPROTO_TCP])) + attribute(_RTA_SPORT, port.to_bytes(2, "big"))
+    for kind, number in ((_RTA_MARK, mark), (_RTA_IIF, input_device)):
+        request += attribute(kind, number.to_bytes(4, sys.byteorder)) if number else b""
+    return request + attribute(RTA_DST, bytes(size))[:-size]
+
+
+def has_mark_rules() -> bool:
+    """Whether a policy rule matches firewall marks. Raises KernelError if the kernel has no policy routing."""
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        bodies = netlink.dump(RTM_GETRULE, 0, bytes(RTMSG.size), "list rules")
+    return any(_FRA_FWMASK in attributes(body, RTMSG.size) for body in bodies)
 
 
 def routes_to(network: IPv4Network | IPv6Network, table: int) -> list[RouteEntry]:

@@ -6,14 +6,14 @@ import errno
 import socket
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
-from ipaddress import ip_address
+from ipaddress import IPv4Address, IPv6Address
 from struct import Struct
 from typing import Final, NamedTuple
 
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.listeners import NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY
-from pyvrrp.kernel.netlink import Netlink
+from pyvrrp.kernel.netlink import Netlink, attribute
 from pyvrrp.net import Address
 
 _SOCK_DESTROY: Final = 21
@@ -23,6 +23,13 @@ _ANSWER: Final = Struct("=BBxB48s16xI")
 """struct inet_diag_msg: family, state, unanswered retransmissions or probes, the id of the socket, and its inode."""
 _ID: Final = Struct("!HH16s16s12x")
 """struct inet_diag_sockid: local and remote port, local and remote address."""
+_OPERATION: Final = Struct("=BBH")
+"""struct inet_diag_bc_op: the code, and how many bytes the filter advances if the condition is true or false."""
+_CONDITION: Final = Struct("=BB2xi")
+"""struct inet_diag_hostcond: family, prefix length and port. The address follows."""
+_BYTECODE, _JUMP, _HAS_LOCAL_ADDRESS, _ANY_PORT = 1, 1, 7, -1
+_MAX_FILTERED: Final = 100
+"""The kernel compares each socket with each address of a filter. With more addresses, a filter saves no time."""
 _FIN_WAIT2, _TIME_WAIT, _CLOSE, _LISTEN = 5, 6, 7, 10
 _OPEN_STATES: Final = 0x1FFE & ~(1 << _TIME_WAIT | 1 << _CLOSE | 1 << _LISTEN)
 _MIN_RETRIES: Final = 2
@@ -32,8 +39,7 @@ _NO_COOKIE: Final = b"\xff" * 8
 
 
 class TcpSocket(NamedTuple):
-    address: Address
-    port: int
+    flow: Flow
     family: int
     id: bytes
     is_open: bool
@@ -41,30 +47,44 @@ class TcpSocket(NamedTuple):
     is_abandoned: bool
     """No program has it, and the client does not answer. The kernel keeps such a socket for minutes."""
 
-    @property
-    def flow(self) -> Flow:
-        _, client_port, _, client = _ID.unpack(self.id)
-        return Flow(ip_address(_unmapped(self.family, client)), client_port, self.address, self.port)
-
 
 def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
     """Return the connections that have one of these local addresses. Raises KernelError."""
     wanted = {address.packed: address for address in addresses}
     found = []
-    for body in _dump():
+    for body in _dump(addresses):
         family, state, retries, socket_id, inode = _ANSWER.unpack_from(body)
-        port, _, local, _ = _ID.unpack(socket_id)
+        port, client_port, local, remote = _ID.unpack(socket_id)
         if (address := wanted.get(_unmapped(family, local))) is not None:
             is_open = state != _FIN_WAIT2 or inode != 0
             is_abandoned = inode == 0 and retries >= _MIN_RETRIES
-            found.append(TcpSocket(address, port, family, socket_id, is_open, is_abandoned))
+            packed = _unmapped(family, remote)
+            client = IPv4Address(packed) if len(packed) == 4 else IPv6Address(packed)
+            found.append(TcpSocket(Flow(client, client_port, address, port), family, socket_id, is_open, is_abandoned))
     return found
 
 
-def _dump() -> Iterator[bytes]:
+def _filter(addresses: Collection[Address]) -> bytes:
+    """Return the attribute with which the kernel lists only sockets with these local addresses, as `ss src` does.
+
+    A program accepts a socket if it reaches its end exactly, and rejects it if it jumps four bytes further.
+    """
+    if not 0 < len(addresses) <= _MAX_FILTERED:
+        return b""
+    program = b""
+    for address in addresses:
+        family = socket.AF_INET if address.version == 4 else socket.AF_INET6
+        condition = _CONDITION.pack(family, address.max_prefixlen, _ANY_PORT) + address.packed
+        size = _OPERATION.size + len(condition)
+        accept = _OPERATION.pack(_JUMP, _OPERATION.size, _OPERATION.size + len(program)) if program else b""
+        program = _OPERATION.pack(_HAS_LOCAL_ADDRESS, size, size + _OPERATION.size) + condition + accept + program
+    return attribute(_BYTECODE, program)
+
+
+def _dump(addresses: Collection[Address]) -> Iterator[bytes]:
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for family in (socket.AF_INET, socket.AF_INET6):
-            request = _REQUEST.pack(family, socket.IPPROTO_TCP, _OPEN_STATES, b"")
+            request = _REQUEST.pack(family, socket.IPPROTO_TCP, _OPEN_STATES, b"") + _filter(addresses)
             try:
                 yield from netlink.dump(SOCK_DIAG_BY_FAMILY, 0, request, "list TCP sockets (kernel module tcp_diag)")
             except KernelError:

@@ -84,7 +84,8 @@ class Result:
 
 
 def result(row: Row, runs: Mapping[str, Sequence[float]]) -> Result:
-    theirs, ours = (statistics.median(runs[program]) if runs.get(program) else None for program in PROGRAMS)
+    programs = next((program for program in runs if program != OURS), KEEPALIVED), OURS
+    theirs, ours = (statistics.median(runs[program]) if runs.get(program) else None for program in programs)
     return Result(
         name=row.name,
         what=row.what,
@@ -111,14 +112,24 @@ def measured(rows: Iterable[Row], measure: Measure, runs: int, programs: Sequenc
     return [result(row, values[row.name]) for row in rows]
 
 
-def main(description: str | None, rows: Sequence[Row], measure: Measure, *, ipvs: bool = False) -> None:
-    """The command line of a module. With `ipvs`, it runs in user-mode-linux if this kernel has no IPVS."""
+def main(
+    description: str | None,
+    rows: Sequence[Row],
+    measure: Measure,
+    *,
+    ipvs: bool = False,
+    programs: Sequence[str] = PROGRAMS,
+) -> None:
+    """The command line of a module. With `ipvs`, it runs in user-mode-linux if this kernel has no IPVS.
+
+    For a feature that keepalived lacks, `programs` can name an earlier release in its place.
+    """
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument(
         "names", nargs="*", metavar="NAME", help=f"only these rows: {' '.join(row.name for row in rows)}"
     )
     parser.add_argument("--runs", type=int, default=RUNS, help=f"of each program; the medians count ({RUNS})")
-    parser.add_argument("--only", choices=PROGRAMS, help="one program alone")
+    parser.add_argument("--only", choices=programs, help="one program alone")
     parser.add_argument("--json", action="store_true", help="a JSON object for each row, with the values of all runs")
     options = parser.parse_args()
     if unknown := set(options.names) - {row.name for row in rows}:
@@ -132,7 +143,7 @@ def main(description: str | None, rows: Sequence[Row], measure: Measure, *, ipvs
         sys.exit(subprocess.run([*guest, "--", sys.executable, *sys.orig_argv[1:]], cwd=ROOT, check=False).returncode)
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # as an installed package, whose modules are compiled
     wanted = [row for row in rows if not options.names or row.name in options.names]
-    for found in measured(wanted, measure, options.runs, [options.only] if options.only else PROGRAMS):
+    for found in measured(wanted, measure, options.runs, [options.only] if options.only else programs):
         if options.json:
             print(json.dumps(dataclasses.asdict(found)), flush=True)
         else:

@@ -3,10 +3,11 @@
 It runs in the supervisor, and is imported at the first drain.
 
 - `drains`: runs the state machines, and exchanges their messages
-- `records`: one record for each drain, and what it needs in the kernel
+- `records`: keeps one record for each drain, and what it needs in the kernel
 - `network`: reads the devices and addresses
 - `survey`: checks the configuration, and finds the ports and segments for the offer
 - `clients`: counts and resets connections, and finds those that cannot be kept
-- `probes`: the path test
+- `replies`: finds the routes of the replies to clients
+- `probes`: tests the path from the new master to the old one
 - `changes`: changes the kernel
 """

@@ -30,7 +30,7 @@ _LOOPBACK: Final = "lo"
 _ADDRESS, _TABLE, _ARP_TABLE, _SYSCTL = "address ", "table ", "arp table ", "net/"
 """The prefixes of the saved entries."""
 _ARP_SETTINGS: Final = {"arp_ignore": (1, "3"), "arp_announce": (2, "2")}
-"""By name: the lowest sufficient value, and the value that is set otherwise.
+"""Each setting has its lowest sufficient value, and the value that is set otherwise.
 
 The VIPs on lo have the scope host. With these values, the kernel answers no ARP request for them, and never uses them
 as the sender of a request. It still answers for all other addresses. IPv6 needs no setting.
@@ -41,14 +41,14 @@ nftables filter instead. The setting is better elsewhere: it follows the VIP at 
 
 
 class KernelChanges:
-    """Methods raise KernelError."""
+    """The changes that all drains have made in the kernel. Its methods raise KernelError."""
 
     def __init__(self) -> None:
         self._saved = SavedSettings(suffix=DRAIN)
         self._sysctls = LinuxSysctls()
         self._firewall: LinuxFirewall | None = None
         self._needs_filter: bool | None = None
-        """None while no IPv4 VIP is on lo."""
+        """Whether ARP requests need the nftables filter. It is None while no IPv4 VIP is on lo."""
 
     def remove_left(self) -> None:
         """Undo the changes of daemons that were killed."""
@@ -61,7 +61,7 @@ class KernelChanges:
     ) -> None:
         """Have these VIPs on lo for this long, and remove the others.
 
-        `devices`: where their clients are. `held`: those of which this director is the master.
+        `devices` has the devices of the clients of each VIP. This director is the master of the VIPs in `held`.
         """
         ipv4_devices = {name for vip, names in devices.items() if vip.version == 4 for name in names}
         hidden = [vip for vip in devices if vip.version == 4 and vip not in held]
@@ -92,7 +92,7 @@ class KernelChanges:
                 self.run(removal(entry.removeprefix(_ARP_TABLE), "arp"))
 
     def _filter_arp(self, vips: Iterable[Address], seconds: int) -> bool:
-        """Returns False if the filter is not needed, or not possible."""
+        """Drop ARP requests for these VIPs. Returns False if the filter is not needed, or not possible."""
         if self._needs_filter is None:
             self._needs_filter = has_local_ranges()
         if self._needs_filter:
@@ -105,7 +105,7 @@ class KernelChanges:
         return self._needs_filter
 
     def _hide_from_arp(self, device: str, name: str) -> str:
-        """Returns the path of the setting."""
+        """Raise an ARP setting of the device if it is too low. Returns the path of the setting."""
         path, (sufficient, value) = f"net/ipv4/conf/{device}/{name}", _ARP_SETTINGS[name]
         own, common = self._sysctls.read(path), self._sysctls.read(f"net/ipv4/conf/all/{name}")
         if own is not None and max(int(own), int(common or 0)) < sufficient:

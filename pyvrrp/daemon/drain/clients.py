@@ -1,6 +1,6 @@
 """Lists, counts and resets the connections to the VIPs, and finds those that a drain cannot keep.
 
-Functions raise KernelError. They can take seconds, so the supervisor calls all but `reset` in a child process.
+The functions raise KernelError. They can take seconds, so the supervisor calls all but `reset` in a child process.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
-from functools import cache
+from functools import cache, cached_property
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -18,13 +18,13 @@ from pyvrrp.core.drain.messages import Segment, Service
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.daemon.connections.moving import OwnAddresses
+from pyvrrp.daemon.drain.replies import Hop, find_hops, find_missing_routes
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import conntrack, ipvs_connections, tcp_sockets
 from pyvrrp.kernel.containers import Containers
 from pyvrrp.kernel.listeners import Listener, read_sockets
-from pyvrrp.kernel.route_lookups import Packet, find_entry, find_route, next_hop, routes_to
+from pyvrrp.kernel.route_lookups import Packet, find_route, has_mark_rules
 from pyvrrp.kernel.tcp_sockets import TcpSocket, read_tcp_sockets
-from pyvrrp.model.routing import MAIN
 from pyvrrp.net import Address
 from pyvrrp.wire.connections import Connection, Way
 
@@ -37,10 +37,11 @@ class Client(NamedTuple):
 
     flow: Flow
     server: Port
-    """Its destination after NAT."""
+    """The destination of the connection after NAT."""
     socket: TcpSocket | None = None
-    """None if the server is not a program in this network namespace."""
+    """The socket of the server. It is None if the server is not a program in this network namespace."""
     tracked: Connection | None = None
+    """Its entry in conntrack, if it has NAT or a mark."""
     is_masqueraded: bool = False
     """Whether the server is another machine, which answers to an own address of this director."""
 
@@ -60,73 +61,106 @@ class Offer:
     abandoned: frozenset[Flow] = frozenset()
     """The connections that were abandoned before the drain, as after an earlier failover. Each one counts only if its
     client answers again. A client that becomes silent later always counts, because the drain may be the cause."""
+    needs_conntrack: bool = False
+    """Whether a client has NAT or a mark. Otherwise conntrack is not read again before the handover."""
 
     @property
     def ports(self) -> set[Port]:
         return {(ip_address(service.address), port) for service in self.services for port in service.ports}
 
 
-def _tracked(vips: Collection[Address]) -> Iterator[tuple[Flow, Way, Connection]]:
-    """The TCP connections of these VIPs in conntrack, each with the packets of its server."""
-    wanted = {vip.packed: vip for vip in vips}
-    bodies: list[bytes] = []
-    with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
-        bodies = table.read()
-    for connection in filter(None, map(conntrack.parse, bodies)):
-        for way, other in ((connection.there, connection.back), (connection.back, connection.there)):
-            if connection.protocol == conntrack.TCP and (vip := wanted.get(way.destination)) is not None:
-                yield Flow(ip_address(way.source), way.source_port, vip, way.destination_port), other, connection
+class Tables:
+    """The TCP connections to some VIPs in conntrack and in IPVS. Each table is read once, when it is first needed."""
+
+    def __init__(self, vips: Collection[Address]) -> None:
+        self._vips = {vip.packed: vip for vip in vips}
+
+    @cached_property
+    def tracked(self) -> list[tuple[Flow, Way, Connection]]:
+        """The connections with NAT, or with a mark that may choose their route. Each has the packets of its server."""
+        marks, connections = False, []
+        with suppress(KernelError):  # the kernel has no policy routing
+            marks = has_mark_rules()
+        with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
+            connections = table.read_translated(self._vips, with_ipvs=bool(self._balanced), with_marked=marks)
+        return [
+            (Flow(ip_address(way.source), way.source_port, vip, way.destination_port), other, connection)
+            for connection in connections
+            for way, other in ((connection.there, connection.back), (connection.back, connection.there))
+            if (vip := self._vips.get(way.destination)) is not None
+        ]
+
+    @cached_property
+    def _balanced(self) -> dict[Port, list[bytes]]:
+        """The lines of the IPVS table, by their port. Few of them have to be decoded."""
+        lines: dict[tuple[bytes, bytes], list[bytes]] = {}
+        for line in ipvs_connections.read():
+            protocol, _, _, address, port, _ = line.split(maxsplit=5)
+            if protocol == b"TCP":
+                lines.setdefault((address, port), []).append(line)
+        return {
+            (vip, int(port, 16)): found
+            for (address, port), found in lines.items()
+            if (vip := self._vips.get(_packed(address))) is not None
+        }
+
+    @property
+    def balanced_ports(self) -> Collection[Port]:
+        return self._balanced.keys()
+
+    def balanced_flows(self, port: Port) -> Iterator[Flow]:
+        for line in self._balanced.get(port, ()):
+            _, client, client_port, _ = line.split(maxsplit=3)
+            yield Flow(ip_address(_packed(client)), int(client_port, 16), *port)
+
+    def translated_flows(self) -> Iterator[Flow]:
+        """Yield the connections whose destination NAT changes, also the copies of those of the master."""
+        for flow, answers, _ in self.tracked:
+            if (flow.vip.packed, flow.port) != (answers.source, answers.source_port):
+                yield flow
 
 
-def _is_translated(flow: Flow, answers: Way) -> bool:
-    return (flow.vip.packed, flow.port) != (answers.source, answers.source_port)
+def _packed(address: bytes) -> bytes:
+    """Decode an address in a line of the IPVS table."""
+    return bytes.fromhex(address.translate(None, b":[]").decode())
 
 
-def translated_flows(vips: Collection[Address]) -> Iterator[Flow]:
-    """The connections of NAT and IPVS, also the copies of those of the master."""
-    yield from (flow for flow, answers, _ in _tracked(vips) if _is_translated(flow, answers))
-    yield from _balanced_flows(vips)
+def read_flows(ports: Mapping[Address, Collection[int]]) -> list[Flow]:
+    """Return the connections to these VIPs that this director serves or translates, or balances on these ports."""
+    tables = Tables(ports)
+    balanced = (flow for vip in ports for port in ports[vip] for flow in tables.balanced_flows((vip, port)))
+    return [*(found.flow for found in read_tcp_sockets(ports)), *tables.translated_flows(), *balanced]
 
 
-def _balanced_flows(vips: Collection[Address]) -> Iterator[Flow]:
-    wanted = {vip.packed: vip for vip in vips}
-    for line in ipvs_connections.read():
-        protocol, client, client_port, virtual, port = line.decode().replace(":", "").split()[:5]
-        if protocol == "TCP" and (vip := wanted.get(bytes.fromhex(virtual.strip("[]")))) is not None:
-            yield Flow(ip_address(bytes.fromhex(client.strip("[]"))), int(client_port, 16), vip, int(port, 16))
-
-
-def read_flows(vips: Collection[Address]) -> list[Flow]:
-    """Return the connections to these VIPs that this director serves, translates or balances."""
-    return [*(found.flow for found in read_tcp_sockets(vips)), *translated_flows(vips)]
-
-
-def read_clients(network: Network, *, with_nat: bool = True) -> list[Client]:
+def read_clients(network: Network, tables: Tables, *, with_nat: bool = True) -> list[Client]:
     here, virtual = (frozenset(address.packed for address in found) for found in (network.addresses, network.virtual))
     own = OwnAddresses(here, virtual, Containers(network.vrrp_devices))
-    tracked = list(_tracked(network.links)) if with_nat else []
+    tracked = tables.tracked if with_nat else []
     targets = here.intersection(answers.source for _, answers, _ in tracked)
     sockets = {found.flow: found for found in read_tcp_sockets({*network.links, *map(ip_address, targets)})}
-    clients = []
+    clients, server_address = [], cache(ip_address)
     for flow, answers, connection in tracked:
-        server = ip_address(answers.source), answers.source_port
-        if found := sockets.pop(Flow(ip_address(answers.destination), answers.destination_port, *server), None):
-            clients.append(Client(flow, server, found, connection))
-        elif answers.source in here:  # the program has closed it
-            continue
+        server = server_address(answers.source), answers.source_port
+        if answers.source in here:
+            inner = Flow(ip_address(answers.destination), answers.destination_port, *server)
+            if found := sockets.pop(inner, None):  # otherwise the program has closed it
+                clients.append(Client(flow, server, found, connection))
         elif own.ends_in_container(connection):
             clients.append(Client(flow, server, None, connection))
         elif own.stay(answers.destination):
             clients.append(Client(flow, server, None, connection, is_masqueraded=True))
     clients += [Client(flow, flow[2:], found) for flow, found in sockets.items() if flow.vip in network.links]
-    return list(_without_real_server([client for client in clients if client.flow.port != PORT], network))
+    return list(_without_real_server([client for client in clients if client.flow.port != PORT], network, tables))
 
 
-def _without_real_server(clients: Sequence[Client], network: Network) -> Iterator[Client]:
+def _without_real_server(clients: Sequence[Client], network: Network, tables: Tables) -> Iterator[Client]:
     """Leave out what this director serves as a real server. The IPVS of the next master keeps sending it here."""
     balanced = {(vip, port) for vip, ports in network.balanced.items() for port in ports}
     if clients and network.balances_marks:
-        balanced.update(flow[2:] for flow in _balanced_flows(network.links))
+        balanced.update(tables.balanced_ports)
+    if not balanced:
+        yield from clients
+        return
     for client in clients:
         vip, port = client.flow[2:]
         serves_as_backup = client.socket is not None and (vip in network.permanent or client.server[0] != vip)
@@ -135,73 +169,48 @@ def _without_real_server(clients: Sequence[Client], network: Network) -> Iterato
 
 
 def read_listeners() -> dict[int, Listener]:
-    """By inode."""
+    """Return the listening TCP sockets by their inodes."""
     return {inode: listener for inode, listener in read_sockets().by_inode.items() if listener.protocol == "tcp"}
 
 
-class Answers:
-    """Asks the kernel for the routes of the answers to clients."""
+def reply_packets(clients: Sequence[Client]) -> list[Packet]:
+    """Return a reply to each client. The kernel routes the reply of a container before it undoes the NAT."""
 
-    def __init__(self, network: Network) -> None:
-        self._network = network
-        self._find_route, self._next_hop = cache(find_route), cache(next_hop)
-        self._find_entry, self._routes_to = cache(find_entry), cache(routes_to)
+    @cache
+    def device_of(server: Address) -> int:
+        with suppress(KernelError):  # the container has gone
+            return find_route(server)[0]
+        return 0
 
-    def _packet(self, client: Client) -> Packet:
-        """The kernel routes an answer of a container before it undoes the NAT."""
-        mark = 0 if client.tracked is None else client.tracked.mark
-        if client.socket is not None:
-            return Packet(client.flow.client, client.flow.vip, client.flow.port, mark)
-        return Packet(client.flow.client, *client.server, mark, self._find_route(client.server[0])[0])
-
-    def hop(self, client: Client) -> tuple[str, Address | None] | None:
-        """The device and the gateway; None if there is no route."""
-        try:
-            index, gateway = self._next_hop(self._packet(client))
-        except KernelError:
-            return None
-        return self._network.names.get(index, ""), gateway
-
-    def missing_route(self, client: Client) -> str:
-        """Say why this director could not answer as a backup; empty if it could."""
-        if not self._network.routing:
-            return ""
-        try:
-            packet = self._packet(client)
-            cause = self._missing_route(packet)
-        except KernelError:
-            return "a backup has no route to the client"
-        plain = Packet(packet.destination)
-        with suppress(KernelError):  # the main table may lead to the same gateway
-            is_same = (
-                cause and self._find_entry(plain).table == MAIN and self._next_hop(plain) == self._next_hop(packet)
-            )
-            if is_same and not self._missing_route(plain):
-                return ""
-        return cause
-
-    def _missing_route(self, packet: Packet) -> str:
-        routing, route = self._network.routing, self._find_entry(packet)
-        if packet.source is not None and routing.has_rule(route.table, packet.source, packet.destination):
-            return f"only the master has the rule for table {route.table} (use static_rules and static_routes)"
-        if routing.has_route(route) and all(map(routing.has_route, self._routes_to(route.destination, route.table))):
-            return routing.describe(route)
-        return ""
+    packets = []
+    for flow, server, socket, tracked, _ in clients:
+        mark = 0 if tracked is None else tracked.mark
+        if socket is None:
+            packets.append(Packet(flow.client, *server, mark, device_of(server[0])))
+        else:
+            packets.append(Packet(flow.client, flow.vip, flow.port, mark))
+    return packets
 
 
 class _Losses:
     """Finds the cause for which a connection cannot be kept."""
 
-    def __init__(self, network: Network, offer: Offer, forwarding: Forwarding) -> None:
-        self._network, self._peer, self._ports, self._answers = network, forwarding.peer, offer.ports, Answers(network)
+    def __init__(self, network: Network, offer: Offer, forwarding: Forwarding, listening: Collection[int]) -> None:
+        """`listening` has the ports on which local programs listen."""
+        self._network, self._peer, self._ports, self._listening = network, forwarding.peer, offer.ports, listening
         self._peer_addresses = set(map(ip_address, forwarding.peer_addresses))
         self._arrives = {
             (offer.segments[index].device, offer.segments[index].version): arrives
             for index, arrives in forwarding.segments.items()
         }
 
-    def cause(self, client: Client) -> str:
-        """Empty if it can be kept."""
+    def causes(self, clients: Sequence[Client]) -> list[str]:
+        """Return the cause for each client. It is empty if the connection can be kept."""
+        packets = reply_packets(clients)
+        missing_routes = find_missing_routes(self._network.routing, packets)
+        return list(map(self._cause, clients, missing_routes, find_hops(self._network, packets)))
+
+    def _cause(self, client: Client, missing_route: str, hop: Hop | None) -> str:
         flow = client.flow
         if flow.client in self._network.addresses:
             return ""
@@ -209,12 +218,14 @@ class _Losses:
             return f"the client runs on the next master, {self._peer}"
         if client.is_masqueraded:
             return "the firewall uses masquerade for the server (use snat to a VIP)"
-        if flow[2:] not in self._ports:
-            return "the port came into use after the drain began"
-        return self._answers.missing_route(client) or self._missing_path(client)
+        if flow[2:] in self._ports:
+            return missing_route or self._missing_path(client, hop)
+        if client.socket is not None and client.server[1] not in self._listening:
+            return f"a proxy or another local program connects from the VIP {flow.vip} (give it another source address)"
+        return "the port came into use after the drain began"
 
-    def _missing_path(self, client: Client) -> str:
-        if (hop := self._answers.hop(client)) is None:
+    def _missing_path(self, client: Client, hop: Hop | None) -> str:
+        if hop is None:
             return ""
         device, gateway = hop
         if gateway in self._peer_addresses:
@@ -233,19 +244,21 @@ def count(
     by_port: dict[int, list[tuple[int, Listener]]] = {}
     for inode, listener in read_listeners().items():
         by_port.setdefault(listener.port, []).append((inode, listener))
-    clients = {client.flow: client for client in read_clients(network, with_nat=with_nat) if client.is_open}
-    losses, ports = None if forwarding is None else _Losses(network, offer, forwarding), offer.ports
-    kept, causes, servers = Counter[Port](), {}, {port: port for port in ports}
-    for flow, client in clients.items():
-        is_own_client = flow.port > flow.client_port and (*flow[2:], *flow[:2]) in clients  # both ends are here
-        if flow in lost or is_own_client or (client.is_abandoned and flow in offer.abandoned):
-            continue
-        if losses is not None and (cause := losses.cause(client)):
-            causes[flow] = cause
-        elif flow[2:] in ports and not client.is_masqueraded:
-            kept[flow[2:]] += 1
-            if client.socket is not None:
-                servers[flow[2:]] = client.server
+    clients = [client for client in read_clients(network, Tables(network.links), with_nat=with_nat) if client.is_open]
+    # If both ends of a connection are here, only one of them counts.
+    local = {client.flow for client in clients if client.flow.client in network.links}
+    skipped = {flow for flow in local if flow.port > flow.client_port and (*flow[2:], *flow[:2]) in local}
+    skipped.update(lost, offer.abandoned.intersection(client.flow for client in clients if client.is_abandoned))
+    counted = [client for client in clients if client.flow not in skipped] if skipped else clients
+    causes: dict[Flow, str] = {}
+    if forwarding is not None:
+        texts = _Losses(network, offer, forwarding, by_port).causes(counted)
+        causes = {client.flow: text for client, text in zip(counted, texts, strict=True) if text}
+        counted = [client for client, text in zip(counted, texts, strict=True) if not text]
+    numbers, ports = Counter(client.flow[2:] for client in counted if not client.is_masqueraded), offer.ports
+    kept = {port: number for port, number in numbers.items() if port in ports}
+    servers = {port: port for port in kept}
+    servers.update((client.flow[2:], client.server) for client in counted if client.tracked and client.socket)
     listeners = {
         port: frozenset(
             inode for inode, listener in by_port.get(servers[port][1], ()) if listener.accepts(servers[port][0])
@@ -257,14 +270,15 @@ def count(
         lost=causes,
         listeners={port: inodes for port, inodes in listeners.items() if inodes},
         all_listeners=frozenset(inode for found in by_port.values() for inode, _ in found),
-        has_nat=any(client.server != flow[2:] for flow, client in clients.items()),
+        has_nat=any(client.server != client.flow[2:] for client in clients),
     )
 
 
 def reset(network: Network, offer: Offer, lost: Collection[Flow], *, with_nat: bool) -> None:
     """End the connections. The client of a container gets its reset from the new master, after its next packet."""
     ports = offer.ports
-    clients = [c for c in read_clients(network, with_nat=with_nat) if c.flow[2:] in ports or c.flow in lost]
+    clients = read_clients(network, Tables(network.links), with_nat=with_nat)
+    clients = [client for client in clients if client.flow[2:] in ports or client.flow in lost]
     tcp_sockets.reset([client.socket for client in clients if client.socket is not None])
     with closing(conntrack.Conntrack()) as table:
         table.remove([client.tracked for client in clients if client.socket is None and client.tracked is not None])

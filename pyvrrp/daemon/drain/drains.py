@@ -76,7 +76,7 @@ class Drains:
     ) -> OldMaster:
         """Prepare both directors before this master gives up mastership. Raises BadRequestError.
 
-        `allow_loss`: also if some connections cannot be kept. `force`: that, and also if the backup lacks a port.
+        `allow_loss` accepts connections that cannot be kept. `force` also accepts a backup that lacks a port.
         """
         terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
         drain = OldMaster(monotonic(), terms)
@@ -107,7 +107,7 @@ class Drains:
         return any(drain.is_progressing(now) and not vips.isdisjoint(drain.addresses) for drain in self._running())
 
     def find_own(self, name: str) -> str | None:
-        """The id of the running drain of this director's connections."""
+        """Return the id of the running drain of this director's connections."""
         return next((drain.id for drain in self._running() if (drain.role, drain.name) == (Role.OLD, name)), None)
 
     def abort(self, drain: Drain, reason: str) -> None:

@@ -36,7 +36,7 @@ class Device:
 
     mac: str
     addresses: tuple[Interface, ...] = ()
-    """Except VIPs and link-local addresses."""
+    """Its addresses, except VIPs and link-local addresses."""
     virtual_macs: tuple[str, ...] = ()
 
 
@@ -45,7 +45,7 @@ class Link:
     """Where the frames for a VIP arrive."""
 
     device: str
-    """For a VMAC, its parent."""
+    """The device that has the VIP, or its parent if it is a VMAC."""
     virtual_mac: str | None = None
     arp_devices: frozenset[str] = frozenset()
     """All devices in that network. Each one would answer ARP requests for an address on lo."""
@@ -54,22 +54,22 @@ class Link:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Network:
     links: Mapping[Address, Link] = field(default_factory=dict)
-    """For each VIP of the drain."""
+    """The link of each VIP of the drain."""
     devices: Mapping[str, Device] = field(default_factory=dict)
     names: Mapping[int, str] = field(default_factory=dict)
     """The name of each device by index; for a VMAC, that of its parent."""
     vrrp_devices: frozenset[str] = frozenset()
     addresses: frozenset[Address] = frozenset()
-    """All that the machine has."""
+    """All addresses of this machine."""
     permanent: frozenset[Address] = frozenset()
-    """The VIPs that it has as a backup too, as a real server has them on lo."""
+    """The VIPs that this director has as a backup too, as a real server has them on lo."""
     virtual: frozenset[Address] = frozenset()
     """The VIPs of all instances."""
     senders: tuple[str, ...] = ()
-    """See `Message.senders`."""
+    """The addresses from which this director may connect to the other one."""
     routing: MasterRouting = field(default_factory=MasterRouting)
     balanced: Mapping[Address, Collection[int]] = field(default_factory=dict)
-    """See `balanced_ports`."""
+    """The TCP ports of the virtual servers, by address. Port 0 means all ports."""
     balances_marks: bool = False
     """Whether a virtual server has a firewall mark. Only its connections show its ports."""
 
@@ -102,7 +102,7 @@ class Network:
 
 
 def read_network(config: Config, states: Sequence[InstanceSnapshot], vips: Collection[str]) -> Network:
-    """`states` has the instances of the VIPs.
+    """Read the devices and addresses for a drain. `states` has the instances of the VIPs.
 
     Raises BadRequestError if a device does not allow a drain, and KernelError if the devices cannot be read.
     """

@@ -26,7 +26,7 @@ from pyvrrp.wire.neighbors import ETHERTYPE_IPV4, ETHERTYPE_IPV6
 _SOURCE_PORT: Final = 9
 """The port of the discard service, which no client uses."""
 _ANY_CLIENT: Final = {4: "203.0.113.113", 6: "2001:db8:ffff::113"}
-"""The source if no client is connected: addresses for documentation."""
+"""A probe has one of these addresses for documentation as its source if no client is connected."""
 _SEQUENCE_OFFSETS: Final = {ETHERTYPE_IPV4: 38, ETHERTYPE_IPV6: 58}
 _RAW: Final = socket.SOCK_RAW | socket.SOCK_NONBLOCK
 _FRAME_BYTES: Final = 128
@@ -45,7 +45,7 @@ class Plan:
         self.ports = {ip_address(service.address): service.ports for service in services}
         self.paths: list[Path] = []
         self.numbers: list[int] = []
-        """See `Message.probes`."""
+        """The number of the probe in each segment. It is 0 if this director is not in that network."""
         self._probes: list[tuple[str, probes.Path, int]] = []
         targets: dict[int, Address] = {vip.version: vip for vip in self.ports}
         used: set[tuple[str, int]] = set()
@@ -66,7 +66,7 @@ class Plan:
             self.numbers.append(number)
 
     def send(self, drain_id: str) -> None:
-        """Raises KernelError."""
+        """Send each probe once. Raises KernelError."""
         with translated("send a probe"), socket.socket(socket.AF_PACKET, _RAW) as sock:
             for device, addresses, number in self._probes:
                 port = self.ports[addresses.target][0]
@@ -83,7 +83,7 @@ def _segments_of(services: Sequence[Service]) -> list[Segment]:
 
 
 class Receiver:
-    """Raises KernelError."""
+    """Receives the probes of one drain on the old master. Its constructor raises KernelError."""
 
     def __init__(self, drain_id: str) -> None:
         self._sequence = _sequence(drain_id)
@@ -99,7 +99,7 @@ class Receiver:
             self.close = stack.pop_all().close
 
     def read(self) -> list[int]:
-        """The numbers of the probes that have arrived since the last call."""
+        """Return the numbers of the probes that have arrived since the last call."""
         numbers = []
         for sock in self._sockets:
             with suppress(OSError):

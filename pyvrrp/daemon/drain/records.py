@@ -168,7 +168,7 @@ class Records:
             timer, account = CpuTimer(), drain.account
             lost = {} if drain.moved_at is None else account.lost_flows
             forwarding = None if drain.knows_losses else drain.forwarding
-            with_nat = account.has_nat or not drain.knows_losses
+            with_nat = account.has_nat or (offer.needs_conntrack if drain.moved_at is None else not drain.knows_losses)
             return clients.count(record.network, offer, forwarding, lost, with_nat=with_nat), timer.seconds()
 
         began, cpu_seconds = monotonic(), 0.0

@@ -17,8 +17,9 @@ from pyvrrp.core.drain.ports import (
     required_ports,
 )
 from pyvrrp.daemon.connections.director_link import PORT
-from pyvrrp.daemon.drain.clients import Answers, Client, Offer, read_clients, read_listeners, translated_flows
+from pyvrrp.daemon.drain.clients import Client, Offer, Tables, read_clients, read_listeners, reply_packets
 from pyvrrp.daemon.drain.network import Network
+from pyvrrp.daemon.drain.replies import find_hops
 from pyvrrp.kernel.listeners import read_sockets
 from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.kernel.tcp_sockets import check_reset
@@ -36,11 +37,11 @@ if TYPE_CHECKING:
 _SAMPLES: Final = 4
 """How many addresses and clients a segment names."""
 _MAX_IDLE_SEGMENTS: Final = 16
-"""Maximum number of devices of other instances in an offer, if no client comes through them yet."""
+"""The maximum number of devices of other instances in an offer, if no client comes through them yet."""
 
 
 def drained_addresses(instances: Iterable[VrrpInstance]) -> frozenset[str]:
-    """The VIPs, except link-local IPv6 addresses, which cannot be kept on lo."""
+    """Return the VIPs, except link-local IPv6 addresses, which cannot be kept on lo."""
     vips = (vip.address for instance in instances for vip in instance.addresses)
     return frozenset(str(vip) for vip in vips if vip.version == 4 or not vip.is_link_local)
 
@@ -61,7 +62,7 @@ def check_instances(instances: Sequence[VrrpInstance]) -> None:
 
 
 def check_neighbor(peer: str) -> None:
-    """For a master that cannot test the path: raise BadRequestError if it is behind a router. Raises KernelError."""
+    """Raise BadRequestError if a master that cannot test the path is behind a router. Raises KernelError."""
     address = ip_address(peer)
     if not address.is_link_local and (gateway := find_route(address)[1]) is not None:
         raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
@@ -87,28 +88,31 @@ def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[B
 
 
 def read_offer(network: Network) -> Offer:
-    """Raises BadRequestError, KernelError or OSError."""
-    clients = [client for client in read_clients(network) if not client.is_masqueraded]
+    """Find the ports and networks that the backup must forward. Raises BadRequestError, KernelError or OSError."""
+    tables = Tables(network.links)
+    all_clients = read_clients(network, tables)
+    clients = [client for client in all_clients if not client.is_masqueraded]
     check_reset()
-    services = _services(network, clients)
+    services = _services(network, clients, tables)
     versions = sorted({ip_address(service.address).version for service in services if service.ports})
     segments = [segment for version in versions for segment in _segments(network, clients, version)]
     if len(segments) > MAX_SEGMENTS:
         raise BadRequestError(f"the VIPs and their clients are in more than {MAX_SEGMENTS:,} networks")
-    return Offer(services, segments, frozenset(client.flow for client in clients if client.is_abandoned))
+    abandoned = frozenset(client.flow for client in clients if client.is_abandoned)
+    return Offer(services, segments, abandoned, needs_conntrack=any(client.tracked for client in all_clients))
 
 
 def _segments(network: Network, clients: Iterable[Client], version: int) -> Iterator[Segment]:
-    """The networks with the VIPs, with their clients, and with other instances."""
+    """Yield the networks with the VIPs, with their clients, and with other instances."""
     vips: dict[str, list[str]] = {}
     for vip, link in network.links.items():
         if vip.version == version:
             vips.setdefault(link.device, []).append(str(vip))
-    answers = Answers(network)
+    packets = reply_packets([client for client in clients if client.flow.vip.version == version])
     is_neighbor: dict[str, dict[Address, bool]] = {}
-    for client in clients:
-        if client.flow.vip.version == version and (hop := answers.hop(client)) is not None:
-            is_neighbor.setdefault(hop[0], {})[client.flow.client] = hop[1] is None
+    for packet, hop in zip(packets, find_hops(network, packets), strict=True):
+        if hop is not None:
+            is_neighbor.setdefault(hop[0], {})[packet.destination] = hop[1] is None
     idle = sorted(network.vrrp_devices.intersection(network.devices))[:_MAX_IDLE_SEGMENTS]
     for name in dict.fromkeys((*vips, *is_neighbor, *idle)):
         if (device := network.devices.get(name)) is not None and (name in vips or device.addresses):
@@ -124,12 +128,12 @@ def _segments(network: Network, clients: Iterable[Client], version: int) -> Iter
             )
 
 
-def _services(network: Network, clients: Sequence[Client]) -> list[Service]:
-    """The ports of local programs and containers on each VIP."""
+def _services(network: Network, clients: Sequence[Client], tables: Tables) -> list[Service]:
+    """Return the ports of local programs and containers on each VIP."""
     links, balanced, listeners = network.links, network.balanced, read_listeners().values()
     connected = _ports_by_vip(client.flow[2:] for client in clients)
     in_use = _ports_by_vip(client.flow[2:] for client in clients if client.is_open and not client.is_abandoned)
-    translated = _ports_by_vip(flow[2:] for flow in translated_flows(links))
+    translated = _ports_by_vip([*(flow[2:] for flow in tables.translated_flows()), *tables.balanced_ports])
     services = []
     for vip, link in links.items():
         accepting = [listener for listener in listeners if listener.accepts(vip)]

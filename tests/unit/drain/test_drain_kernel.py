@@ -17,9 +17,10 @@ from pyvrrp.core.drain.accounting import Forwarding
 from pyvrrp.core.drain.messages import Segment, Service
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.drain.rules import sample_table
-from pyvrrp.daemon.drain import changes, clients
+from pyvrrp.daemon.drain import changes, clients, replies
 from pyvrrp.daemon.drain.network import Device, Link, Network
 from pyvrrp.kernel import conntrack, ipvs_connections, tcp_sockets
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.wire.connections import Connection, Way
 
@@ -66,6 +67,8 @@ def nat(server: Any, client: Any = CLIENT) -> Connection:
         ({"sockets": [sock(remote=(VIP, 40000)), sock((VIP, 40000), (VIP, 80))]}, 1, ""),
         ({"sockets": [sock(remote=(PEER, 40000))]}, 0, "runs on the next master"),
         ({"sockets": [sock((VIP, 81))]}, 0, "came into use after"),
+        ({"sockets": [sock((VIP, 50000), (SERVER, 80))]}, 0, f"connects from the VIP {VIP}"),
+        ({"hop": None}, 1, ""),
         ({"hop": (0, PEER)}, 0, "behind the next master"),
         ({"hop": (1, None)}, 0, "through eth1"),
         ({"hop": (2, None)}, 1, ""),
@@ -85,14 +88,13 @@ def nat(server: Any, client: Any = CLIENT) -> Connection:
 def test_each_connection_is_counted(
     monkeypatch: pytest.MonkeyPatch, facts: dict[str, Any], kept: int, cause: str
 ) -> None:
-    monkeypatch.setattr(tcp_sockets, "_dump", lambda: facts.get("sockets", [sock()]))
-    monkeypatch.setattr(conntrack.Conntrack, "read", lambda _: facts.get("nat", []))
-    monkeypatch.setattr(conntrack, "parse", lambda connection: connection)
+    monkeypatch.setattr(tcp_sockets, "_dump", lambda _: facts.get("sockets", [sock()]))
+    monkeypatch.setattr(conntrack.Conntrack, "read_translated", lambda *_, **__: facts.get("nat", []))
     monkeypatch.setattr(ipvs_connections, "read", lambda: [b"TCP C0000232 D431 C000020A 0050 C0000201 0050"])
     monkeypatch.setattr(clients, "Containers", lambda _: {CONTAINER.packed})
-    monkeypatch.setattr(clients, "read_listeners", dict)
+    monkeypatch.setattr(clients, "read_listeners", lambda: {9: Listener(protocol="tcp", address=VIP, port=81)})
     monkeypatch.setattr(clients, "find_route", lambda _: (2, None))
-    monkeypatch.setattr(clients, "next_hop", lambda _: facts.get("hop", (0, None)))
+    monkeypatch.setattr(replies, "next_hops", lambda packets: [facts.get("hop", (0, None))] * len(packets))
     forwarding = Forwarding(peer=str(PEER), peer_addresses=frozenset({str(PEER)}), segments={0: True})
     offer = replace(OFFER, abandoned=frozenset(Flow(client, 40000, VIP, 80) for client in facts.get("abandoned", ())))
     count = clients.count(replace(NETWORK, **facts.get("network", {})), offer, forwarding, {}, with_nat=True)

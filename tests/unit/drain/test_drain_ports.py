@@ -121,9 +121,9 @@ def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.Monkey
         f"TCP {six}32 D431 {six}0a 01BB {six}01 01BB ESTABLISHED 899",
     ]
     monkeypatch.setattr(ipvs_connections, "read", lambda: [line.encode() for line in lines])
-    monkeypatch.setattr(Conntrack, "read", lambda _: [])
+    monkeypatch.setattr(Conntrack, "read_translated", lambda *_, **__: [])
     monkeypatch.setattr(clients, "read_tcp_sockets", lambda _: [])
-    flows = clients.read_flows([ip_address("192.0.2.10"), ip_address("2001:db8::a")])
+    flows = clients.read_flows({ip_address("192.0.2.10"): [53, 80], ip_address("2001:db8::a"): [443]})
     assert [" ".join(map(str, flow)) for flow in flows] == [
         "192.0.2.50 54321 192.0.2.10 80",
         "2001:db8::32 54321 2001:db8::a 443",
