@@ -151,6 +151,7 @@ class Shutdown:
         daemon.service_manager.extend_timeout(0)
         reason = await reason_to_release(running.config, running.workers.snapshot("vrrp"), daemon.blocks_downgrade)
         if reason is None:
+            running.deprecated_vips = frozenset()  # the next daemon would not know that a drain has deprecated them
             result = await running.reload()
             if not result.applied:
                 reason = f"the configuration cannot be used: {'; '.join(result.problems)}"

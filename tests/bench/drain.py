@@ -86,6 +86,7 @@ def measure_case(program: str, number: int, port: int) -> dict[str, float]:
             lab.start(name, program, instance("web", priority=priority, interval=1, more="keep_connections"))
             lab.until_master("d1")
         pair.until_connected("d1", "d2")
+        lab.tap.close()  # it would keep the packets of all clients
         connect_clients(stack, client, servers["d1"], number, port)
 
         master, memory = lab.hosts["d1"], 0.0

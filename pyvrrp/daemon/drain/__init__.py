@@ -9,5 +9,6 @@ It runs in the supervisor, and is imported at the first drain.
 - `clients`: counts and resets connections, and finds those that cannot be kept
 - `replies`: finds the routes of the replies to clients
 - `probes`: tests the path from the new master to the old one
+- `deprecation`: keeps local programs from connecting from IPv6 VIPs
 - `changes`: changes the kernel
 """

@@ -15,8 +15,10 @@ from pyvrrp.core.drain.rules import ForwardingTable
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.connections.messages import DRAINS
 from pyvrrp.daemon.drain import probes, survey
+from pyvrrp.daemon.drain.deprecation import Deprecate, Deprecation
 from pyvrrp.daemon.drain.network import Network, read_network
-from pyvrrp.daemon.drain.records import Records, read_in_child
+from pyvrrp.daemon.drain.records import Record, Records, read_in_child
+from pyvrrp.kernel.tcp_sockets import check_reset
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
@@ -35,6 +37,8 @@ _POLL_SECONDS: Final = 0.02
 _HEARTBEAT: Final[Micros] = SECOND
 """The time between two heartbeats, and between two renewals in the kernel."""
 _PROBE_INTERVAL: Final[Micros] = SECOND // 4
+_DEPRECATION_TIMEOUT: Final[Micros] = 5 * SECOND
+"""How long an offer waits until the VRRP worker has deprecated the VIPs. A reload may be in progress."""
 _KEEP_ENDED: Final[Micros] = MINUTE
 """How long the status and the heartbeats have a drain that has ended."""
 _MAX_ATTEMPTS: Final = 32
@@ -53,9 +57,10 @@ class Directors(Protocol):
 
 
 class Drains:
-    def __init__(self, link: Directors, workers: Workers, history: History, log: Log) -> None:
+    def __init__(self, link: Directors, workers: Workers, history: History, log: Log, deprecate: Deprecate) -> None:
         self._link, self._workers, self._history, self._log = link, workers, history, log
         self._records = Records(log, self.update)
+        self._deprecation = Deprecation(deprecate)
         self._timer: asyncio.TimerHandle | None = None
         self._published: tuple[Message, ...] = ()
         self._refused: tuple[Message, ...] = ()
@@ -215,6 +220,8 @@ class Drains:
             network = record.network = self._read_network(drain, states)
             self._replace_others(drain)
             self.update()  # this starts the timer, so that the time limit applies
+            await read_in_child(drain, check_reset)
+            await self._deprecate(record)
             offer = record.offer = await read_in_child(drain, partial(survey.read_offer, network))
             if not drain.has_ended:
                 record.receiver = probes.Receiver(drain.id)
@@ -226,6 +233,13 @@ class Drains:
                     backups=backups,
                     successor=successor,
                 )
+
+    async def _deprecate(self, record: Record) -> None:
+        vips = record.deprecated = self._deprecation.choose(record.network)
+        if vips:
+            self.update()
+            end = monotonic() + _DEPRECATION_TIMEOUT
+            await self._wait_until(record.drain, lambda: self._deprecation.has_deprecated(vips) or monotonic() >= end)
 
     async def _accept(self, drain: NewMaster, peer: str, offer: Message) -> None:
         with self._records.aborting(drain):
@@ -338,6 +352,8 @@ class Drains:
             drain.update(now, is_master=not own_vips.isdisjoint(drain.addresses))
         is_due = now >= self._heartbeat_at and bool(self._running())
         self._records.reconcile(own_vips, renew=is_due)
+        running = (record for record in self._records if not record.drain.has_ended)
+        self._deprecation.request(frozenset(vip for record in running for vip in record.deprecated))
         for drain in [record.drain for record in self._records]:
             for line in drain.take_logs():
                 self._log(line.level, line.text)

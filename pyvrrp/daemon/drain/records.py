@@ -48,6 +48,8 @@ class Record:
     """The sockets on which an old master receives probes. They exist only during the path test."""
     table: ForwardingTable | None = None
     """The nftables table that forwards packets. It is None on an old master, and after the drain."""
+    deprecated: frozenset[Address] = frozenset()
+    """The IPv6 VIPs that an old master deprecates until the drain ends."""
     is_reading: bool = False
     """Whether a child process reads the connections, for the table or for a count."""
     count_at: Micros = 0

@@ -22,7 +22,6 @@ from pyvrrp.daemon.drain.network import Network
 from pyvrrp.daemon.drain.replies import find_hops
 from pyvrrp.kernel.listeners import read_sockets
 from pyvrrp.kernel.route_lookups import find_route
-from pyvrrp.kernel.tcp_sockets import check_reset
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.master_actions import master_actions
@@ -92,7 +91,6 @@ def read_offer(network: Network) -> Offer:
     tables = Tables(network.links)
     all_clients = read_clients(network, tables)
     clients = [client for client in all_clients if not client.is_masqueraded]
-    check_reset()
     services = _services(network, clients, tables)
     versions = sorted({ip_address(service.address).version for service in services if service.ports})
     segments = [segment for version in versions for segment in _segments(network, clients, version)]

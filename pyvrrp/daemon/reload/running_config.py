@@ -29,8 +29,10 @@ from pyvrrp.daemon.systemd import ServiceManager, reloading
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.child import in_child, is_silent
 from pyvrrp.kernel.system import return_free_memory
+from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Places
+from pyvrrp.net import Address
 from pyvrrp.observe.codec import JSON
 
 _COLLECTION: Final = 8
@@ -107,6 +109,9 @@ class RunningConfig:
             log(Level.ERROR, self.overrides.problem)
         self.test: RunningTest | None = None
         self.drain_flags = DrainFlags(loaded.config)
+        self.deprecated_vips: frozenset[Address] = frozenset()
+        """The IPv6 VIPs that drains have deprecated. Only the workers get this change: other directors would report it
+        as a difference between the configurations."""
         self._loaded = loaded
         """The configuration as it was read from the files."""
         self._before_reload: Loaded | None = None
@@ -331,6 +336,11 @@ class RunningConfig:
         """Apply the saved commands, `test` and `drain_flags` again, and wait until the workers use the result."""
         return await self.change(lambda config: config)
 
+    async def deprecate(self, vips: frozenset[Address]) -> Result:
+        """Give these VIPs `preferred_lft 0`, and all others their configured value. Wait until the workers use that."""
+        self.deprecated_vips = vips
+        return await self.reapply()
+
     async def override(self, command: str, value: JSON) -> Result:
         """Save the value of a command, and change the running configuration.
 
@@ -393,4 +403,22 @@ class RunningConfig:
         self._follow_new_names(new.config)
         self._loaded = new
         self.active = self.with_overrides(new)
-        self.workers.configure(self.config, done)
+        self.workers.configure(_with_deprecated(self.config, self.deprecated_vips), done)
+
+
+def _with_deprecated(config: Config, vips: frozenset[Address]) -> Config:
+    if not vips:
+        return config
+
+    def edit(addresses: tuple[VirtualAddress, ...]) -> tuple[VirtualAddress, ...]:
+        return tuple(replace(vip, preferred_lft=0) if vip.address in vips else vip for vip in addresses)
+
+    instances = tuple(
+        replace(
+            instance,
+            virtual_ipaddress=edit(instance.virtual_ipaddress),
+            virtual_ipaddress_excluded=edit(instance.virtual_ipaddress_excluded),
+        )
+        for instance in config.vrrp_instances
+    )
+    return replace(config, vrrp_instances=instances)

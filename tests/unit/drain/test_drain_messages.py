@@ -45,7 +45,7 @@ class Backup:
         )
         link = SimpleNamespace(config=Config(vrrp_instances=(instance,)), publish=self.published.update)
         workers = SimpleNamespace(instances=lambda: states, read_instances=AsyncMock(return_value=states))
-        self.drains = drains.Drains(link, workers, MagicMock(), MagicMock())
+        self.drains = drains.Drains(link, workers, MagicMock(), MagicMock(), AsyncMock())
 
     def answers(self, peer: str, *messages: Message | str) -> list[tuple[str, str]]:
         """The phase and the reason of each drain after these messages."""

@@ -10,13 +10,15 @@ from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
+from pyvrrp.core.drain.machines import NewMaster, OldMaster, Terms
 from pyvrrp.core.drain.messages import Result
 from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.drain import records
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.units import SECOND
-from tests.unit.drain.test_drain_machines import Pair
+
+TERMS = Terms(id="0" * 16, name="web", addresses=frozenset(), timeout=SECOND, duration=SECOND)
 
 
 @pytest.mark.parametrize(
@@ -27,7 +29,7 @@ from tests.unit.drain.test_drain_machines import Pair
     ],
 )
 def test_a_failed_step_names_its_error(error: BaseException, reason: str) -> None:
-    drain = Pair().old
+    drain = OldMaster(0, TERMS)
     with pytest.raises(type(error)), records.Records(MagicMock(), MagicMock()).aborting(drain):
         raise error
     assert drain.reason == reason
@@ -37,7 +39,7 @@ async def test_a_failed_renewal_logs_the_error_of_nftables(monkeypatch: pytest.M
     error = kernel_error(errno.ENOMEM, "change the nftables rules")
     monkeypatch.setattr(records.KernelChanges, "run", MagicMock(side_effect=error))
     monkeypatch.setattr(records.Records, "load", AsyncMock())
-    log, drain = MagicMock(), Pair().new
+    log, drain = MagicMock(), NewMaster(0, TERMS)
     all_records = records.Records(log, MagicMock())
     all_records.add(drain)
     all_records.of(drain).table = sample_table()
@@ -48,17 +50,17 @@ async def test_a_failed_renewal_logs_the_error_of_nftables(monkeypatch: pytest.M
 async def test_a_blocked_child_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(records, "ANSWER_TIMEOUT", SECOND // 20)
     with pytest.raises(BadRequestError, match="was blocked"):
-        await records.read_in_child(Pair().old, signal.pause)
+        await records.read_in_child(OldMaster(0, TERMS), signal.pause)
 
 
 async def test_a_busy_child_has_more_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(records, "ANSWER_TIMEOUT", SECOND // 50)
     monkeypatch.setattr(records.Call, "is_busy", True)
-    assert await records.read_in_child(Pair().old, lambda: time.sleep(0.1) or "done") == "done"
+    assert await records.read_in_child(OldMaster(0, TERMS), lambda: time.sleep(0.1) or "done") == "done"
 
 
 async def test_a_child_ends_with_its_drain() -> None:
-    drain = Pair().old
+    drain = OldMaster(0, TERMS)
     asyncio.get_running_loop().call_soon(drain.end, 0, Result.ABORTED, "the daemon stops")
     with pytest.raises(BadRequestError, match="the daemon stops"):
         await records.read_in_child(drain, signal.pause)
