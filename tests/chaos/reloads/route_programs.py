@@ -125,7 +125,11 @@ class Machine:
 
     def routes(self) -> dict[str, list[Found]]:
         shown = json.loads(self.host.run("ip", "-json", "route", "show", "table", "all"))
-        return {to: [Found(r["dev"], "prefsrc" in r) for r in shown if r["dst"] == to] for to in DESTINATIONS}
+        found: dict[str, list[Found]] = {to: [] for to in DESTINATIONS}
+        for route in shown:
+            if route["dst"] in found:
+                found[route["dst"]] += (Found(hop["dev"], "prefsrc" in route) for hop in route.get("nexthops", [route]))
+        return found
 
     def play(self, step: str, commands: list[str]) -> None:
         if commands:
