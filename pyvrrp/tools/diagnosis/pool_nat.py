@@ -50,7 +50,7 @@ def conntrack(case: Case) -> Iterator[ConfigProblem]:
             yield finding(
                 "ipvs-conntrack", worst.message, worst.effect, _enable(case), worst.severity, worst.suggestion
             )
-    elif translated_servers(case) or any(_stateful_rules(_with_tracking(case, 0))):
+    elif any(uses_source_nat(case, path) for path in nat_paths(case)) or any(_stateful_rules(_with_tracking(case, 0))):
         effect = "after a reboot, the firewall rules do not work for NAT pools, unless another program sets it"
         yield from lost_at_boot(case, CONNTRACK, effect, is_sure=False)
 
@@ -120,8 +120,11 @@ def uses_source_nat(case: Case, path: ServerPath) -> bool:
     return bool(_for_clients(case, path))
 
 
-def translated_servers(case: Case, *, for_neighbors: bool = False) -> set[Address]:
-    """Returns the real servers with source NAT. `for_neighbors`: it must work now, for clients in their network."""
+def servers_without_gateway(case: Case, *, for_neighbors: bool = False) -> set[Address]:
+    """Returns the NAT real servers that need no director as their gateway: they get source NAT, or send no answers.
+
+    `for_neighbors`: the clients are in the network of the servers.
+    """
 
     def is_translated(path: ServerPath) -> bool:
         if for_neighbors:
@@ -129,7 +132,8 @@ def translated_servers(case: Case, *, for_neighbors: bool = False) -> set[Addres
             return is_handled and bool(_translations(case, path, {"saddr": path.frontend.address}))
         return uses_source_nat(case, path)
 
-    return {path.server.endpoint.address for path in nat_paths(case) if is_translated(path)}
+    servers = {path.server.endpoint.address for path in server_paths(case) if path.is_nat}
+    return servers - {path.server.endpoint.address for path in nat_paths(case) if not is_translated(path)}
 
 
 def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:

@@ -53,9 +53,9 @@ def _without_gateway(case: Case, *, for_neighbors: bool = False) -> set[Address]
     """Returns the real servers that need no director as their gateway. Only doctor reads the firewall."""
     if case.host.firewall is None:
         return set()
-    from pyvrrp.tools.diagnosis.pool_nat import translated_servers
+    from pyvrrp.tools.diagnosis.pool_nat import servers_without_gateway
 
-    return translated_servers(case, for_neighbors=for_neighbors)
+    return servers_without_gateway(case, for_neighbors=for_neighbors)
 
 
 def _is_near(case: Case, server: RealServer, network: Network) -> bool:

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
+from types import SimpleNamespace
 
 import pytest
 
@@ -41,6 +42,7 @@ from pyvrrp.tools.diagnosis.pool_packets import CONNTRACK
 from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST, pool, web
+from tests.unit.observe.example_status import EXAMPLE_STATUS, SERVICE
 
 EXAMINATIONS = (
     openings.firewall,
@@ -347,6 +349,20 @@ def test_a_server_may_listen_on_the_marked_port_too() -> None:
         assert names(pool_nat.untranslated_ports(case)) == "firewall-mark"
         server.listen()
         assert names(pool_nat.untranslated_ports(case)) == ""
+
+
+def test_syslog_needs_no_gateway() -> None:
+    conf = web() + pool().replace(" 80", " 514").replace("protocol TCP", "protocol UDP")
+    assert names(routes.routes(director(conf, ""))) == ""
+
+
+def test_an_alarm_of_the_daemon_is_read_again(monkeypatch: pytest.MonkeyPatch) -> None:
+    lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(replace(SERVICE, unanswered=1),))
+    statuses = iter((replace(EXAMPLE_STATUS, lvs=lvs), EXAMPLE_STATUS))
+    monkeypatch.setattr(doctor, "UPDATE_SECONDS", 0)
+    monkeypatch.setattr(doctor, "find_daemon", lambda **_: SimpleNamespace(status=next(statuses), path=""))
+    monkeypatch.setattr(doctor, "run_command", lambda *_: None)
+    assert doctor._running(EXAMPLE_STATUS.daemon.config_file, None)[0] is EXAMPLE_STATUS
 
 
 def test_the_gateway_can_be_a_single_address_on_a_vmac_device() -> None:
