@@ -63,6 +63,8 @@ def _requests(setup: Setup, vip: str) -> str:
 
 def _director(setup: Setup) -> Iterator[Step]:
     yield _ALWAYS, f"ip route add default via {setup.address(FRONT, ROUTER)}"
+    if setup.protocol == "udp":  # doctor demands it for the time when a server fails, which no setup tests
+        yield _ALWAYS, "sysctl net.ipv4.vs.expire_nodest_conn=1"
     if setup.is_nat:
         yield "forwarding", f"sysctl net.ipv{setup.ip}.conf.all.forwarding=1"
     if setup.method == "snat" or (setup.is_nat and setup.firewall == "stateful"):
