@@ -69,6 +69,17 @@ def test_only_open_connections_with_nat_are_decoded(
         assert ports(with_marked=True) == [1, 2, 3, 4, 5]
 
 
+def test_ended_connections_are_not_read(host: Host) -> None:
+    client, server = ip_address("192.0.2.50").packed, ip_address("192.0.2.21").packed
+    connections = [
+        Connection(protocol, 0, 0, Way(client, server, state, 80), Way(server, client, 80, state), state, (0, 0), 0)
+        for protocol, state in ((socket.IPPROTO_UDP, 0), *((conntrack.TCP, state) for state in range(3, 9)))
+    ]
+    with closing(conntrack.Conntrack()) as table:
+        assert not table.add(connections, 600)
+        assert sorted(conntrack.parse(body).state for body in table.read()) == [0, 3, 4, 5]
+
+
 def test_the_kernel_filters_the_sockets(host: Host) -> None:
     host.run_ip("address add 2001:db8::1 dev lo nodad", "address add 2001:db8::2 dev lo nodad")
     addresses = list(map(ip_address, ("127.0.0.2", "2001:db8::1", "127.0.0.3", "2001:db8::2")))
