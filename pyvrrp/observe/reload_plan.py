@@ -279,7 +279,11 @@ def _election_effect(
     preempts = preempt.new == "on" if preempt else instance.preempt
     is_better = (instance.master_priority or 255) < priority
     if instance.state == "MASTER" and difference < 0:
-        yield f"it is MASTER now: a backup with a priority above {priority} takes over"
+        backup = f"a backup with a priority above {priority}"
+        if preempts:
+            yield f"it is MASTER now: {backup} takes over"
+        else:  # the backup's setting decides, and is usually the same
+            yield f"it stays MASTER, unless {backup} does not have nopreempt"
     elif instance.state == "BACKUP" and (difference or preempt) and preempts and is_better:
         yield f"it takes over from {instance.master_address}, which has priority {instance.master_priority}"
 

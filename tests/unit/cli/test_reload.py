@@ -149,7 +149,7 @@ def instance_change(name: str, keyword: str, old: str, new: str) -> Change:
     [
         (
             instance_change("NC-MAIN-API-PUB", "priority", "100", "80"),
-            "it is MASTER now: a backup with a priority above 80 takes over",
+            "it stays MASTER, unless a backup with a priority above 80 does not have nopreempt",
         ),
         (instance_change("NC-MAIN-API-PUB", "priority", "100", "120"), None),
         (

@@ -103,6 +103,11 @@ def test_a_master_joins_a_backup() -> None:
     assert effects(old, BOTH + old, backups="b") == {"a": expected}
 
 
+def test_a_lower_priority_moves_nothing_with_nopreempt() -> None:
+    found = effects(instance("nopreempt"), instance("nopreempt\npriority 70"))
+    assert found == {"a": "it stays MASTER, unless a backup with a priority above 70 does not have nopreempt"}
+
+
 def test_weights_count_for_the_election() -> None:
     lower = instance("track_interface {\ndown weight -30\n}")
     assert effects(instance(), lower) == {"a": "it is MASTER now: a backup with a priority above 70 takes over"}
