@@ -10,21 +10,23 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.cli.failover import check_successor
+from pyvrrp.cli.state_status import takeover_status_of
 from pyvrrp.config import load
-from pyvrrp.core.vrrp.snapshot import InstanceTracker
+from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
 from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.daemon.connections.other_directors import OtherDirectors
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import RefusedError
-from pyvrrp.observe.others import OtherDirector, OtherServer
+from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.running import successor
 from tests.unit.config.files import source
 from tests.unit.daemon.directors import B, seen, state, told
 from tests.unit.lvs.samples import Driver
-from tests.unit.observe.example_status import EXAMPLE_STATUS, OTHER, READY, SERVICE
+from tests.unit.observe.example_status import OTHER, READY
 from tests.unit.observe.samples import ADDRESS, ALONE, of
 
 FAILED = (InstanceTracker(kind="track_script", name="web", failure="fails"),)
@@ -78,11 +80,7 @@ def test_a_ready_or_unknown_backup_is_no_reason_to_refuse(others: tuple[OtherDir
 def test_a_failure_on_both_directors_is_no_reason_but_hides_none() -> None:
     master, others = replace(ALONE, trackers=FAILED), (backup(failed_trackers=FAILED),)
     check_successor(of(master, other_directors=others), "web")
-    pool = f"TCP {SERVICE.address}"
-    down = tuple(
-        OtherServer(virtual_server=pool, real_server=real.address, is_up=False) for real in SERVICE.real_servers
-    )
-    status = replace(of(master, other_directors=(replace(others[0], servers=down),)), lvs=EXAMPLE_STATUS.lvs)
+    status = of(master, other_directors=(other_director("up", "down", trackers=[to_json(FAILED[0])]),))
     with pytest.raises(RefusedError, match="has no healthy real server"):
         check_successor(status, "web")
     master = replace(master, addresses=(ADDRESS, replace(ADDRESS, address="192.0.2.11/24")))
@@ -100,12 +98,15 @@ def test_each_member_of_a_sync_group_counts_but_no_other_instance() -> None:
     check_successor(of(web, replace(mail, addresses=()), other_directors=others), "G")
 
 
-def director(role: str, servers: str, virtual: str) -> tuple[ThisDirector, dict[str, str]]:
+def director(
+    role: str, servers: str, virtual: str, lines: str = "", **changes: Any
+) -> tuple[ThisDirector, dict[str, str]]:
     """A director and its messages. `servers` has a word for each server: up, down, drained or zero (its weight)."""
     vip, network = ("2001:db8::10", "fd00::") if ":" in virtual else ("192.0.2.10", "10.0.0.")
     kinds = {f"{network}{number}": kind for number, kind in enumerate(servers.split(), 1)}
     text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress {{\n{vip}\n}}\n}}\n"
-    text += f"virtual_server_group shops {{\n192.0.2.9-11 80\n}}\nvirtual_server {virtual} {{\nprotocol TCP\n"
+    text += "vrrp_instance mail {\ninterface eth0\nvirtual_router_id 6\nvirtual_ipaddress {\n192.0.2.77\n}\n}\n"
+    text += f"virtual_server_group shops {{\n192.0.2.9-11 80\n}}\nvirtual_server {virtual} {{\nprotocol TCP\n{lines}\n"
     for address, kind in kinds.items():
         text += f"real_server {address} 80 {{\nweight {int(kind != 'zero')}\nTCP_CHECK {{\n}}\n}}\n"
     drained = {str(Endpoint(ip_address(address), 80)): [] for address, kind in kinds.items() if kind == "drained"}
@@ -114,13 +115,15 @@ def director(role: str, servers: str, virtual: str) -> tuple[ThisDirector, dict[
     own, results = ThisDirector(), " ".join(str(int(kind != "down")) for kind in kinds.values())
     messages = own.describe_settings(config) | own.describe_servers([[*pool.health[:2], results]])
     messages |= own.describe_pools({pool.name: "serving" if "1" in results else "lost"})
-    return own, messages | own.describe_instances([state(state=role, addresses=[{"address": vip}])], 0)
+    return own, messages | own.describe_instances([state(state=role, addresses=[{"address": vip}], **changes)], 0)
 
 
-def other_director(here: str, there: str, virtual: str = "192.0.2.10 80", role: str = "MASTER") -> OtherDirector:
+def other_director(
+    here: str, there: str, virtual: str = "192.0.2.10 80", role: str = "MASTER", **changes: Any
+) -> OtherDirector:
     others = OtherDirectors()
-    told(others, director("BACKUP" if role == "MASTER" else "MASTER", there, virtual)[1], {"director": "{}"})
-    return seen(others, director(role, here, virtual)[0])
+    told(others, director("BACKUP" if role == "MASTER" else "MASTER", there, virtual, **changes)[1], {"director": "{}"})
+    return seen(others, director(role, here, virtual, **changes)[0])
 
 
 @pytest.mark.parametrize("virtual", ["192.0.2.10 80", "2001:db8::10 80", "fwmark 7", "group shops"])
@@ -133,13 +136,17 @@ def other_director(here: str, there: str, virtual: str = "192.0.2.10 80", role: 
         ("up up", "zero drained", ["1 drained, 1 with weight 0"]),
         ("up up", "drained", ["1 drained"]),
         ("down down", "drained drained", ["2 drained"]),
+        ("up up", "down down", [""]),
+        ("up up", "down up", []),
+        ("down down", "down down", []),
+        ("drained drained", "down down", []),
         ("up up", "drained up", []),
         ("drained drained", "drained drained", []),
         ("drained down", "drained down", []),
         ("drained drained", "up up", []),
     ],
 )
-def test_drained_servers_of_the_backup(here: str, there: str, expected: list[str], virtual: str) -> None:
+def test_unusable_servers_of_the_backup(here: str, there: str, expected: list[str], virtual: str) -> None:
     (instance,) = other_director(here, there, virtual).instances
     assert [failure.detail for failure in instance.failed_trackers or ()] == expected
 
@@ -148,6 +155,40 @@ def test_a_drained_pool_concerns_only_the_instance_with_its_address() -> None:
     with pytest.raises(RefusedError, match=r"TCP 192\.0\.2\.10:80 has no usable real server there \(1 drained\)"):
         check_successor(of(ALONE, other_directors=(other_director("up", "drained"),)), "web")
     check_successor(of(ALONE, other_directors=(other_director("up", "drained", "192.0.2.77 80"),)), "web")
+
+
+@pytest.mark.parametrize("count", [1, 101])
+@pytest.mark.parametrize("address", ["192.0.2.10", "203.0.113.1"], ids=["VIP", "routed"])
+def test_a_pool_that_is_down_only_on_the_backup(address: str, count: int) -> None:
+    status = of(ALONE, other_directors=(other_director("up " * count, "down " * count, f"{address} 80"),))
+    reason = f"but virtual_server TCP {address}:80 has no healthy real server there"
+    with pytest.raises(RefusedError, match=reason):
+        check_successor(status, "web")
+    assert reason in summarize(status)[0].text
+    assert takeover_status_of(status) == 13
+
+
+def test_the_old_results_of_suspended_checks_are_no_reason_to_refuse() -> None:
+    check_successor(of(ALONE, other_directors=(other_director("up", "down", lines="ha_suspend"),)), "web")
+
+
+@pytest.mark.parametrize(("servers", "warnings"), [("down", 0), ("drained", 1)])
+def test_the_log_does_not_warn_if_the_backup_notices_a_failure_first(servers: str, warnings: int) -> None:
+    log = Mock()
+    pair = Pair(Mock(), Mock(), log, Mock())
+    pair._own, _ = director("MASTER", "up", "192.0.2.10 80")
+    pair._others.seen = (other_director("up", servers),)
+    pair._check_redundancy(0)
+    assert log.call_count == warnings
+
+
+def test_an_instance_can_have_its_backup_on_a_third_director() -> None:
+    others = (backup(addresses=("192.0.2.11",)),)
+    third = SeenPriority(address="192.0.2.3", highest=90, last=90, at=0)
+    check_successor(of(replace(ALONE, seen_priority=third), other_directors=others), "web")
+    master = replace(ALONE, seen_priority=replace(third, address=others[0].address))
+    with pytest.raises(RefusedError, match="it has no instance with these addresses"):
+        check_successor(of(master, other_directors=others), "web")
 
 
 @pytest.mark.parametrize(("servers", "count"), [("up", 1), ("drained", 0)])

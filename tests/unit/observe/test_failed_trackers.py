@@ -16,7 +16,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority, TrackerSnap
 from pyvrrp.errors import Severity
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.layout import Style
-from pyvrrp.observe.others import OtherServer, infer_failures
+from pyvrrp.observe.others import infer_failures
 from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
@@ -27,7 +27,7 @@ from pyvrrp.tools.diagnosis.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.files import source
-from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW, OTHER, READY, SERVER, SERVICE
+from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW, OTHER, READY
 from tests.unit.observe.samples import ALONE, HEARD, of
 
 GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
@@ -213,13 +213,6 @@ def test_nat_without_forwarding() -> None:
     backup = [sentence.text for sentence in summarize(replace(of(BACKUP), lvs=lvs))]
     assert backup[0].startswith("After a takeover, clients would get no answer")
     assert backup[1] == "192.0.2.1 has 192.0.2.10."
-
-
-def test_the_other_director_has_no_healthy_real_server() -> None:
-    down = OtherServer(virtual_server=f"TCP {SERVICE.address}", real_server=SERVER.address, is_up=False)
-    status = replace(of(MASTER, other_directors=(replace(OTHER, servers=(down,)),)), lvs=EXAMPLE_STATUS.lvs)
-    assert first(status)[0].endswith(f"but virtual_server TCP {SERVICE.address} has no healthy real server there.")
-    assert takeover_status_of(status) == 13
 
 
 def test_doctor_names_each_split_brain() -> None:

@@ -1,0 +1,116 @@
+"""Finds the virtual servers that a director cannot serve because its real servers are drained or down.
+
+The health of a pool ignores draining. So this module reads the settings, which older releases send too.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, NamedTuple
+
+from pyvrrp.config.agreement import DRAINED, Settings
+from pyvrrp.core.vrrp.snapshot import InstanceTracker
+from pyvrrp.model.config import Config
+from pyvrrp.model.tracked_pools import KEYWORD
+from pyvrrp.observe.others import OtherDirector, OtherInstance
+
+_USABLE: Final = "usable"
+_DOWN: Final = "down"
+_ALL_DOWN: Final = "has no healthy real server"
+_MAX_POOLS: Final = 20
+"""Maximum number of pools that the status names for one VIP."""
+
+
+class Pool(NamedTuple):
+    name: str
+    """The name of the virtual server in the log."""
+    title: str
+    """Its name in the messages about health: ``TCP 192.0.2.10:80``."""
+    addresses: frozenset[str]
+    """Empty if it has a firewall mark or an address that is no VIP. Its clients can then come through any instance."""
+    has_ha_suspend: bool
+    """If so, a backup runs no health checks, and has only old results."""
+
+
+def configured_pools(config: Config) -> Iterator[Pool]:
+    vips = {vip.address for i in config.vrrp_instances for vip in (*i.virtual_ipaddress, *i.virtual_ipaddress_excluded)}
+    for virtual in config.virtual_servers:
+        key, ranges = virtual.key, virtual.group.ranges if virtual.group else ()
+        addresses = [key.endpoint.address] if key.endpoint else [address for span in ranges for address in span]
+        if vips.isdisjoint(addresses) and not virtual.announce:
+            addresses = []
+        title = f"{key.protocol.name if key.protocol else 'FWM'} {key.endpoint or key}"
+        yield Pool(str(key), title, frozenset(map(str, addresses)), virtual.ha_suspend)
+
+
+class Servers(NamedTuple):
+    """What one director has reported about its real servers, as in `ThisDirector`."""
+
+    settings: Mapping[str, Settings]
+    health: Mapping[str, Sequence[str]]
+
+    def states(self, pool: Pool) -> Iterator[str]:
+        """The state of each real server. One whose health is unknown counts as healthy."""
+        addresses, results = self.health.get(pool.title, ("", ""))
+        health = {} if pool.has_ha_suspend else dict(zip(addresses.split(), results.split(), strict=False))
+        # The settings of thousands of servers do not fit into a message.
+        settings = self.settings.get(f"virtual_server {pool.name}") or {f"real_server {name}": "" for name in health}
+        for line, value in settings.items():
+            keyword, _, address = line.partition(" ")
+            if keyword != "real_server":
+                continue
+            if value.endswith(DRAINED):
+                yield "drained"
+            elif value.startswith("weight 0 "):
+                yield "with weight 0"
+            else:
+                yield _DOWN if health.get(address) == "0" else _USABLE
+
+
+def unusable_pools(pools: Iterable[Pool], servers: Servers) -> dict[Pool, Counter[str]]:
+    """The pools without a usable real server, and the states of their servers."""
+    unusable = {pool: Counter(servers.states(pool)) for pool in pools if _USABLE not in servers.states(pool)}
+    return {pool: states for pool, states in unusable.items() if states}
+
+
+def with_unusable_pools(
+    instances: Iterable[OtherInstance], unusable: Mapping[Pool, Counter[str]], here: Servers
+) -> Iterator[OtherInstance]:
+    """Add a failure to the other director's backups for each of its `unusable` pools that is better off here."""
+    by_address = defaultdict[str | None, list[InstanceTracker]](list)
+    for pool, theirs in unusable.items():
+        ours = set(here.states(pool))
+        if _USABLE in ours or (_DOWN in ours and _DOWN not in theirs):  # fail_open uses servers that are down
+            failure = _describe(pool, theirs)
+            for address in pool.addresses or (None,):
+                by_address[address].append(failure)
+    for instance in instances:
+        reported = instance.failed_trackers or ()
+        found = dict.fromkeys(
+            failure for vip in (*instance.addresses, None) for failure in by_address[vip][:_MAX_POOLS]
+        )
+        if found and instance.state == "BACKUP" and all(tracker.kind != KEYWORD for tracker in reported):
+            yield replace(instance, failed_trackers=(*reported, *found))
+        else:
+            yield instance
+
+
+def _describe(pool: Pool, states: Counter[str]) -> InstanceTracker:
+    name = pool.name if pool.title.startswith("FWM") else pool.title
+    if states.keys() == {_DOWN}:
+        return InstanceTracker(kind="virtual_server", name=name, failure=_ALL_DOWN)
+    detail = ", ".join(f"{count} {state}" for state, count in sorted(states.items()))
+    return InstanceTracker(kind="virtual_server", name=name, failure="has no usable real server", detail=detail)
+
+
+def without_failed_checks(director: OtherDirector) -> OtherDirector:
+    """Leave out the pools that are only down. The log would otherwise warn whenever the backup notices that first."""
+
+    def filtered(instance: OtherInstance) -> OtherInstance:
+        if not (failed := instance.failed_trackers):
+            return instance
+        return replace(instance, failed_trackers=tuple(tracker for tracker in failed if tracker.failure != _ALL_DOWN))
+
+    return replace(director, instances=tuple(map(filtered, director.instances)))
