@@ -52,6 +52,7 @@ async def test_a_route_waits_for_its_network(director: Director, family: Family,
     if kind == "rule":
         director.host.run("ip", "-4" if family is IPV4 else "-6", "rule", "add", "lookup", "7")
     await try_each_repair(director)
+    director.performer.compare_with_kernel()  # as after a command such as `pyvrrp resume`
     assert devices(director, family) == ["eth1"]
     run("link set eth1 down")
     await try_each_repair(director)

@@ -75,7 +75,7 @@ async def test_repairs_keep_a_tuned_route_until_the_kernel_drops_it(director: Di
 
 async def test_repairs_keep_a_tuned_ipv6_route(director: Director) -> None:
     director.start(master(routes=(f"{NET6} via 2001:db8::7",)))
-    for command in (f"route change {NET6} {VIA6} proto 18 initcwnd 20", "route add ::/0 dev eth2"):
+    for command in (f"route change {NET6} {VIA6} proto 18 initcwnd 20", "route add 2001:db8::7 dev eth2"):
         director.host.run_ip(command)
         await try_each_repair(director)
     assert routes(director, NET6) == [f"{VIA6} metric 1024 initcwnd 20 pref medium"]

@@ -169,7 +169,7 @@ class Machine:
             if not self._world.is_master:
                 allowed: set[str | None] = {None}
             elif step in ("takeover", "edit"):
-                allowed = {self.choice_of_kernel(to)}
+                allowed = {self.choice_of_kernel(to), *(route.device for route in self._last_routes[to])}
             elif self.last_devices.get(to) == "ppp0":
                 allowed = {self._world.home, "ppp0"}
             else:
