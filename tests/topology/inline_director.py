@@ -114,6 +114,8 @@ class Director:
         """Addresses, routes and rules, without times and without what depends on the order of addresses."""
         queries = "ip -o addr; ip -d -o route show table all; ip -4 rule; ip -6 rule"
         lines = self.host.run("sh", "-c", queries).splitlines()
+        # The kernel adds the local route of an IPv6 address later, in the background.
+        lines = [line for line in lines if not re.match(r"local \S*:.* proto kernel", line)]
         lines = [re.sub(r" src \S+", "", line) if "proto kernel" in line else line for line in lines]
         rounded = (re.sub(r"(\d+)sec", lambda found: f"{round(int(found[1]) / 1000)}ks", line) for line in lines)
         return sorted(line.replace(" secondary", "") for line in rounded)
