@@ -299,24 +299,17 @@ class Netlink(_Socket):
                 if error.errno != errno.ENOBUFS:  # the answers before the loss are still there
                     raise
 
-    def dump(
-        self,
-        kind: int,
-        flags: int,
-        body: bytes,
-        operation: str = "netlink dump",
-        *,
-        keep: Callable[[bytes], bool] | None = None,
-    ) -> list[bytes]:
-        """Read the bodies of all objects. It starts again if they change meanwhile. Raises KernelError if refused.
-
-        Bodies for which `keep` returns False are dropped at once, and do not count for the size of the answer.
-        """
+    def dump(self, kind: int, flags: int, body: bytes, operation: str = "netlink dump") -> list[bytes]:
+        """Read the bodies of all objects. It starts again if they change meanwhile. Raises KernelError if refused."""
         for _ in range(_DUMP_ATTEMPTS):
-            bodies, interrupted = self._ask(kind, flags | NLM_F_DUMP, body, operation, keep)
+            bodies, interrupted = self._ask(kind, flags | NLM_F_DUMP, body, operation)
             if not interrupted:
                 break
         return bodies
+
+    def dump_in_parts(self, kind: int, body: bytes, operation: str) -> Iterator[list[bytes]]:
+        """Yield the bodies in each datagram of a dump. The socket must have no other use until the last one."""
+        return (bodies for bodies, _ in self._ask_in_parts(kind, NLM_F_DUMP, body, operation))
 
     def get(self, kind: int, flags: int, body: bytes, operation: str = "netlink request") -> list[bytes]:
         """Read the bodies of the answers to a request that is no dump. Raises KernelError if refused."""
@@ -359,13 +352,15 @@ class Netlink(_Socket):
             raise kernel_error(errno.ENOBUFS, operation, _LOST)
         return found
 
-    def _ask(
-        self, kind: int, flags: int, body: bytes, operation: str, keep: Callable[[bytes], bool] | None = None
-    ) -> tuple[list[bytes], bool]:
+    def _ask(self, kind: int, flags: int, body: bytes, operation: str) -> tuple[list[bytes], bool]:
+        parts = list(self._ask_in_parts(kind, flags, body, operation))
+        return [found for bodies, _ in parts for found in bodies], parts[-1][1]
+
+    def _ask_in_parts(self, kind: int, flags: int, body: bytes, operation: str) -> Iterator[tuple[list[bytes], bool]]:
+        """Yield the bodies in each datagram, and whether the objects have changed since the request."""
         self._sequence += 1
         expected = self._sequence & 0xFFFFFFFF
-        bodies: list[bytes] = []
-        interrupted = False
+        interrupted = has_answer = False
         size = 0
         with translated(operation):
             self._discard_answers()
@@ -375,6 +370,7 @@ class Netlink(_Socket):
                 if size > self._answer_bytes:
                     detail = f"the kernel's answer is larger than {self._answer_bytes / 2**20:g} MiB"
                     raise kernel_error(errno.EMSGSIZE, operation, detail)
+                bodies: list[bytes] = []
                 for answer, answer_flags, sequence, data in _messages(buffer):
                     if sequence != expected:
                         continue
@@ -384,17 +380,15 @@ class Netlink(_Socket):
                         if number > 0:
                             detail = _explanation(answer_flags, bytes(data)) if answer == _NLMSG_ERROR else ""
                             raise kernel_error(number, operation, detail)
-                        return bodies, interrupted
-                    if answer == NLMSG_NOOP:
-                        continue
-                    found = bytes(data)
-                    if keep is None or keep(found):
-                        bodies.append(found)
-                    else:
-                        size -= HEADER.size + len(found)
-        if bodies and flags & NLM_F_ACK:  # the answer has filled the buffer, so only the acknowledgement is missing
-            return bodies, False
-        raise kernel_error(errno.ENOBUFS, operation, _LOST)
+                        yield bodies, interrupted
+                        return
+                    if answer != NLMSG_NOOP:
+                        bodies.append(bytes(data))
+                has_answer = has_answer or bool(bodies)
+                yield bodies, interrupted
+        # An answer can fill the buffer, so that only the acknowledgement is missing.
+        if not (has_answer and flags & NLM_F_ACK):
+            raise kernel_error(errno.ENOBUFS, operation, _LOST)
 
 
 class Monitor(_Socket):

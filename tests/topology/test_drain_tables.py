@@ -11,7 +11,6 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.kernel import conntrack, tcp_sockets
-from pyvrrp.kernel.netlink import Netlink
 from pyvrrp.kernel.route_lookups import Packet, find_entries, has_mark_rules, next_hops
 from pyvrrp.wire.connections import Connection, Way
 from tests.topology.lab import Lab
@@ -52,11 +51,10 @@ def test_only_open_connections_with_nat_are_decoded(
         *(connection(port, (client, vip), (server, client), state=TIME_WAIT) for port in range(2000, 3000)),
     ]
     host.run("nft", "table inet nat { chain first { type nat hook prerouting priority -100; }; }")
-    dump, parse = conntrack.Conntrack._dump, Mock(wraps=conntrack.parse)
+    dump, parse = conntrack._dump, Mock(wraps=conntrack.parse)
     monkeypatch.setattr(conntrack, "parse", parse)
-    monkeypatch.setattr(conntrack, "Netlink", lambda protocol: Netlink(protocol, 100_000))  # less than the table
     if not has_filter:  # all these connections are assured
-        monkeypatch.setattr(conntrack.Conntrack, "_dump", lambda self, family, *rest: dump(self, family, 4, 4, rest[2]))
+        monkeypatch.setattr(conntrack, "_dump", lambda sock, family, *rest: dump(sock, family, 4, 4, rest[2]))
     with closing(conntrack.Conntrack()) as table:
         assert not table.add([*wanted, *others], 600)
 
@@ -78,6 +76,7 @@ def test_ended_connections_are_not_read(host: Host) -> None:
     with closing(conntrack.Conntrack()) as table:
         assert not table.add(connections, 600)
         assert sorted(conntrack.parse(body).state for body in table.read()) == [0, 3, 4, 5]
+        assert sum(map(len, table.read_in_parts())) == 4
 
 
 def test_the_kernel_filters_the_sockets(host: Host) -> None:

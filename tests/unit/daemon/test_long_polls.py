@@ -12,15 +12,16 @@ from pyvrrp.daemon.connections import master
 from tests.unit.kernel.samples import ESTABLISHED, STATUS, TIMEOUT, WAYS
 
 
-@pytest.mark.parametrize("are_known", [False, True])
-async def test_other_tasks_run_during_a_poll(are_known: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("kind", ["new", "known", "ended"])
+async def test_other_tasks_run_during_a_poll(kind: str, monkeypatch: pytest.MonkeyPatch) -> None:
     body = bytes.fromhex(WAYS + STATUS + TIMEOUT + ESTABLISHED)
     bodies = [body.replace(b"\x18\x7f", port.to_bytes(2, "big")) for port in range(200)]
     monkeypatch.setattr(master, "monotonic", count(0, 0.01).__next__)  # so each connection takes at least 10 ms
     monkeypatch.setattr(master, "start_task", lambda work: work.close())
     monkeypatch.setattr(master, "OwnAddresses", Mock())
-    role = master.Master(Mock(is_balancer=False), Mock(read=lambda: bodies), Mock())
-    if are_known:
+    parts = [[]] * len(bodies) if kind == "ended" else [bodies]
+    role = master.Master(Mock(is_balancer=False), Mock(read_in_parts=lambda: parts), Mock())
+    if kind == "known":
         await role._poll()
     backup = Mock(unread=0)
     role._directors.add(backup)
