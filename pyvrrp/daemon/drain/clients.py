@@ -269,7 +269,8 @@ def count(
         kept=kept,
         lost=causes,
         listeners={port: inodes for port, inodes in listeners.items() if inodes},
-        all_listeners=frozenset(inode for found in by_port.values() for inode, _ in found),
+        # A program may stop during the count. Its listener must then be missing exactly if its connections are.
+        all_listeners=frozenset(read_listeners()).union(*listeners.values()),
         has_nat=any(client.server != client.flow[2:] for client in clients),
     )
 

@@ -102,6 +102,16 @@ def test_each_connection_is_counted(
     assert [cause in text for text in count.lost.values()] == [True] * bool(cause)
 
 
+@pytest.mark.parametrize(("sockets", "listeners"), [([], set()), ([sock()], {9})])
+def test_a_program_stops_during_a_count(
+    monkeypatch: pytest.MonkeyPatch, sockets: list[bytes], listeners: set[int]
+) -> None:
+    before = {9: Listener(protocol="tcp", address=VIP, port=80)}
+    monkeypatch.setattr(clients, "read_listeners", MagicMock(side_effect=[before, {}]))
+    monkeypatch.setattr(tcp_sockets, "_dump", lambda _: sockets)
+    assert clients.count(NETWORK, OFFER, None, {}, with_nat=False).all_listeners == listeners
+
+
 def test_the_renewal_does_not_make_nftables_read_the_sets_of_other_tables() -> None:
     assert "add element" not in sample_table().renewal(10)
 
