@@ -44,6 +44,8 @@ class ResourceRecord:
         self._entries: dict[Resource, str] = {}
         self._tuned: dict[str, str] = {}
         """The entries for the routes that scripts have tuned."""
+        self._inherited: dict[str, list[str]] = {}
+        """Those of an earlier worker, by description. They carry traffic until this one adds or removes the route."""
         self.excluded: set[Resource] = set()
         """Addresses that may be the machine's own. The next worker decides anew whether to remove them."""
         self._has_failed = False
@@ -69,6 +71,10 @@ class ResourceRecord:
         kept_entries = set(kept.values())
         entries: dict[str, str | None] = {}
         for change in changes:
+            if self._inherited:
+                tuned = [entry for route in resources_of(change) for entry in self._inherited.pop(_describe(route), ())]
+                list(_remove(tuned) if tuned else ())
+                entries.update(dict.fromkeys(tuned))
             if isinstance(change, AddAddresses | AddRouting):
                 for resource in resources_of(change):
                     if resource not in self.excluded and (entry := self._encode(resource)) is not None:
@@ -100,8 +106,16 @@ class ResourceRecord:
         except KernelError as error:
             self._report(error)
             return False
+        found |= {entry: text for text, entries in self._inherited.items() for entry in entries}  # a reload or a stop
         needed = set(map(self._encode, wanted)) if found else set()
         own = {*self._entries.values(), *self._tuned}
+        # A tuned version has the same description as the entry of its configured route.
+        untouched = {text for entry, text in found.items() if is_first and entry in needed and entry not in own}
+        self._inherited = {}
+        for entry, text in found.items():
+            if text in untouched and text.startswith("route ") and entry not in needed and entry not in own:
+                self._inherited.setdefault(text, []).append(entry)
+                own.add(entry)
         # A reload removes the own entries in a safe order. A second request could match the edited version.
         handled = needed | own | self._removed
         gone = [entry for entry in reversed(found) if entry not in handled]
