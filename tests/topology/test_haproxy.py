@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.lab import CALM
+from tests.topology.lab import CALM, URGENT
 from tests.topology.machines import Machines, commands
 from tests.waiting import until
 
@@ -129,6 +129,8 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
         until(lambda: holders() == [FIRST], "the first director is master", lasting=1)
     for where, block in steps:
         machines.play(where, block)
+        if "pyvrrp init" in block:  # on a busy machine, a worker can wait longer for the CPU than these files allow
+            machines.play([FIRST, SECOND], f"echo '{URGENT}' >>/etc/keepalived/keepalived.conf")
         until(lambda: len(holders()) < 2, "no split brain while the operator types", lasting=1)
     until_standby(FIRST)
     until_served_by(FIRST)
