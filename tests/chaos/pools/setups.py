@@ -171,5 +171,6 @@ class Setup:
         lines += ["persistence_timeout 300"] if self.persistent == "yes" else []
         for address in self.servers.values():
             lines += [f"real_server {address} {self.server_port if self.is_nat else self.port} {{"]
+            lines += ["weight 100"] if self.scheduler == "ovf" else []  # its limit of active connections
             lines += ["TCP_CHECK {", f"connect_port {self.check_port}", "}", "}"]
         return "\n".join([*lines, "}", ""])
