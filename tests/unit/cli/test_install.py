@@ -76,6 +76,7 @@ def test_every_file_in_conf_is_installed() -> None:
         source
         for source in sources
         if "__pycache__" not in source
+        and source != "constraints.txt"
         and not source.startswith(("make.py", "hatch_build.py", "container/", "deb/", "rpm/", "package/", "pages/"))
     }
     assert ours == {*command.FILES, *command.NAME_FILES}
