@@ -1,6 +1,6 @@
 """The command lines. This file runs before the slow imports of each program."""
 
-import _signal  # type: ignore[import-not-found]  # `signal` would first import several other modules
+import signal
 import sys
 
 _PROGRAM = sys.argv[0].rpartition("/")[2] if sys.argv else ""
@@ -8,13 +8,13 @@ _PROGRAM = sys.argv[0].rpartition("/")[2] if sys.argv else ""
 blocked_signals: set[int] = set()
 """The requests for a reload or a dump that this file has blocked, because they would end a daemon that starts."""
 if _PROGRAM in ("pyvrrpd", "keepalived"):
-    blocked_signals = {_signal.SIGHUP, _signal.SIGUSR1, _signal.SIGUSR2, _signal.SIGRTMIN + 2, _signal.SIGRTMAX - 1}
-    blocked_signals -= _signal.pthread_sigmask(_signal.SIG_BLOCK, blocked_signals)
+    blocked_signals = {signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2, signal.SIGRTMIN + 2, signal.SIGRTMAX - 1}
+    blocked_signals -= signal.pthread_sigmask(signal.SIG_BLOCK, blocked_signals)
 
 
 def unblock_signals() -> None:
     """Let the signals work as usual in a program that does not become the daemon."""
-    _signal.pthread_sigmask(_signal.SIG_UNBLOCK, blocked_signals)
+    signal.pthread_sigmask(signal.SIG_UNBLOCK, blocked_signals)
 
 
 if _PROGRAM == "keepalived":

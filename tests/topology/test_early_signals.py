@@ -14,10 +14,10 @@ from tests.topology.lab import Lab, instance
 
 pytestmark = pytest.mark.root
 
-HOOK = """import os, sys
+HOOK = """import os, signal, sys
 numbers = os.environ.pop("EARLY_SIGNALS", "").split()
 def send(event, arguments):
-    while numbers and event == "import" and arguments[0] != "_signal" and "pyvrrp.cli" in sys.modules:
+    while numbers and event == "import" and "pyvrrp.cli" in sys.modules:
         os.kill(os.getpid(), int(numbers.pop(0)))
 sys.addaudithook(send)
 """
