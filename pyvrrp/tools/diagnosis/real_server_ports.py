@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import filterfalse
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
@@ -12,7 +13,7 @@ from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.facts import SOCKETS, Device, Host, Service
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
+from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Rule, Value
 from pyvrrp.tools.diagnosis.openings import accept, zone
 
 _TRANSPORTS: Final = ("tcp", "udp")
@@ -89,7 +90,7 @@ def examine_target(service: Service, host: Host, target: Target, tunnel: Device 
     for protocol in sorted({socket.protocol for socket in sockets} or target.protocols[:1]):
         request = _request(service, protocol, tunnel)
         drops = [list(_firewall(host, request, target, address)) for address in addresses or target.addresses]
-        yield from min(drops, key=len)
+        yield from min(drops, key=lambda found: (any(drop.severity is Severity.WARNING for drop in found), len(found)))
 
 
 def _no_listener(service: Service, target: Target, on_port: list[Listener]) -> ConfigProblem:
@@ -123,3 +124,22 @@ def _firewall(host: Host, request: dict[str, Value], target: Target, address: Ad
         message = f"the firewall drops {protocol} packets to port {packet['dport']} of {packet['daddr']}"
         command = accept(chain, packet, rules)
         yield finding("firewall", message, "clients get no answers", command, hint=zone(command))
+    if drops:
+        return
+    for chain in _without_single_senders(rules).dropping("input", delivered | tracked):
+        if chain.hook == "input":
+            what = f"{protocol} packets to port {target.port} of {address}"
+            message, effect = f"the firewall accepts {what} only from single addresses", "other clients get no answers"
+            hint = "with DR and TUN, requests have the client's address. Run this if the service is for all clients"
+            yield finding("firewall", message, effect, accept(chain, delivered, rules), Severity.NOTICE, hint)
+
+
+def _without_single_senders(rules: Firewall) -> Firewall:
+    """Leave out the rules that accept single addresses, such as those for the health checks of the directors."""
+    chains = (replace(chain, rules=tuple(filterfalse(_accepts_single_senders, chain.rules))) for chain in rules.chains)
+    return replace(rules, chains=tuple(chains))
+
+
+def _accepts_single_senders(rule: Rule) -> bool:
+    conditions = (condition for condition in rule.conditions if condition.key == "saddr" and not condition.negated)
+    return replace(rule, conditions=tuple(conditions)).is_for_one_sender

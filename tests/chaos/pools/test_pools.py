@@ -25,7 +25,7 @@ SETUPS = [generate(seed) for seed in range(100, 300)]
 @pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")
 def test_doctor_agrees_with_clients() -> None:
     setups = [*(str(generate(seed)) for seed in SEEDS), *FOUND, *EXAMPLES]
-    command = [sys.executable, "-m", "tests.chaos.pools", *setups]
+    command = [sys.executable, "-m", "tests.chaos.pools", "--jobs=1", *setups]  # a busy machine starves more daemons
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
     assert f"\n{len(setups)} setups: " in done.stdout

@@ -176,3 +176,11 @@ def test_a_service_without_a_port_can_use_udp() -> None:
 def test_a_server_behind_nat_is_referred_to_the_master() -> None:
     (found,) = examine(server(), kind=None)
     assert "With NAT or source NAT, run pyvrrp doctor on the master" in str(found.suggestion)
+
+
+@pytest.mark.parametrize(("nat", "address"), [("", VIP), (REDIRECT, "192.0.2.1")])
+def test_a_port_that_is_open_only_for_health_checks(nat: str, address: str) -> None:
+    (found,) = examine(server(with_vips(LO), firewall=allowing("-s 192.0.2.2/32 -p tcp --dport 80", nat=nat)))
+    assert found.severity is Severity.NOTICE
+    assert found.command == f"iptables -I INPUT -p tcp -d {address} --dport 80 -j ACCEPT"
+    assert examine(server(with_vips(LO), firewall=allowing("-s 10.0.0.0/8 -p tcp --dport 80", nat=nat))) == []
