@@ -125,7 +125,7 @@ def test_a_port_with_nat_is_not_offered(lab: Lab, echo: Echo) -> None:
         with inside(first.namespace):
             network = Network(links={vip: Link(device="eth0")}, devices={"eth0": Device(mac=lab.mac("d1"))})
             [service] = read_offer(network).services
-            assert [flow.port for flow in read_flows([vip])] == [8080]
+            assert [flow.port for flow in read_flows({vip: service.ports})] == [8080]
     assert service.ports == (PORT, 443)
 
 
