@@ -79,6 +79,19 @@ def test_ended_connections_are_not_read(host: Host) -> None:
         assert sum(map(len, table.read_in_parts())) == 4
 
 
+@pytest.mark.parametrize("prefix", ["192.0.2.", "2001:db8::"])
+def test_zones_are_decoded_for_each_direction(host: Host, prefix: str) -> None:
+    client, server = (ip_address(f"{prefix}{number}").packed for number in (50, 21))
+    connections = [
+        Connection(protocol, 5 * use, use, Way(client, server, use, 80), Way(server, client, 80, use), state, (0, 0), 7)
+        for protocol, state in ((conntrack.TCP, conntrack.OPEN), (socket.IPPROTO_UDP, 0))
+        for use in range(4)
+    ]
+    with closing(conntrack.Conntrack()) as table:
+        assert not table.add(connections, 600)
+        assert sorted(conntrack.parse(body)._replace(more=b"") for body in table.read()) == connections
+
+
 def test_the_kernel_filters_the_sockets(host: Host) -> None:
     host.run_ip("address add 2001:db8::1 dev lo nodad", "address add 2001:db8::2 dev lo nodad")
     addresses = list(map(ip_address, ("127.0.0.2", "2001:db8::1", "127.0.0.3", "2001:db8::2")))
