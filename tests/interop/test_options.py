@@ -164,12 +164,11 @@ def test_lower_prio_no_advert(lab: Lab, program: str) -> None:
     lab.start("d1", program, URGENT, instance(priority=100, interval=1, more=more))
     lab.until_master("d1")
     lab.until(lambda: len(lab.adverts("d1")) >= 2 and len(lab.garps("d1")) == 5, what="d1 has settled")
-    last = lab.adverts("d1")[-1].at
+    last = lab.adverts("d1")[-1]
     Forged(priority=50, source=lab.address("d2"), interval=1).send(lab.hosts["d2"])
     lab.until(lambda: len(lab.garps("d1")) == 7, what="two gratuitous ARPs")
     assert lab.garps("d1")[5].at - lab.adverts("d2")[0].at < 0.5, "at once"
-    lab.until(lambda: lab.adverts("d1", since=last + 0.001), what="d1 advertises again")
-    assert lab.adverts("d1", since=last + 0.001)[0].at - last > 0.7, "in its rhythm"
+    assert lab.next_advert("d1", after=last).at - last.at > 0.7, "in its rhythm"
 
 
 def test_vrrp_startup_delay(lab: Lab, program: str) -> None:

@@ -47,16 +47,15 @@ def test_a_master_with_a_lower_priority_is_not_answered(lab: Lab, program: str, 
     start(lab, program, 100, more + QUIET, interval=2)
     lab.until(lambda: len(lab.adverts("d1")) >= 2, what="d1 advertises")
     lab.until(lambda: len(lab.garps("d1")) == 5, what="it has sent gratuitous ARP")
-    last = lab.adverts("d1")[-1].at
+    last = lab.adverts("d1")[-1]
     Forged(priority=50, source=lab.address("d2"), interval=2).send(lab.hosts["d2"])
     lab.until(lambda: "lower priority" in lab.daemons["d1"].log(), what="d1 has received it")
-    lab.until(lambda: lab.adverts("d1", since=last + 0.001), what="d1 advertises again")
-    again = lab.adverts("d1", since=last + 0.001)[0].at
     if more == STRICT:
-        assert again - last > 1.5, "in its rhythm"
+        assert lab.next_advert("d1", after=last).at - last.at > 1.5, "in its rhythm"
         assert len(lab.garps("d1")) == 5
     else:
-        assert again - lab.adverts("d2")[0].at < 0.5, "at once"
+        forged = lab.adverts("d2")[0]
+        assert lab.next_advert("d1", after=forged).at - forged.at < 0.5, "at once"
         lab.until(lambda: len(lab.garps("d1")) == 10, what="it sends gratuitous ARP again")
 
 

@@ -205,6 +205,15 @@ class Lab:
         states = self.daemons[name].states
         return took + self.until(lambda: "MASTER" in states().values(), what=f"{name} logs this")
 
+    def next_advert(self, name: str, *, after: Advert) -> Advert:
+        """Wait for the director's first advertisement after another one, which may be only microseconds older."""
+
+        def later() -> list[Advert]:
+            return [advert for advert in self.adverts(name) if advert.at > after.at]
+
+        self.until(later, what=f"{name} advertises again")
+        return later()[0]
+
     def until_logged(self, name: str, text: str) -> float:
         daemon = self.daemons[name]
         return self.until(lambda: text in daemon.log(), what=f"{name} logs: {text}")

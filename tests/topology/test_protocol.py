@@ -27,8 +27,7 @@ def test_the_ah_sequence_number_survives_a_killed_worker(lab: Lab) -> None:
     worker = int((lab.directory / "d1.vrrp.pid").read_text())
     before = lab.adverts("d1")[-1]
     crash(worker)
-    lab.until(lambda: lab.adverts("d1", since=before.at + 0.001), what="the new worker advertises")
-    assert lab.adverts("d1", since=before.at + 0.001)[0].sequence > before.sequence
+    assert lab.next_advert("d1", after=before).sequence > before.sequence
     lab.until_master("d1", lasting=master_down(100, version=2, interval=1) + 1)  # d2 accepts its advertisements
     assert not lab.daemons["d2"].instance("VI_1")["last_reject"]
 
