@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import errno
 import os
+import shlex
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.tools import install as command
 from tests.packaging.system_copy import run_in_copy
+from tests.releases import ROOT
 from tests.topology.daemons import BIN
 
 
@@ -22,7 +24,8 @@ def test_the_installed_files_work(tmp_path: Path) -> None:
         systemctl disable pyvrrp || true
         {BIN}/pyvrrp install --remove
         rm -rf /var/lib/pyvrrp
-        list() {{ find /etc /usr/local /usr/sbin /opt /var/lib | grep -v '^/etc/rc' | sort; }}
+        checkout={shlex.quote(str(ROOT))}  # other layers write there meanwhile
+        list() {{ find /etc /usr/local /usr/sbin /opt /var/lib | grep -v '^/etc/rc' | grep -vF "$checkout/" | sort; }}
         list >/tmp/before
         {BIN}/pyvrrp install --yes
         man pyvrrp | grep -c 'PYVRRP INSTALL'
