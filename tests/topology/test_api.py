@@ -113,7 +113,7 @@ def test_the_examples_of_the_manual(machines: Machines) -> None:
 
 def test_the_example_of_a_drain(machines: Machines, tmp_path: Path) -> None:
     (example,) = re.findall(r"^```python\n(from datetime.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
-    for name, priority, state in (("first", 150, "This machine has"), ("second", 100, "this machine can take over")):
+    for name, priority, state in (("first", 150, "This machine has"), ("second", 100, "this machine would take over")):
         (tmp_path / name / "keepalived.conf").write_text(
             CONFIGURATION.replace("colour blue", "keep_connections") % priority
         )
