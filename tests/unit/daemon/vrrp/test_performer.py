@@ -1,17 +1,21 @@
-"""Ten times as many addresses cost ten times as much processor time, not a hundred times."""
+"""The performer with a fake kernel: its cost with many addresses, and whom it names for a removal."""
 
 from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from ipaddress import ip_interface
 from types import SimpleNamespace
 from typing import Any
 
-from pyvrrp.core.vrrp.messages import Action, AddAddresses, RemoveAddresses, SendGratuitousArps
+import pytest
+
+from pyvrrp.core.vrrp.messages import ANOTHER_PROGRAM, Action, AddAddresses, RemoveAddresses, SendGratuitousArps
 from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
 from pyvrrp.daemon.vrrp.performer import Performer
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.routing import Route
 from tests.fakes.worker import FakeWorker
 from tests.linear import Life, assert_linear
 from tests.unit.vrrp.samples import addresses
@@ -19,9 +23,8 @@ from tests.unit.vrrp.samples import addresses
 REFUSED = KernelError(1, "add it", KernelFault.DENIED, "no")
 
 
-def life(number: int) -> Life:
-    some = addresses(number)
-    answer = list[KernelError]()
+def make_performer(answer: Sequence[KernelError] = (), handle_event=lambda _: None):
+    """Return a performer, and a function that performs actions. The kernel refuses each address with `answer`."""
 
     def apply(wanted: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
         return [(address, error) for address in wanted for error in answer]
@@ -31,7 +34,7 @@ def life(number: int) -> Life:
     worker: Any = FakeWorker()
     ignore: Any = lambda *_: None  # noqa: E731
     performer = Performer(
-        worker, kernel, Lifetimes(kernel, ignore, ignore, ignore), kernel, {}, reports, ignore, ignore, ignore
+        worker, kernel, Lifetimes(kernel, ignore, ignore, ignore), kernel, {}, reports, ignore, ignore, handle_event
     )
 
     def perform(*actions: Action) -> None:
@@ -40,6 +43,13 @@ def life(number: int) -> Life:
 
         asyncio.run(run())
 
+    return performer, perform
+
+
+def life(number: int) -> Life:
+    some = addresses(number)
+    answer = list[KernelError]()
+    performer, perform = make_performer(answer)
     single = [AddAddresses(f"V{place}", (address,)) for place, address in enumerate(some)]
     yield "takeover", lambda: perform(AddAddresses("V", some), SendGratuitousArps("V", some, 5))
     yield "takeover of many instances", lambda: perform(*single)
@@ -55,3 +65,25 @@ def life(number: int) -> Life:
 
 def test_many_addresses() -> None:
     assert_linear(life, few=200)
+
+
+def test_a_vip_that_is_back_explains_no_removal(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A start removes the VIPs, and with a short interval the takeover follows within the same second."""
+    monkeypatch.setattr("pyvrrp.daemon.vrrp.performer.monotonic", lambda: 0)
+    vip, neighbor = (VirtualAddress(interface=ip_interface(f"192.0.2.{n}/24"), dev="eth0") for n in (10, 11))
+    events = []
+    performer, perform = make_performer(handle_event=events.append)
+    route = Route(destination=ip_interface("10.9.0.0/16"), src=vip.address)
+    performer._routing = SimpleNamespace(missing=frozenset({route}))
+
+    def causes() -> list[str]:
+        performer._routing_removed()
+        return [events.pop().by, performer.who_removed("eth0", neighbor.address)]
+
+    perform(RemoveAddresses("V", (vip,)))
+    assert causes() == [
+        "the kernel, with its source address",
+        "the kernel, with another address of its network (promote_secondaries is not set)",
+    ]
+    perform(AddAddresses("V", (vip,)))
+    assert causes() == [ANOTHER_PROGRAM, ANOTHER_PROGRAM]
