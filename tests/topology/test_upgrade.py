@@ -204,7 +204,13 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        versions = {"949b8bc4": "0.2.0", "aa14db6c": "0.3.0", "614adc46": "0.4.0", "ad7284af": "0.5.0"}
+        versions = {
+            "949b8bc4": "0.2.0",
+            "aa14db6c": "0.3.0",
+            "614adc46": "0.4.0",
+            "ad7284af": "0.5.0",
+            "091dcf3c": "0.6.0",
+        }
         if version := versions.get(commit):  # they can take over the helper
             assert f"pyvrrpd {version} (commit {commit}) runs instead of" in run_commands(old, ["restart"], socket)
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
