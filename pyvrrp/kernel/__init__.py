@@ -28,7 +28,8 @@
 | **Firewall and load balancing** | |
 | changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
 | connection tracking | `conntrack` |
-| the IPVS table; its messages; clients that wait for an answer | `ipvs`, `ipvs_messages`, `ipvs_clients` |
+| the IPVS table; its messages | `ipvs`, `ipvs_messages` |
+| listing IPVS connections within limits; clients that wait for an answer | `ipvs_listing`, `ipvs_clients` |
 | copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
 | **Processes** | |
 | running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |
