@@ -41,6 +41,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | connecting to the VIPs; connecting to the real servers | `asking`, `answers` |
 | **Findings and output** | |
 | creating a finding with its command; joining a symptom and its cause | `finding`, `causes` |
+| the rule for guesses and observations, which all findings pass | `evidence` |
 | which problems of check are only notices for doctor | `severity` |
 | the output of check as text, and as SARIF | `compiler_format`, `sarif` |
 """

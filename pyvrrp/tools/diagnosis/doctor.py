@@ -11,6 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_address
 from shlex import quote
 from typing import Any, Final, TextIO
@@ -139,7 +140,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     except KernelError as error:
         reason = NEEDS_ROOT if os.geteuid() else str(error)
         unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
-    found = with_causes(diagnose(case, DAEMON), stopped_services(case))  # meanwhile, the network answers
+    found = with_causes(diagnose(case, DAEMON), diagnose(case, [stopped_services]))  # meanwhile, the network answers
     # `own_rules` is not in MACHINE, because it tries rules in this kernel, whatever the host of the case is.
     found += diagnose(case, (*MACHINE, own_rules))
     found += _of_file(case)
@@ -154,7 +155,8 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     if ports or listen != 0:
         with _progress("Connecting to the VIPs …"):
             seen = ask_vips(case, ports)
-    found = [*diagnose(case, NETWORK), *without_symptoms((*failures(case, seen), *found), found)]
+    failed = diagnose(case, [partial(failures, seen=seen)])
+    found = [*diagnose(case, NETWORK), *without_symptoms((*failed, *found), found)]
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
@@ -257,7 +259,7 @@ def _report(
 
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
     case = Case("", Loaded(Config()), gather(), service=service)
-    yield from real_server(case)
+    yield from diagnose(case, [real_server])
     unread = [fact for fact in case.host.unread if fact.what in (FIREWALL, SOCKETS)]
     yield from unchecked(unread, f"pyvrrp doctor --real-server {service}")
 

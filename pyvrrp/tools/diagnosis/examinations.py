@@ -24,6 +24,7 @@ from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.drain_timeout import impossible_drains
+from pyvrrp.tools.diagnosis.evidence import uncontradicted
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import edit
 from pyvrrp.tools.diagnosis.lost_adverts import unicast_interfaces
@@ -114,7 +115,7 @@ def read_case(path: str, source: Source, loaded: Loaded, *, entered: bool = Fals
 
 def diagnose(case: Case, examinations: Iterable[Examination]) -> Iterator[ConfigProblem]:
     for examine in examinations:
-        yield from examine(case)
+        yield from uncontradicted(case, examine(case))
 
 
 def far_servers(case: Case) -> Iterator[ConfigProblem]:

@@ -9,6 +9,7 @@ from shlex import join, quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity, Span
+from pyvrrp.tools.diagnosis.evidence import Finding, Observation
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, NOWHERE, Host, Module, Unread
 from pyvrrp.tools.distribution import module_hint
 
@@ -63,10 +64,26 @@ def finding(
     *,
     machine: str = "",
     place: Span = NOWHERE,
+    is_guess: bool = False,
+    contradicted_by: Observation | None = None,
 ) -> ConfigProblem:
-    """What an examination of this machine has found. `hint`: what to know before running the command."""
+    """What an examination of this machine has found. `hint`: what to know before running the command.
+
+    A guess becomes a notice. The finding is left out if the observation `contradicted_by` is made. See `evidence`.
+    """
     hint = "; ".join(filter(None, (hint, lasting(command)))) or None
-    return ConfigProblem(place, severity, message, effect, hint, check=check, command=command, machine=machine)
+    return Finding(
+        place,
+        severity,
+        message,
+        effect,
+        hint,
+        check=check,
+        command=command,
+        machine=machine,
+        is_guess=is_guess,
+        contradicted_by=contradicted_by,
+    )
 
 
 def with_command(problem: ConfigProblem) -> ConfigProblem:

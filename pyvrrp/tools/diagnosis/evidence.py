@@ -1,0 +1,43 @@
+"""The rule for all findings: a guess is never a problem, and an observation counts more than a conclusion.
+
+An examination says what its finding rests on, with the arguments `is_guess` and `contradicted_by` of `finding`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass, field
+from typing import TypeAlias
+
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.net import Address
+from pyvrrp.tools.diagnosis.case import Case
+
+Observation: TypeAlias = Callable[[Case], bool]
+"""Returns True if something was seen to work. It may take seconds, because it is called only if there is a finding."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding(ConfigProblem):
+    is_guess: bool = False
+    """It assumes something, such as where the clients are, or it rests on a rule or script that is not understood."""
+    contradicted_by: Observation | None = field(default=None, compare=False)
+
+    def __post_init__(self) -> None:
+        if self.is_guess:
+            object.__setattr__(self, "severity", Severity.NOTICE)
+
+
+def uncontradicted(case: Case, findings: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
+    """Leaves out each finding that says the opposite of what was observed."""
+    for found in findings:
+        if not (isinstance(found, Finding) and found.contradicted_by is not None and found.contradicted_by(case)):
+            yield found
+
+
+def clients_get_answers(servers: Iterable[Address]) -> Observation:
+    """The latest clients of all these real servers have got answers."""
+    from pyvrrp.tools.diagnosis.pool_traffic import served_by  # `pyvrrp check` does not load IPVS
+
+    wanted = set(servers)
+    return lambda case: bool(wanted) and served_by(case, wanted) == wanted
