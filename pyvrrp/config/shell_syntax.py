@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final, NamedTuple
 
-from pyvrrp.config.language.commands import split_pieces
+from pyvrrp.config.language.commands import split_command, split_pieces
 
 SPECIAL: Final = r"[;&|`<>*~]|\$[(A-Za-z_]"
 """Characters of shell syntax. A command without them has none."""
@@ -60,3 +60,19 @@ def find_shell_word(command: str) -> ShellWord | None:
 def is_shell_word(program: str) -> bool:
     """Whether the first word of a command is shell syntax: ``exit``, ``!``, ``NAME=value``."""
     return program in BUILTINS or re.fullmatch(f"(?s){FIRST}", program) is not None
+
+
+def without_final_exit(command: str) -> tuple[str, ...] | None:
+    """The words of ``systemctl is-active UNIT || exit N`` without ``|| exit N``. None for any other command.
+
+    This check works under keepalived, because systemctl takes the extra words for inactive units. Other programs may
+    fail on them, so their checks may never have worked.
+    """
+    check, _, ending = command.rpartition("||")
+    status = re.fullmatch(r"\s*exit\s+([0-9]{1,3})\s*", ending)
+    if status is None or not 1 <= int(status[1]) <= 255 or find_shell_word(check) is not None:
+        return None
+    words = split_command(check) or [""]
+    operands = [word for word in words[1:] if not word.startswith("-")]
+    is_systemctl = words[0].rpartition("/")[2] == "systemctl" and not is_shell_word(words[0])
+    return tuple(words) if is_systemctl and "is-active" in operands[:-1] else None

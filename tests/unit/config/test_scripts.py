@@ -248,3 +248,45 @@ def test_a_missing_interpreter_comes_before_a_weak_mode() -> None:
     finding = Finding(failing="/prog cannot run: no python2", weakness=Weakness("/prog", "is owned by a", "chown"))
     text = INSTANCE % "notify_master /prog"
     assert "it always fails" in [problem.effect for problem in judge(text, Machine(finding))]
+
+
+@pytest.mark.parametrize("ending", [" || exit 1", "  ||  exit  255 ", " ||exit 3", "||exit 2"])
+@pytest.mark.parametrize(
+    "check", ["systemctl is-active web", "/usr/bin/systemctl -q is-active a b", "/bin/systemctl is-active web --quiet"]
+)
+def test_a_final_exit_after_systemctl_is_active_is_ignored(check: str, ending: str) -> None:
+    assert script(f'"{check}{ending}"') == []
+    (tracked,) = load(source((TRACKED % "").replace("/prog", check + ending))).config.vrrp_scripts
+    assert tracked.script.words == tuple(check.split())
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "systemctl is-active web || exit 0",
+        "systemctl is-active web || exit 256",
+        "systemctl is-active web || exit",
+        "systemctl is-active web || exit 1; true",
+        "systemctl is-active web && exit 0 || exit 1",
+        "systemctl is-active web >/dev/null || exit 1",
+        "systemctl is-active a || systemctl is-active b || exit 1",
+        "systemctl is-active `unit` || exit 1",
+        "systemctl is-active --quiet || exit 1",
+        "systemctl status web || exit 1",
+        "/bin/other is-active web || exit 1",
+        "/bin/pidof web || exit 1",
+    ],
+)
+def test_other_commands_with_a_final_exit_are_refused(command: str) -> None:
+    (problem,) = script(f'"{command}"')
+    assert problem.severity is Severity.ERROR
+
+
+@pytest.mark.parametrize(
+    "text",
+    [NOTIFYING, 'virtual_server 10.0.0.1 80 {\nreal_server 10.0.0.2 80 {\nMISC_CHECK {\nmisc_path "/prog"\n}\n}\n}\n'],
+)
+def test_a_final_exit_is_refused_outside_of_a_vrrp_script(text: str) -> None:
+    text = text.replace("/prog", "systemctl is-active web || exit 1")
+    (problem,) = judge(SECURE % "script_user root" + text, Machine())
+    assert problem.severity is Severity.ERROR
