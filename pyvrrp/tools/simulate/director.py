@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass, field, replace
 
 from pyvrrp.core.vrrp.conditions import without_virtual
@@ -92,6 +93,23 @@ class Director:
     def refresh(self) -> None:
         """Take new snapshots of the instances."""
         self.views = {} if self.router is None else {i.name: i for i in self.router.snapshot().instances}
+
+    def failures(self, name: str) -> Iterator[str]:
+        """Describe what is broken on this director for the clients of an instance."""
+        instance = self.config.instance(name)
+        vips = {virtual.address for virtual in instance.addresses}
+        if not self.reaches_servers and any(
+            not vips or virtual.serves(vips) or any(key.fwmark for key in virtual.services())
+            for virtual in self.config.virtual_servers
+        ):
+            yield "it cannot reach its real servers"
+        for kind, track in instance.tracked:
+            if kind is Tracker.INTERFACE:
+                is_down = track.name in self.own and not self.own[track.name].up
+            else:
+                is_down = self.findings.get((kind, track.name)) is False
+            if is_down and not track.reverse:
+                yield f"its {kind.value} {track.name} is down"
 
     def initial_findings(self) -> dict[tuple[Tracker, str], bool | int]:
         """The states of the trackers at the start: scripts succeed, processes run, BFD sessions are up, files contain

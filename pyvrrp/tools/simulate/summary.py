@@ -7,7 +7,7 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from pyvrrp.sentences import listing
-from pyvrrp.tools.simulate.results import Results, Service
+from pyvrrp.tools.simulate.results import FinalState, Results, Service
 from pyvrrp.units import MILLISECOND, Micros
 
 
@@ -83,21 +83,46 @@ def length_text(duration: Micros) -> str:
     return f"{text.partition('.')[0]}s" if "m" in text else text
 
 
-def answer(results: Results) -> Iterator[str]:
-    """Say in one sentence or two whether the directors work together."""
-    addresses = listing((address for service in results.services for address in service.addresses), short=True)
+def objections(results: Results) -> Iterator[str]:
+    """The reasons why the simulation does not show that the directors work together, the most serious first."""
     if results.violations:
         faults = listing(dict.fromkeys(violation.fault.value for violation in results.violations), short=True)
         wrong = listing(dict.fromkeys(violation.address for violation in results.violations), short=True)
         yield f"WRONG: {wrong} had {faults} for too long. The last lines say why."
         return
-    figures = [measure(service) for service in results.services]
-    if len(results.directors) == 1:
-        yield f"{results.directors[0]} is alone: if it fails, nobody has {addresses}."
-        return
-    if any(len(service.spans[-1].holders) > 1 for service in results.services if service.spans):
+    states = results.final_states
+    if lost := _addresses(state for state in states if not state.holders):
+        yield f"Nobody has {lost} at the end."
+    if any(len(state.holders) > 1 for state in states):
         yield "Two directors are master at the end. If they are connected, simulate a longer time with --for."
+    broken: dict[tuple[str, str], list[FinalState]] = {}
+    for state in states:
+        if len(state.holders) == 1 and state.failures:
+            broken.setdefault((state.holders[0], listing(state.failures)), []).append(state)
+    for (master, failures), held in broken.items():
+        yield f"{master} has {_addresses(held)} at the end, although {failures}."
+    if len(results.directors) == 1:
+        yield f"{results.directors[0]} is alone: if it fails, nobody has {_addresses(results.services)}."
+    if not results.has_failures and not results.lost:
+        yield "No failure was simulated, so this run does not test a failover."
+        if not results.skipped_steps:
+            yield "Add one with --at, or run without options to get the default failures."
+    if skipped := results.skipped_steps:
+        steps = "the last step" if skipped == 1 else f"the last {skipped} steps"
+        yield f"The simulation ended before {steps}: give --for a longer time."
+
+
+def _addresses(services: Iterable[Service | FinalState]) -> str:
+    return listing(dict.fromkeys(address for service in services for address in service.addresses), short=True)
+
+
+def answer(results: Results) -> Iterator[str]:
+    """Say in a few sentences whether the directors work together."""
+    if reasons := list(objections(results)):
+        yield from reasons
         return
+    addresses = _addresses(results.services)
+    figures = [measure(service) for service in results.services]
     none = max((figure.longest_none for figure in figures), default=0)
     yield f"These directors work together: {addresses} had no master for {length_text(none)} at most."
     two = max((figure.longest_two for figure in figures), default=0)

@@ -65,6 +65,7 @@ class World(Simulation):
         for name, ppm in (clocks or {}).items():
             self._set_rate(self.directors[name], ppm)
         self._reload = reload
+        self._steps = steps
         self.monitor = AddressMonitor(self, topology.segments, self.results)
         self._bfd: BfdSessions | None = None
         if any(config.bfd_instances for config in configs.values()):
@@ -88,6 +89,7 @@ class World(Simulation):
     def finish(self) -> Results:
         self.monitor.finish()
         self.results.duration = self.now
+        self.results.skipped_steps = sum(timed.at > self.now for timed in self._steps)
         return self.results
 
     def segment(self, director: str, interface: str) -> str:
@@ -106,6 +108,7 @@ class World(Simulation):
 
     def _take_step(self, step: Step) -> None:
         self.results.steps.append(ExecutedStep(at=self.now, what=str(step)))
+        self.results.has_failures |= self._is_failure(step)
         self.monitor.changed(str(step))
         if self._bfd is not None:
             self._bfd.wake()
@@ -122,6 +125,13 @@ class World(Simulation):
             case _:
                 self._apply_step(self.directors[step.director], step)
         self.monitor.changed()
+
+    def _is_failure(self, step: Step) -> bool:
+        if isinstance(step, do.Link | do.Servers):
+            return not step.up
+        if isinstance(step, do.Track):
+            return step.value != self.directors[step.director].initial_findings().get((step.kind, step.name))
+        return not isinstance(step, do.Start | do.Heal | do.SetClockRate)
 
     def _apply_step(self, director: Director, step: do.ToOne) -> None:
         if isinstance(step, do.Start):

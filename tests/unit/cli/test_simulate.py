@@ -3,6 +3,7 @@ from __future__ import annotations
 import json
 import os
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -38,9 +39,9 @@ def test_a_takeover_is_no_time_with_two_masters(files: list[str], capsys: pytest
     assert "both were master" not in capsys.readouterr().out
 
 
-def test_a_reload_is_no_takeover(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_start_and_a_reload_are_no_takeover(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate(Options(files=files, steps=(f"10s reload a {files[0]}",), json_output=True)) == 0
-    assert json.loads(capsys.readouterr().out)["services"][0]["takeovers"] == 1  # at the start
+    assert json.loads(capsys.readouterr().out)["services"][0]["takeovers"] == 0
 
 
 @pytest.mark.parametrize(("name", "begin"), [("t.svg", "<svg"), ("t.html", "<!doctype html>")])
@@ -182,3 +183,69 @@ def test_a_file_can_be_a_pipe(files: list[str]) -> None:
         assert simulate(Options(files=[files[0], f"/dev/fd/{reader}"])) == 0
     finally:
         os.close(reader)
+
+
+def verdict(capsys: pytest.CaptureFixture[str], **options: Any) -> str:
+    assert simulate(Options(**options)) == 0
+    return " ".join(capsys.readouterr().out.partition("a, b for ")[0].split())
+
+
+NOBODY = "Nobody has 192.0.2.100 at the end."
+NO_FAILURE = "No failure was simulated, so this run does not test a failover."
+ADD_ONE = "Add one with --at, or run without options to get the default failures."
+TOO_SHORT = "The simulation ended before the last step: give --for a longer time."
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        (("10s crash a", "11s crash b"), NOBODY),
+        (("10s stop b", "11s link a eth0 down"), NOBODY),
+        (("30s crash a",), NOBODY),
+        (("10s script a chk fails",), "a has 192.0.2.100 at the end, although its track_script chk is down."),
+        ((), f"{NO_FAILURE} {ADD_ONE}"),
+        (("1m crash a",), f"{NO_FAILURE} {TOO_SHORT}"),
+        (("10s crash a", "1m crash b"), TOO_SHORT),
+    ],
+)
+def test_runs_that_do_not_show_a_working_pair(
+    files: list[str], capsys: pytest.CaptureFixture[str], steps: tuple[str, ...], expected: str
+) -> None:
+    assert verdict(capsys, files=files, steps=steps, length="30s") == expected
+
+
+def test_chaos_that_ends_before_its_first_fault(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    assert verdict(capsys, files=files, chaos=1, every="10h", length="20s").startswith(NO_FAILURE)
+
+
+@pytest.mark.parametrize(
+    ("service", "steps", "is_broken"),
+    [
+        ("192.0.2.100 80", ("10s servers a down",), True),
+        ("fwmark 1", ("10s servers a down",), True),
+        ("192.0.2.200 80", ("10s servers a down",), False),
+        ("192.0.2.100 80", ("10s servers b down",), False),
+        ("192.0.2.100 80", ("10s servers a down", "20s servers a up"), False),
+    ],
+)
+def test_a_master_without_its_real_servers(
+    files: list[str], capsys: pytest.CaptureFixture[str], service: str, steps: tuple[str, ...], is_broken: bool
+) -> None:
+    for file in map(Path, files):
+        file.write_text(file.read_text() + f"virtual_server {service} {{\nreal_server 10.0.0.1 80 {{\n}}\n}}\n")
+    broken = "a has 192.0.2.100 at the end, although it cannot reach its real servers."
+    assert verdict(capsys, files=files, steps=steps).startswith(broken if is_broken else "These directors work")
+
+
+def test_an_address_that_a_reload_removes_is_not_missed(
+    files: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    other = tmp_path / "other.conf"
+    other.write_text(Path(files[0]).read_text().replace("192.0.2.100", "192.0.2.101"))
+    steps = (f"1s reload a {other}", f"1s reload b {other}")
+    assert verdict(capsys, files=files, steps=steps).startswith("These directors work together")
+
+
+def test_takeovers_are_counted(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    simulate(Options(files=files, steps=("10s crash a", "20s start a"), json_output=True))
+    assert json.loads(capsys.readouterr().out)["services"][0]["takeovers"] == 2
