@@ -6,6 +6,9 @@ away, that would send private traffic to the provider. So a repair names the dev
 - a device with an own network or a peer address that contains the gateway,
 - the device of a host route to the gateway,
 - the device on which the route was last.
+
+A route that could not be added yet has no last device. It may use any direct route to its gateway, such as that of a
+VPN, except a default route or one of its halves.
 """
 
 from __future__ import annotations
@@ -36,6 +39,8 @@ _Hop = TypeVar("_Hop", Route, Nexthop)
 _LOOKUP_FLAGS: Final = {4: 0x3000, 6: 0x2000}
 """RTM_F_FIB_MATCH: the answer is the entry of the routing table. IPv4 needs RTM_F_LOOKUP_TABLE to name that table."""
 _SCOPE_LINK: Final = 253
+_HALF_OF_DEFAULT: Final = 1
+"""The prefix length of the two routes with which a VPN overrides the default route."""
 _NETWORK_PROTOCOLS: Final = (2, 9)
 """RTPROT_KERNEL and RTPROT_RA: the route is from an address, or from the prefix in a router advertisement."""
 
@@ -89,7 +94,7 @@ class GatewayDevices:
             if (
                 length == gateway.max_prefixlen
                 or (length and protocol in _NETWORK_PROTOCOLS)
-                or self._name(device) == last_used
+                or (length > _HALF_OF_DEFAULT if last_used is None else self._name(device) == last_used)
                 or self._has_network(device, gateway)
             ):
                 return self._name(device)

@@ -100,3 +100,17 @@ async def test_a_gateway_from_a_reload_is_watched(director: Director, family: Fa
     }
     director.host.run_ip(*commands[way])
     await eventually(lambda: devices(director, family) == ["eth1"])
+
+
+@both_families
+@pytest.mark.parametrize("kind", ["virtual", "static", "nexthop", "table"])
+async def test_a_route_that_was_never_added_waits_for_a_vpn(director: Director, family: Family, kind: str) -> None:
+    lines = {"nexthop": f"{family.destination} nexthop via {family.gateway}", "table": f"{family.route} table 7"}
+    line, table = lines.get(kind, family.route), 7 if kind == "table" else "main"
+    director.start(block("static_routes", line) if kind == "static" else master(routes=(line,)))
+    half = "128.0.0.0/1" if family is IPV4 else "::/1"
+    director.host.run_ip(*(f"route add {prefix} dev eth2 table {table}" for prefix in (family.default, half)))
+    await try_each_repair(director)
+    assert devices(director, family) == []
+    director.host.run_ip(f"route add {family.network} dev eth1 table {table}")
+    await eventually(lambda: devices(director, family) == ["eth1"])
