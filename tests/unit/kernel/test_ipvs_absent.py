@@ -26,7 +26,9 @@ def test_the_error_says_what_to_do() -> None:
         with pytest.raises(KernelError) as caught:
             ipvs.ready()
         assert caught.value.fault is KernelFault.UNSUPPORTED
-        assert str(caught.value).startswith("initialize ipvs: this kernel has no IPVS. Load it with `modprobe ip_vs`")
+        assert str(caught.value).startswith(
+            "cannot initialize ipvs: this kernel has no IPVS. Load it with `modprobe ip_vs`"
+        )
     with pytest.raises(KernelError):
         ipvs.table()
     with pytest.raises(KernelError):
