@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pyvrrp.config.agreement import DRAINED, Settings
+from pyvrrp.config.agreement import Settings, real_servers_in, why_unused
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked_pools import KEYWORD
@@ -56,17 +56,10 @@ class Servers(NamedTuple):
         addresses, results = self.health.get(pool.title, ("", ""))
         health = {} if pool.has_ha_suspend else dict(zip(addresses.split(), results.split(), strict=False))
         # The settings of thousands of servers do not fit into a message.
-        settings = self.settings.get(f"virtual_server {pool.name}") or {f"real_server {name}": "" for name in health}
-        for line, value in settings.items():
-            keyword, _, address = line.partition(" ")
-            if keyword != "real_server":
-                continue
-            if value.endswith(DRAINED):
-                yield "drained"
-            elif value.startswith("weight 0 "):
-                yield "with weight 0"
-            else:
-                yield _DOWN if health.get(address) == "0" else _USABLE
+        settings = self.settings.get(f"virtual_server {pool.name}")
+        servers = real_servers_in(settings) if settings else dict.fromkeys(health, "")
+        for address, description in servers.items():
+            yield why_unused(description) or (_DOWN if health.get(address) == "0" else _USABLE)
 
 
 def unusable_pools(pools: Iterable[Pool], servers: Servers) -> dict[Pool, Counter[str]]:

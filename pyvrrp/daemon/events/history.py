@@ -12,6 +12,7 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp import __version__
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.daemon.events.files import KEPT, EventFiles
 from pyvrrp.daemon.events.limit import EventLimit
@@ -286,13 +287,22 @@ def _read_tests(directory: str) -> dict[str, FailoverTestSnapshot]:
     }
 
 
+def describe_start(config_file: str) -> str:
+    """Return the text of a daemon's first event. `_is_start` recognizes it, also in the files of earlier releases."""
+    return f"pyvrrpd {__version__} started with {config_file}"
+
+
+def _is_start(event: Event) -> bool:
+    return " started with " in event.text
+
+
 def was_killed(events: Sequence[Event]) -> bool:
     """Whether the daemon that wrote these events ended without a stop, and without a successor."""
     for event in reversed(events):
         if event.state == State.STOP.name or event.text == "pyvrrp restart":
             return False
         if event.kind == Kind.DAEMON:
-            return " started with " in event.text
+            return _is_start(event)
     return len(events) >= _FORMER  # a stop would be among the last ones
 
 

@@ -113,7 +113,7 @@ class ResourceRecord:
         untouched = {text for entry, text in found.items() if is_first and entry in needed and entry not in own}
         self._inherited = {}
         for entry, text in found.items():
-            if text in untouched and text.startswith("route ") and entry not in needed and entry not in own:
+            if text in untouched and entry not in needed and entry not in own and _is_route(entry):
                 self._inherited.setdefault(text, []).append(entry)
                 own.add(entry)
         # A reload removes the own entries in a safe order. A second request could match the edited version.
@@ -150,10 +150,8 @@ class ResourceRecord:
 
 def _remove(entries: list[str]) -> Iterator[str]:
     """Yield the entries that were in the kernel. Routes go before the addresses that they need."""
-    from pyvrrp.kernel.route_messages import RTM_DELROUTE  # most starts find nothing
-
     others = {entry: _message(entry) for entry in entries}
-    if routes := {entry: others.pop(entry) for entry in entries if others[entry][0] == RTM_DELROUTE}:
+    if routes := {entry: others.pop(entry) for entry in entries if _is_route(entry)}:
         from pyvrrp.kernel.routing import LinuxRouting
 
         with closing(LinuxRouting()) as routing:
@@ -161,6 +159,12 @@ def _remove(entries: list[str]) -> Iterator[str]:
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
         missing = dict(netlink.transact(list(others.values()), "remove leftovers"))
     yield from (entry for position, entry in enumerate(others) if position not in missing)
+
+
+def _is_route(entry: str) -> bool:
+    from pyvrrp.kernel.route_messages import RTM_DELROUTE  # most starts find nothing
+
+    return _message(entry)[0] == RTM_DELROUTE
 
 
 def _entry(message: Message) -> str:
