@@ -9,12 +9,14 @@ Each suite has a folder in RESULTS, named LAYER or LAYER.PART:
     exit.json    its exit status and times
     junit.xml    the results of pytest. A command without them, such as a linter, counts as one test
     failed/      the report and the daemons' logs of each failed test (tests/conftest.py)
+    kernel.txt   the version of its guest kernel, if it has one
     skipped.txt  instead of all others: why the suite could not run
 """
 
 from __future__ import annotations
 
 import argparse
+import ctypes
 import json
 import os
 import re
@@ -25,6 +27,7 @@ import time
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field
+from fnmatch import fnmatchcase
 from pathlib import Path
 from xml.etree import ElementTree
 
@@ -33,20 +36,29 @@ GRACE_SECONDS = 30
 NO_TESTS = 5
 """pytest's exit status if it selected no test."""
 EXCERPT_LINES = 25
+PR_SET_CHILD_SUBREAPER = 36
+ALLOWED_SKIPS = {
+    "tests.unit.kernel.test_ipvs_absent::*": "this kernel has IPVS or can load it",
+    "tests.topology.test_routing::*": "this kernel renames no interface that is up",
+    "tests.unit.kernel.test_capabilities::*": "core files are not written to the working directory",
+}
+"""The tests that CI may skip, and the reason that they must give. They depend on the kernel, which CI cannot choose."""
 
 
 def run(folder: Path, command: list[str], timeout: float, *, is_live: bool) -> None:
     """Run the command in its own process group, so that a timeout also ends its children, even suspended ones.
 
-    Its output goes to a file: a leftover process would keep a pipe open.
+    Its output goes to a file: a leftover process would keep a pipe open. No process of the command and none of its
+    network namespaces remain afterwards.
     """
+    ctypes.CDLL(None).prctl(PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)  # orphaned daemons become children of this process
     folder.mkdir(exist_ok=True)
     started, ended_by = time.monotonic(), None
     signals: list[int] = []
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, lambda number, _: signals.append(number))
     with (folder / "output.txt").open("wb") as output, (folder / "output.txt").open("rb") as unread:
-        process = subprocess.Popen(command, stdout=output, stderr=output, process_group=0)
+        process = subprocess.Popen(_with_own_namespaces(command), stdout=output, stderr=output, process_group=0)
 
         def show_output() -> None:
             sys.stdout.buffer.write(unread.read())
@@ -54,7 +66,8 @@ def run(folder: Path, command: list[str], timeout: float, *, is_live: bool) -> N
 
         try:
             while process.poll() is None and not ended_by:
-                time.sleep(0.1)
+                time.sleep(0.02)
+                _reap_orphans(process)
                 if is_live:
                     show_output()
                 if signals:
@@ -64,6 +77,7 @@ def run(folder: Path, command: list[str], timeout: float, *, is_live: bool) -> N
         finally:
             if process.poll() is None:
                 _end_group(process, min(GRACE_SECONDS, timeout))
+            _kill_orphans()
         used = os.times()
         times = {"seconds": time.monotonic() - started, "cpu": used.children_user + used.children_system}
         (folder / "exit.json").write_text(json.dumps({"status": process.returncode, "ended_by": ended_by, **times}))
@@ -75,11 +89,41 @@ def run(folder: Path, command: list[str], timeout: float, *, is_live: bool) -> N
         signal.raise_signal(signals[0])
 
 
+def _with_own_namespaces(command: list[str]) -> list[str]:
+    """Give the command a private /run/netns, if permitted. The kernel removes its namespaces with its last process."""
+    script = 'mkdir -p /run/netns && mount -t tmpfs -o mode=755 netns /run/netns && exec "$@"'
+    prefix = ["unshare", "--mount", "sh", "-c", script, "sh"]
+    try:
+        subprocess.run([*prefix, "true"], capture_output=True, check=True)
+    except (OSError, subprocess.CalledProcessError):
+        return command
+    return prefix + command
+
+
+def _reap_orphans(process: subprocess.Popen[bytes]) -> None:
+    """Do the job of init: tests wait until the pid of a stopped daemon is gone."""
+    while (ended := os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)) and ended.si_pid != process.pid:
+        os.waitpid(ended.si_pid, 0)
+
+
+def _kill_orphans() -> None:
+    """Kill all descendants. The children of a killed process become children of this one."""
+    deadline = time.monotonic() + GRACE_SECONDS
+    with suppress(FileNotFoundError):  # a kernel without CONFIG_PROC_CHILDREN
+        while (pids := Path("/proc/thread-self/children").read_text().split()) and time.monotonic() < deadline:
+            for pid in map(int, pids):
+                os.kill(pid, signal.SIGKILL)
+                os.waitpid(pid, os.WNOHANG)
+            time.sleep(0.01)
+
+
 def _end_group(process: subprocess.Popen[bytes], grace: float) -> None:
     os.killpg(process.pid, signal.SIGINT)
     os.killpg(process.pid, signal.SIGCONT)
-    with suppress(subprocess.TimeoutExpired):
-        process.wait(grace)
+    deadline = time.monotonic() + grace
+    while process.poll() is None and time.monotonic() < deadline:
+        time.sleep(0.02)
+        _reap_orphans(process)
     with suppress(ProcessLookupError):
         os.killpg(process.pid, signal.SIGKILL)
     process.wait()
@@ -128,6 +172,8 @@ def read_suite(folder: Path) -> Suite:
         suite.passed.append(suite.name)
     counts = f"{len(suite.passed)} passed, {len(suite.failed)} failed"
     suite.summary = f"{counts} in {end['seconds']:.0f} s, {end['cpu']:.0f} s of CPU time"
+    if (folder / "kernel.txt").exists():
+        suite.summary += f", guest kernel {(folder / 'kernel.txt').read_text().strip()}"
     return suite
 
 
@@ -136,6 +182,16 @@ def excerpt(report: str) -> str:
     lines = report.splitlines()
     marked = [line for line in lines if re.match(r"[>E] |\S+\.py:\d+:", line)]
     return "\n".join(line[:300] for line in marked[:EXCERPT_LINES] or lines[-EXCERPT_LINES:])
+
+
+def _unlisted_skips(skipped: dict[str, str]) -> list[tuple[str, str]]:
+    """Return one failure for each reason, with the names of its tests."""
+    names: dict[str, list[str]] = {}
+    for name, reason in skipped.items():
+        if not any(fnmatchcase(name, pattern) and reason == allowed for pattern, allowed in ALLOWED_SKIPS.items()):
+            names.setdefault(reason, []).append(name)
+    title = "ALLOWED_SKIPS in tests/suites.py does not list this skip"
+    return [(f"{title}: {reason}", "\n".join(tests)) for reason, tests in names.items()]
 
 
 def summarize(results: Path, *, is_strict: bool) -> bool:
@@ -156,6 +212,7 @@ def summarize(results: Path, *, is_strict: bool) -> bool:
         tested = {suite.layer for suite in suites if suite.passed or suite.failed}
         for layer, suite in {suite.layer: suite for suite in suites if suite.layer not in tested}.items():
             failures.append((f"{layer}: the layer ran no test", "\n".join({*suite.skipped.values()}) or suite.summary))
+        failures += _unlisted_skips(skipped)
     elif suites and not (passed or failures or skipped or any(results.glob("*/skipped.txt"))):
         failures.append(("no test matches the selection", ""))
     for title, report in failures:
@@ -173,7 +230,7 @@ def main() -> None:
     runner.add_argument("folder", type=Path)
     runner.add_argument("command", nargs=argparse.REMAINDER)
     summary = actions.add_parser("summarize")
-    summary.add_argument("--strict", action="store_true", help="fail if a layer ran no test")
+    summary.add_argument("--strict", action="store_true", help="fail on an unlisted skip, or a layer without tests")
     summary.add_argument("results", type=Path)
     options = parser.parse_args()
     if options.action == "run":

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from tests.releases import ROOT
-from tests.suites import summarize
+from tests.suites import ALLOWED_SKIPS, summarize
+from tests.waiting import lives
 
 pytestmark = pytest.mark.slow
 
@@ -63,7 +66,40 @@ def test_an_empty_or_incomplete_run_fails(results, tests) -> None:
     assert not summarize(results, is_strict=False)
 
 
-def test_only_ci_fails_if_a_layer_skips_all_its_tests(results) -> None:
+def test_ci_fails_on_a_skip_unless_it_is_listed_with_its_reason(results, capsys, monkeypatch) -> None:
+    run_pytest(results / "user", PASSES + SKIPS)
+    assert summarize(results, is_strict=False)
+    assert not summarize(results, is_strict=True)
+    assert "does not list this skip: needs a browser" in capsys.readouterr().out
+    monkeypatch.setitem(ALLOWED_SKIPS, "*::test_good", "needs a browser")
+    monkeypatch.setitem(ALLOWED_SKIPS, "*::test_other", "needs git")
+    assert not summarize(results, is_strict=True)
+    monkeypatch.setitem(ALLOWED_SKIPS, "*::test_other", "needs a browser")
+    assert summarize(results, is_strict=True)
+
+
+def test_the_summary_names_the_guest_kernel(results, capsys) -> None:
+    run(results / "kernel.1", "true")
+    (results / "kernel.1/kernel.txt").write_text("6.1.153\n")
+    summarize(results, is_strict=True)
+    assert "of CPU time, guest kernel 6.1.153\n" in capsys.readouterr().out
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("end", ["kill -TERM $PPID; sleep 600", "kill -KILL $$"], ids=["interrupted", "killed"])
+def test_a_suite_leaves_no_daemon_and_no_namespace(results, tmp_path, end) -> None:
+    name, worker = f"suite{os.getpid()}", tmp_path / "pid"
+    script = f"""ip netns add {name} || exit
+        setsid -f ip netns exec {name} sh -c 'sleep 600 & echo $! >{worker}; wait'
+        until [ -s {worker} ]; do sleep 0.01; done; {end}"""
+    with suppress(subprocess.CalledProcessError):
+        run(results / "topology", "sh", "-c", script)
+    assert not lives(int(worker.read_text()))
+    assert not Path("/run/netns", name).exists()
+
+
+def test_only_ci_fails_if_a_layer_skips_all_its_tests(results, monkeypatch) -> None:
+    monkeypatch.setitem(ALLOWED_SKIPS, "*::test_other", "needs a browser")
     run_pytest(results / "kernel.1", SKIPS)
     assert summarize(results, is_strict=False)
     assert not summarize(results, is_strict=True)
