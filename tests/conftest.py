@@ -156,11 +156,29 @@ def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
 
 @pytest.fixture
 def lab(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Lab]:
-    """Two directors on one segment; `@pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)` for more."""
+    """Two directors on one segment; `@pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)` for more.
+
+    Their workers get real-time priority, unless the test has the marker `normal_priority` or compares with keepalived.
+    """
     from tests.topology.lab import Lab  # it loads scapy, which few tests need
 
-    stage = Lab(tmp_path, **getattr(request, "param", {}))
+    is_comparison = "program" in request.fixturenames or request.node.get_closest_marker("keepalived")
+    real_time = not (is_comparison or request.node.get_closest_marker("normal_priority"))
+    stage = Lab(tmp_path, real_time=real_time, **getattr(request, "param", {}))
     try:
         yield stage
     finally:
         stage.close()
+
+
+@pytest.fixture
+def high_priority() -> Iterator[None]:
+    """Protects guest kernels against stalls: the programs that the test starts get the CPU before those of others.
+
+    A guest computes for seconds, so real-time priority would stall all others.
+    """
+    before = os.nice(0)
+    with suppress(PermissionError):
+        os.setpriority(os.PRIO_PROCESS, 0, -10)
+    yield
+    os.setpriority(os.PRIO_PROCESS, 0, before)

@@ -39,7 +39,7 @@ ACTS = [
 
 
 @pytest.fixture(params=list(PAIRS))
-def kernels(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Kernels]:
+def kernels(request: pytest.FixtureRequest, tmp_path: Path, high_priority: None) -> Iterator[Kernels]:
     kernels = Kernels(tmp_path, PAIRS[request.param])
     try:
         yield kernels

@@ -14,7 +14,7 @@ import pytest
 from tests.topology.daemons import KEEPALIVED, OURS
 from tests.topology.lab import Lab, instance
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 SERVER = "virtual_server 192.0.2.50 80 {\ndelay_loop 1\nreal_server 192.0.2.1 80 {\nTCP_CHECK {\n}\n}\n}\n"
 

@@ -151,6 +151,7 @@ def test_preempt_delay(peaceful: Lab, pair: Pair) -> None:
     )
 
 
+@pytest.mark.normal_priority
 def test_a_hundred_advertisements_a_second(peaceful: Lab, pair: Pair) -> None:
     lab = peaceful
     start_master(lab, "d1", pair.d1, instance(priority=150, interval=0.01))

@@ -24,6 +24,7 @@ def conf(program: str, number: int, own: str, peer: str, family: int) -> str:
 
 @pytest.mark.parametrize("family", [4, 6])
 @pytest.mark.parametrize("named", [FIRST, SECOND], ids=["first", "second"])
+@pytest.mark.normal_priority
 def test_a_peer_can_use_any_address_of_the_interface(
     peaceful: Lab, pair: Pair, family: int, named: dict[int, str]
 ) -> None:

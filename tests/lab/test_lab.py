@@ -85,6 +85,7 @@ def operate_directors() -> None:
     assert "connections break" not in pyvrrp("director2", "doctor", "--listen", "0", status=(0, 1))
 
 
+@pytest.mark.usefixtures("high_priority")
 def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
     with kept_lab() as lab:
         assert lab.stdout is not None

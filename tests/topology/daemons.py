@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import IO, Any, Self
 
 from pyvrrp.cli.show import add_routes
+from pyvrrp.kernel.child import is_runnable
 from pyvrrp.observe.control import NoDaemonError, read_status
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.status import Status
@@ -73,6 +74,7 @@ class Daemon:
         self._log = directory / f"{host.name}.log"
         self._before = self._log.stat().st_size if self._log.exists() else 0
         self._pid_file = directory / f"{host.name}.pid"
+        self._protected: set[int] = set()
         self.conf.write_text(conf)
         pid_files = {"-p": "pid", "-r": "vrrp.pid", "-c": "checkers.pid", "-b": "bfd.pid"}
         arguments = ["-n", "-l", "-D", "-G", "-f", str(self.conf), *flags]
@@ -103,6 +105,21 @@ class Daemon:
     def pid(self) -> int:
         """The process id of the supervisor (`ip netns exec` replaces itself by it)."""
         return self.process.pid
+
+    def protect_workers(self) -> None:
+        """Give new VRRP and BFD workers real-time priority, so that a busy machine does not delay their packets.
+
+        Unlike `vrrp_rt_priority`, this changes neither the configuration nor the privileges under test. A worker that
+        is still starting waits for a later call, because it would keep the workers of other tests from the CPU.
+        """
+        for role in ("vrrp", "bfd"):
+            with contextlib.suppress(OSError, ValueError):  # there is no such worker, or the machine refuses real time
+                pid = int(self._pid_file.with_suffix(f".{role}.pid").read_text())
+                if pid not in self._protected and _parent(pid) == self.pid and not is_runnable(pid):
+                    self._protected.add(pid)
+                    if os.sched_getscheduler(pid) == os.SCHED_OTHER:  # the configuration has not set a policy
+                        policy = os.SCHED_RR | os.SCHED_RESET_ON_FORK
+                        os.sched_setscheduler(pid, policy, os.sched_param(50))  # noqa: TID251
 
     def log(self) -> str:
         """What this daemon has logged."""
@@ -180,13 +197,17 @@ class Daemon:
         return text
 
 
+def _parent(pid: int) -> int:
+    return int(Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[1])
+
+
 def crash(worker: int) -> None:
     """Kill a worker whose successor must start before another director takes over.
 
     A start needs half a second of CPU time, so the daemon gets priority over those of other tests. The kernel divides
     the CPU among sessions (autogroups) first, and then by the nice value, which the successor inherits.
     """
-    supervisor = int(Path(f"/proc/{worker}/stat").read_text().rpartition(") ")[2].split()[1])
+    supervisor = _parent(worker)
     with contextlib.suppress(OSError):  # a kernel without autogroups, or a container without CAP_SYS_NICE
         os.setpriority(os.PRIO_PROCESS, supervisor, -15)
         Path(f"/proc/{supervisor}/autogroup").write_text("-15")

@@ -30,7 +30,7 @@ SLACK = 10
 CALM = 1
 """Seconds between two advertisements if no backup may ever take over. A busy machine can then pause for three."""
 URGENT = "global_defs {\n vrrp_rt_priority 50\n vrrp_rlimit_rttime 1000000\n}\n"
-"""For a configuration whose times are tested: a busy machine does not let the VRRP workers wait."""
+"""For tests of packet times to which the fixture gives no real-time priority, such as those with keepalived."""
 
 
 def instance(
@@ -84,7 +84,9 @@ def master_down(priority: int, *, version: int = 3, interval: float = 0.1) -> fl
 class Lab:
     """Directors d1, d2 … with 192.0.2.1, .2 … on eth0, and with two segments 198.51.100.1 … on eth1."""
 
-    def __init__(self, directory: Path, *, directors: int = 2, segments: int = 1) -> None:
+    def __init__(self, directory: Path, *, directors: int = 2, segments: int = 1, real_time: bool = False) -> None:
+        """With `real_time`, each wait protects the workers of its daemons against stalls."""
+        self._real_time = real_time
         self.directory = directory
         self.daemons: dict[str, Daemon] = {}
         self.hosts: dict[str, Host] = {}
@@ -188,14 +190,21 @@ class Lab:
         On a busy machine, a director may take over for a moment from a master that is late. If it refuses the
         advertisements of the master, it does so for ever.
         """
-        return until(condition, what, within=within, lasting=lasting)
+        return until(lambda: self._poll(condition), what, within=within, lasting=lasting)
 
     def holds_for(self, condition: Callable[[], object], *, seconds: float, what: str) -> None:
         """Fail if the condition becomes false within this time."""
         end = time.monotonic() + seconds
         while time.monotonic() < end:
-            assert condition(), f"no longer: {what}"
+            assert self._poll(condition), f"no longer: {what}"
             time.sleep(PATIENCE)
+
+    def _poll(self, condition: Callable[[], object]) -> object:
+        result = condition()
+        if self._real_time:
+            for daemon in list(self.daemons.values()):
+                daemon.protect_workers()
+        return result
 
     def until_master(self, name: str, vip: str = VIP, *, lasting: float = 0) -> float:
         """Wait until only this director has the virtual address, and MASTER is the newest state that it has logged."""

@@ -14,7 +14,7 @@ import pytest
 from tests.topology.machines import Machines
 from tests.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 PAGE = (Path(__file__).parents[2] / "docs/api.md").read_text()
 CONFIGURATION = """\
 vrrp_instance VI_1 {

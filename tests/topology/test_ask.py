@@ -224,6 +224,7 @@ def test_without_root(lab: Lab, listeners: Listeners, monkeypatch: pytest.Monkey
     assert results(ask(lab, f"{VIP}/24", Port(80))) == ["cannot be tested: this machine has the address on lo"]
 
 
+@pytest.mark.normal_priority
 def test_many_vips_and_ports(lab: Lab, listeners: Listeners, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(vips, "MAX_PORTS", 598)
     addresses = [f"192.0.2.{number}/24" for number in range(10, 210)]

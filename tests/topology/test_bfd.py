@@ -136,6 +136,7 @@ def test_a_port_in_use_is_logged_and_tried_again(lab: Lab) -> None:
     assert lab.daemons["d1"].part("bfd")["problem"] is None
 
 
+@pytest.mark.normal_priority
 def test_the_session_survives_a_flood_of_wrong_packets(lab: Lab) -> None:
     """20,000 packets with the neighbor's address and a wrong discriminator."""
     lab.start("d2", OURS, bfd(lab.address("d1")))

@@ -290,6 +290,7 @@ def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> 
     assert works(connection)
 
 
+@pytest.mark.normal_priority
 def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     program = lab.directory / "old-pyvrrpd"
     program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("949b8bc4", lab.directory / "old")} exec {BIN / OURS} "$@"\n')

@@ -234,6 +234,7 @@ def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stac
     pair.until_clean("d1", unchanged)
 
 
+@pytest.mark.normal_priority
 def test_both_directions_with_a_director_without_the_path_test(
     pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -31,6 +31,7 @@ def source(lab: Lab) -> str:
         return sock.getsockname()[0]
 
 
+@pytest.mark.normal_priority
 def test_a_busy_proxy_is_drained_unless_it_must_connect_from_the_vip(lab: Lab, stack: ExitStack) -> None:
     pair = Pair(lab, stack)
     echo = pair.start(vip=VIP)

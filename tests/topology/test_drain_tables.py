@@ -16,7 +16,7 @@ from pyvrrp.wire.connections import Connection, Way
 from tests.topology.lab import Lab
 from tests.topology.net import Host, inside
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 TIME_WAIT = 7
 
 

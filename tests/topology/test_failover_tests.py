@@ -345,6 +345,7 @@ def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners
     assert "the other director has tested it locally: nothing listens there" in output
 
 
+@pytest.mark.normal_priority
 def test_the_other_director_runs_the_last_release(
     lab: Lab, run: Run, listeners: Listeners, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -25,6 +25,7 @@ SERVER = "127.0.0.1:9090"
 """Of Prometheus."""
 
 
+@pytest.mark.normal_priority
 def test_a_master_and_many_idle_clients(lab: Lab) -> None:
     """Metrics, status page and Prometheus work while other clients connect and send little or nothing."""
     host = lab.hosts["d1"]

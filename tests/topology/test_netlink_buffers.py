@@ -9,7 +9,7 @@ import pytest
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab, instance
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 COUNT = 120
 BUFFERS = ("vrrp_netlink_cmd", "vrrp_netlink_monitor", "lvs_netlink_cmd", "lvs_netlink_monitor", "process_monitor")

@@ -13,7 +13,7 @@ from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host, Net
 from tests.waiting import until
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 INTERFACES = 600
 VIP6 = "2001:db8::100"

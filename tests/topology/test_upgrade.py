@@ -26,7 +26,11 @@ from tests.topology.net import monitored
 from tests.waiting import lives
 
 # On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced.
-pytestmark = [pytest.mark.root, pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'")]
+pytestmark = [
+    pytest.mark.root,
+    pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'"),
+    pytest.mark.normal_priority,
+]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
 
