@@ -167,6 +167,15 @@ def test_a_balanced_service(tmp_path: Path, arguments: str, expected: str, comma
     assert max(map(len, path.read_text().splitlines())) <= 120
 
 
+@pytest.mark.parametrize("method", ["DR", "TUN", "NAT"])
+def test_the_steps_have_numbers_and_real_servers_need_no_pyvrrp(tmp_path: Path, method: str) -> None:
+    said = init(tmp_path / "a", tmp_path / "b", *VIP, "--server", "192.0.2.21:80", "--method", method).stdout
+    assert re.findall(r"^(\d)\. ", said, re.MULTILINE) == list("1234567")
+    (needed,) = re.findall(r"On each real server, run as root:\n((?: {5}.*\n)+)", said)
+    assert "pyvrrp" not in needed.split()
+    assert ("check its setup:\n     pyvrrp doctor --real-server" in said) == (method != "NAT")
+
+
 def test_an_internet_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pyvrrp.tools.init.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
     first, second = tmp_path / "a.conf", tmp_path / "b.conf"

@@ -75,7 +75,7 @@ def test_the_tracker_of_a_service(tmp_path: Path, name: str, tracks: str, enable
     assert done.exit_code == 0, done.stderr
     assert tracked(first) == tracked(second) == [tracks]
     assert against_other(str(first), [str(second)]) == ()
-    assert f"\n  systemctl enable {enables}\n" in done.stdout
+    assert f"\n     systemctl enable {enables}\n" in done.stdout
 
 
 @pytest.mark.parametrize("more", ["--service haproxy", "--server 192.0.2.21:80"])
@@ -98,7 +98,7 @@ def test_the_last_commands_are_those_of_the_manual(tmp_path: Path) -> None:
     page = (Path(__file__).parents[3] / "docs/haproxy.md").read_text()
     (block,) = re.findall(r"```sh\n(sysctl .*?)```", page, re.DOTALL)
     said = init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP, "--service", "haproxy").stdout
-    (printed,) = re.findall(r"On each director, run as root:\n((?:  .*\n)+)", said)
+    (printed,) = re.findall(r"On each director, run as root:\n((?: {5}.*\n)+)", said)
     assert [line.strip() for line in printed.splitlines()] == block.splitlines()
 
 
@@ -156,7 +156,7 @@ def test_the_printed_command_lets_a_backup_bind_the_vip(tmp_path: Path, vip: str
     script = f"""set -e
         mount -t tmpfs tmpfs /etc/sysctl.d
         ip link set lo up
-        {COMMAND} init a.conf --interface eth0 --vip {vip} --service nginx | grep '^  sysctl' | sh
+        {COMMAND} init a.conf --interface eth0 --vip {vip} --service nginx | grep '^ *sysctl' | sh
         {COMMAND.split()[0]} -c "{bind}"
         grep -r ip_nonlocal_bind /etc/sysctl.d"""
     done = in_namespace(script, tmp_path)
