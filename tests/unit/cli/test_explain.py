@@ -110,6 +110,26 @@ def test_a_keyword_in_the_wrong_block_lists_the_right_blocks(capsys: pytest.Capt
     assert "`priority` is not a keyword of global_defs, but of vrrp_instance" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize(
+    ("words", "keyword"),
+    [
+        ("sticky", "persistence_timeout"),
+        ("Sticky session", "persistence_timeout"),
+        ("failback", "nopreempt"),
+        ("maglev", "lb_algo"),
+    ],
+)
+def test_other_words_are_searched_in_descriptions(words: str, keyword: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert explain(*words.split()) == 1
+    assert words.lower() in " ".join(capsys.readouterr().err.partition(f"\n  {keyword}\n")[2].lower().split())
+
+
+@pytest.mark.parametrize("word", ["xyzzy", "(.*", "a", "", "   "])
+def test_a_search_without_a_result(word: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert explain(word) == 1
+    assert len(capsys.readouterr().err.splitlines()) == 1
+
+
 def test_a_part_of_a_word_is_enough() -> None:
     assert "garp_master_delay" in suggestions("master_delay")
     assert "TCP_CHECK" in suggestions("check")
