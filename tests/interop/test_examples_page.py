@@ -6,13 +6,17 @@ Those that need IPVS and iptables get their clients in tests/chaos/pools.
 from __future__ import annotations
 
 import json
+import os
 import re
+import socket
 import socketserver
 import ssl
+import subprocess
 import tempfile
 import threading
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
+from http.client import parse_headers
 from pathlib import Path
 
 import pytest
@@ -22,6 +26,7 @@ from tests.interop.verdicts import theirs
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.lab import Lab
 from tests.topology.net import Host, inside
+from tests.waiting import WITHIN, stretched
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 ROOT = Path(__file__).parents[2]
@@ -40,7 +45,7 @@ def scripts() -> Iterator[Path]:
         directory = Path(name)
         directory.chmod(0o755)
         for file, text in re.findall(r"^`/etc/keepalived/(\S+)`:\n\n```sh\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE):
-            (directory / file).write_text(text.replace("/run/", f"{directory}/"))
+            (directory / file).write_text(re.sub("/run/|/etc/keepalived/", f"{directory}/", text))
             (directory / file).chmod(0o755)
         yield directory
 
@@ -150,6 +155,61 @@ def test_the_pair(lab: Lab, scripts: Path, monkeypatch: pytest.MonkeyPatch, prog
         lab.stop("d2")
         lab.stop("d1")
         lab.until(lambda: not flag.exists(), what="the notify script has run at the stop")
+
+
+@pytest.fixture
+def chat(lab: Lab, scripts: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[socket.socket]:
+    """The listening socket of a webhook on d1. `logger` prints its arguments."""
+    (line,) = re.findall(r"^url = .*\n", PAGE, re.MULTILINE)
+    (scripts / "webhook.url").write_text(line.replace("https://chat.example.com", "http://127.0.0.1"))
+    (scripts / "logger").symlink_to("/bin/echo")
+    monkeypatch.setenv("PATH", str(scripts), prepend=os.pathsep)
+    monkeypatch.setenv("no_proxy", "*")
+    with inside(lab.hosts["d1"].namespace):
+        listener = socket.create_server(("127.0.0.1", 80))
+    with listener:
+        listener.settimeout(stretched(WITHIN))
+        yield listener
+
+
+def next_message(chat: socket.socket, answer: bytes = OK) -> str:
+    with chat.accept()[0] as connection, connection.makefile("rb") as request:
+        assert request.readline() == b"POST /hooks/SECRET HTTP/1.1\r\n"
+        headers = parse_headers(request)
+        assert headers["Content-Type"] == "application/json"
+        body = request.read(int(headers["Content-Length"]))
+        connection.sendall(answer)
+    return json.loads(body)["text"]
+
+
+def start_webhook(lab: Lab, scripts: Path, cause: str = "") -> subprocess.Popen[str]:
+    command = lab.hosts["d1"].command(str(scripts / "webhook.sh"), "INSTANCE", "web", "FAULT")
+    variables = os.environ | {"VRRP_CAUSE": cause}
+    return subprocess.Popen(command, env=variables, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+
+
+@pytest.mark.parametrize(("program", "cause"), [(OURS, " (no other director was master)"), (KEEPALIVED, "")])
+def test_the_chat_learns_of_a_takeover(lab: Lab, scripts: Path, chat: socket.socket, program: str, cause: str) -> None:
+    lab.start("d1", program, combined(scripts, "A message to a chat"))
+    assert f"{socket.gethostname()}: web is MASTER{cause}" in (next_message(chat) for _ in range(3))
+
+
+def test_the_webhook_gets_any_cause_as_json(lab: Lab, scripts: Path, chat: socket.socket) -> None:
+    cause = "tracked script failed: \"a\" 'b' \\ \\n $(id) `id` %s * é\t\x1b\n}"
+    with start_webhook(lab, scripts, f"{cause}\udcff") as script:  # the last byte is not UTF-8
+        assert next_message(chat).endswith(f"web is FAULT ({cause}\ufffd)")
+    assert script.returncode == 0
+
+
+@pytest.mark.parametrize(("answer", "status"), [(UNAVAILABLE, 22), (b"", 28)], ids=["error", "timeout"])
+def test_a_failed_webhook_is_logged(lab: Lab, scripts: Path, chat: socket.socket, answer: bytes, status: int) -> None:
+    with start_webhook(lab, scripts) as script:
+        if answer:
+            next_message(chat, answer)
+        output, _ = script.communicate()
+    assert f"could not report that web is FAULT: curl exited with status {status}\n" in output
+    assert "SECRET" not in output
+    assert script.returncode == 1
 
 
 def test_the_https_check(lab: Lab, scripts: Path) -> None:
