@@ -219,6 +219,8 @@ def add_manual(stage: Path) -> None:
         "*.md",
         "docs/*.md",
         "docs/*/*.md",
+        "docs/*.png",
+        "docs/images/*",
         "examples/*/*.md",
         "tests/faults/README.md",
         "tests/faults/*.svg",
