@@ -28,6 +28,8 @@ FIELDS: Final[Mapping[str, str]] = {
     "garp_master_refresh_repeat": "garp.refresh_repeat",
     "garp_lower_prio_repeat": "garp.lower_prio_repeat",
     "garp_lower_prio_delay": "garp.lower_prio_delay",
+    "auth_pass": "authentication.password",
+    "key": "auth_hmac.keys.value",
     "lb_algo": "scheduler",
     "protocol": "key.protocol",
     "persistence_granularity": "persistence_netmask",
@@ -110,7 +112,8 @@ def effective_lines(path: str, model: object) -> Iterator[EffectiveLine]:
 @cache
 def _keywords(path: str) -> list[Keyword]:
     order = ORDER.split()
-    found = [row for row in schema()[path].values() if not (row.opens or row.instead or row.word in SILENT.split())]
+    found = [row for row in schema()[path].values() if not (row.opens or row.instead or row.secret)]
+    found = [row for row in found if row.word not in SILENT.split()]
     return sorted(found, key=lambda row: order.index(row.word) if row.word in order else len(order))
 
 

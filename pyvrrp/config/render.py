@@ -14,7 +14,8 @@ from pyvrrp.config.expand import expand
 from pyvrrp.config.language.arguments import read_host
 from pyvrrp.config.language.parser import parse
 from pyvrrp.config.language.problems import Problems
-from pyvrrp.config.language.schema import schema
+from pyvrrp.config.language.schema import schema, secret_words
+from pyvrrp.config.language.secret_lines import mask_line
 from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.words import CODE, split_words
@@ -30,6 +31,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.terminal import printable
+from pyvrrp.url_passwords import hide_url_passwords
 
 INDENT: Final = "    "
 COLUMN: Final = 50
@@ -51,7 +53,8 @@ def render(source: Source, *, show_secrets: bool = False, origins: bool = False)
     if renderer.has_errors:
         drop_refused(nodes, renderer.config, renderer.read)
         nodes = [node for node in nodes if node.children or node.word != "global_defs"]
-    return "".join(line for line, _ in _lines(nodes, 0, show_secrets, origins))
+    text = "".join(line for line, _ in _lines(nodes, 0, show_secrets, origins))
+    return text if show_secrets else hide_url_passwords(text)
 
 
 class _Text:
@@ -255,4 +258,9 @@ def _closed(line: str) -> bool:
 
 def _masked(node: Node) -> str:
     row = None if node.statement is None else node.statement.row
-    return node.text if row is None or row.secret is None else " ".join([*node.text.split()[: row.secret], MASK])
+    if row is None:  # a line of data; after a missing brace, it can be any line
+        return mask_line(node.text) if node.word in secret_words() else node.text
+    if row.secret is None:
+        return node.text
+    # If an argument is missing, the secret comes earlier.
+    return " ".join([row.word, *split_words(node.text)[0][1:-1][: row.secret - 1], MASK])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from pyvrrp.units import SECOND, Micros
+from pyvrrp.url_passwords import hide_url_passwords
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,7 +20,8 @@ class Command:
     """None: the group of the user. With ``:`` before the name, the process also gets the supplementary groups."""
 
     def __str__(self) -> str:
-        return " ".join(self.words)
+        """The command for users, without the passwords in its URLs."""
+        return hide_url_passwords(" ".join(self.words))
 
     @property
     def is_redirection(self) -> bool:

@@ -9,6 +9,7 @@ from enum import Enum
 from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.config.effective_values import FIELDS
+from pyvrrp.config.secret_fields import secret_fields
 from pyvrrp.core.lvs.check_schedule import identity
 from pyvrrp.core.vrrp.index import instances_by_key
 from pyvrrp.model.addresses import VirtualAddress
@@ -20,11 +21,11 @@ from pyvrrp.model.tracked import TRACKER_KINDS
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.observe.reload_plan import Change, How, Kept, Setting
 from pyvrrp.units import format_seconds
+from pyvrrp.url_passwords import hide_url_passwords
 
 _KEYWORDS: Final = {
     **{field: keyword for keyword, field in FIELDS.items()},
     "authentication.type": "auth_type",
-    "authentication.password": "auth_pass",
     "ipvs.lvs_timeouts.tcp": "lvs_timeouts tcp",
     "ipvs.lvs_timeouts.tcpfin": "lvs_timeouts tcpfin",
     "ipvs.lvs_timeouts.udp": "lvs_timeouts udp",
@@ -225,9 +226,8 @@ def _settings(old: Any, new: Any, path: str = "") -> Iterator[Setting]:
         if _is_group(first) and type(first) is type(second):
             yield from _settings(first, second, f"{place}.")
             continue
-        texts = [
-            None if value is None or field.name == "password" else _text_of(field, value) for value in (before, after)
-        ]
+        is_secret = field.name in secret_fields(old)
+        texts = [None if value is None or is_secret else _text_of(field, value) for value in (before, after)]
         if texts[0] == texts[1]:  # they differ in a key or password
             texts = [None, None]
         yield Setting(keyword=_KEYWORDS.get(place, field.name), old=texts[0], new=texts[1])
@@ -264,12 +264,12 @@ def _text(value: Any, type_name: str = "") -> str:
     if isinstance(value, tuple):
         return ", ".join(map(_text, value)) or "none"
     if isinstance(value, bytes):
-        return "(not shown)"
+        return f"({len(value)} bytes)"
     if not _is_group(value):
-        return str(getattr(value, "text", value))
+        return hide_url_passwords(str(getattr(value, "text", value)))
     words = []
     for field in fields(value):
         part = getattr(value, field.name)
-        if part != field.default and part is not None and field.name != "password":
+        if part != field.default and part is not None and field.name not in secret_fields(value):
             words.append(f"{'' if field.name == 'name' else f'{field.name} '}{_text_of(field, part)}")
     return " ".join(words)

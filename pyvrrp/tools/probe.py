@@ -92,7 +92,7 @@ def _probes(config: Config) -> Iterator[Probe]:
                 plain = replace(checker, timing=CheckTiming())
                 if isinstance(plain, HttpCheck):
                     for url in plain.urls:
-                        target = f"{plain.connect.target} url({url.path})"
+                        target = f"{plain.connect.target} {url.label}"
                         question = replace(plain, urls=(url,), fast_recovery=False)
                         yield Probe(str(virtual.key), str(server.endpoint), kind, target, question)
                 else:

@@ -51,7 +51,7 @@ def build_urls(block: Statement, own: Values, inherited: Values, outer: Values, 
             continue  # the parser has reported it
         for line in child.children:
             if line.word in FORMS and isinstance(line.value, str) and not re.fullmatch(FORMS[line.word], line.value):
-                right = f"/{line.value}" if line.word == "path" else re.sub(r"^\w+://|/.*", "", line.value)
+                right = f"/{line.value}" if line.word == "path" else re.sub(r"^\w+://([^/]*@)?|/.*", "", line.value)
                 message, effect = f"`{line.value}` is not a {line.word}", "web servers refuse the request"
                 suggestion = f"write `{line.word} {right}`"
                 problems.add(line.line, Severity.WARNING, message, effect, word=1, suggestion=suggestion)

@@ -17,7 +17,7 @@ from itertools import islice
 from typing import Final
 
 from pyvrrp import __version__
-from pyvrrp.core.notes import Level, hide_url_passwords
+from pyvrrp.core.notes import Level
 from pyvrrp.daemon.files import make_directories, write_file
 from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import to_json, to_json_text
@@ -33,6 +33,7 @@ from pyvrrp.observe.events import (
     segments,
 )
 from pyvrrp.observe.status import DaemonSnapshot
+from pyvrrp.url_passwords import hide_url_passwords
 
 SEGMENT: Final = 5001
 """Lines in a segment: events, and one with the format."""

@@ -59,7 +59,7 @@ class Recordings:
 
     async def _begin(self, options: RecordOptions) -> str:
         """Begin a recording. Raises OSError if that is not possible."""
-        await late_imports.import_in_steps("record.recorder")
+        await late_imports.import_in_steps("config.secret_fields", "record.recorder")
         from pyvrrp.record.recorder import create
 
         if self._recorder is None:

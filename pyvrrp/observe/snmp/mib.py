@@ -13,6 +13,7 @@ from ipaddress import IPv4Address
 from typing import Any, Final, TypeAlias
 
 from pyvrrp.net import Address
+from pyvrrp.url_passwords import hide_url_passwords
 from pyvrrp.wire.agentx import Error, Oid, SearchRange, Type, Value, VarBind
 
 Datum: TypeAlias = "int | bytes | str | Address | None"
@@ -117,7 +118,7 @@ def value_of(column: Column, row: object) -> Value | None:
     if datum is None:
         return None
     if isinstance(datum, str):
-        datum = datum.encode(errors="surrogateescape")
+        datum = hide_url_passwords(datum).encode(errors="surrogateescape")
     elif not isinstance(datum, int | bytes):
         datum = datum.packed
     if isinstance(datum, int) and column.type in (Type.GAUGE32, Type.TIME_TICKS):

@@ -8,7 +8,6 @@ import sys
 from pyvrrp.config import load
 from pyvrrp.config.exit_status import check_status
 from pyvrrp.config.render import render
-from pyvrrp.core.notes import hide_url_passwords
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.terminal import printable_lines
@@ -25,8 +24,6 @@ def config(path: str, *, show_secrets: bool = False, origins: bool = False, conf
             sys.stderr.write(f"pyvrrp config: {problem.message}{fix}\n")
         return check_status(loaded.problems)  # the file cannot be read
     text = render(source, show_secrets=show_secrets, origins=origins)
-    if not show_secrets:
-        text = hide_url_passwords(text)
     if not sys.stdout.isatty():  # a file can be read again, so nothing is escaped
         sys.stdout.buffer.write(text.encode("utf-8", "surrogateescape"))
     else:

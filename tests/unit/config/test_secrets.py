@@ -1,0 +1,130 @@
+"""No output has the value of a keyword with the option `secret`, or the password of a URL.
+
+The cases come from the schema, so they include a new keyword. tests/topology/test_secrets.py tests a running daemon.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+
+import pytest
+
+from pyvrrp.config import effective_values, secret_fields
+from pyvrrp.config.agreement import settings_of_instance, settings_of_server
+from pyvrrp.config.keywords import virtual_servers
+from pyvrrp.config.language import schema, secret_lines
+from pyvrrp.config.language.source import snippet
+from pyvrrp.config.render import render
+from pyvrrp.daemon.configuration import dump_values
+from pyvrrp.model.config import Config
+from pyvrrp.observe.reload_changes import compare
+from pyvrrp.record.object_json import to_graph
+from pyvrrp.record.secrets import SecretMask
+from pyvrrp.url_passwords import hide_url_passwords
+from tests.markers import leaks, secret, secret_line, url
+from tests.unit.config.files import loaded, source
+from tests.unit.config.keyword_samples import ELSEWHERE, PLACES, SERVER
+from tests.unit.config.keyword_table import known
+
+KEYWORDS = known()
+SECRET = [place for place, row in KEYWORDS.items() if row.secret]
+WITH_URLS = [
+    place for place, row in KEYWORDS.items() if row.is_command or row.word in ("path", "virtualhost", "process")
+]
+
+
+def around(path: str, word: str) -> str:
+    return ELSEWHERE.get((path, word), PLACES[path])
+
+
+def recorded(config: Config) -> str:
+    mask = SecretMask(b"k" * 32)
+    return mask.replace_url_passwords(json.dumps(to_graph(config, mask)))
+
+
+def outputs(text: str, *others: str) -> dict[str, str]:
+    """What users and other directors see of a configuration, and of reloads from and to the others."""
+    found = loaded(text)
+    config, configs = found.config, [loaded(other).config for other in ("", *others)]
+    settings = [*map(settings_of_instance, config.vrrp_instances), *map(settings_of_server, config.virtual_servers)]
+    return {
+        "check": repr((found.problems, list(map(snippet, text.splitlines())))),
+        "config": render(source(text), origins=True),
+        "reload": repr([(compare(config, other), compare(other, config)) for other in configs]),
+        "log of --dump-conf": hide_url_passwords("\n".join(dump_values(config))),
+        "recording": recorded(config),
+        "other directors": repr(settings),
+    }
+
+
+def assert_hidden_change(template: str, old_line: str, new_line: str) -> None:
+    old, new = template % old_line, template % new_line
+    assert leaks(outputs(old, new, template % "")) == {}
+    before, after = loaded(old).config, loaded(new).config
+    assert compare(before, after)[0] != ()
+    assert recorded(before) != recorded(after)
+
+
+@pytest.mark.parametrize(("path", "word"), SECRET)
+def test_a_secret_is_hidden_and_its_change_counts(path: str, word: str) -> None:
+    assert_hidden_change(around(path, word), *(secret_line(KEYWORDS[path, word], version) for version in (1, 2)))
+
+
+@pytest.mark.parametrize(("path", "word"), WITH_URLS)
+def test_the_password_of_a_url_is_hidden_and_its_change_counts(path: str, word: str) -> None:
+    line = f'{word} "/bin/curl %s"' if KEYWORDS[path, word].is_command else f"{word} %s"
+    assert_hidden_change(around(path, word), line % url(1), line % url(2))
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "KEYWORD VALUE",
+        "KEYWORD=VALUE",
+        "KEYWORD = VALUE",
+        "KEYWORD: VALUE",
+        "KEYWORD 2 VALUE VALUE;",
+        'KEYWORD "VALUE',
+        'KEYWORD"VALUE"',
+        '"KEYWORD VALUE"',
+        "KEYWORD\u00a0VALUE",
+        "KEYWORD \u201cVALUE\u201d",
+        "KEYWORD a#VALUE",
+        "KEYWORD !VALUE",
+        "}\nKEYWORD VALUE",
+        "}\nvirtual_ipaddress {\nKEYWORD VALUE",
+        "$WORD=VALUE\nKEYWORD=$WORD",
+    ],
+)
+@pytest.mark.parametrize(("path", "word"), SECRET)
+def test_a_line_with_a_mistake_shows_no_secret(path: str, word: str, line: str) -> None:
+    text = around(path, word) % line.replace("KEYWORD", word).replace("VALUE", secret())
+    assert leaks({"check": repr(loaded(text).problems), "config": render(source(text), origins=True)}) == {}
+
+
+@pytest.mark.parametrize("word", ["auth_password", "auth_passwd", "authpass", "auth-pass", "AUTH_PASS", "pasword"])
+def test_a_misspelled_keyword_shows_no_secret(word: str) -> None:
+    assert leaks(outputs(PLACES["vrrp_instance/authentication"] % f"{word} {secret()}")) == {}
+
+
+def test_a_masked_url_keeps_the_columns_of_its_line() -> None:
+    assert snippet('script "curl http://a@b.org:it\'s@[::1]/" x') == 'script "curl http://a@b.org:****@[::1]/" x'
+
+
+@pytest.fixture
+def secret_helo_name(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    """Add the option `secret` to the description of a keyword, and change nothing else."""
+    (row,) = (line for line in virtual_servers.TEXT.splitlines() if line.startswith("helo_name "))
+    monkeypatch.setattr(virtual_servers, "TEXT", virtual_servers.TEXT.replace(row, f"{row}; secret 1"))
+    caches = (schema.schema, schema.secret_words, secret_lines._is_secret, secret_fields._of_class)
+    for cached in (*caches, effective_values._keywords):
+        cached.cache_clear()
+    yield
+    for cached in (*caches, effective_values._keywords):
+        cached.cache_clear()
+
+
+@pytest.mark.usefixtures("secret_helo_name")
+def test_the_option_alone_hides_another_keyword() -> None:
+    assert_hidden_change(PLACES[f"{SERVER}/SMTP_CHECK"], f"helo_name {secret(1)}", f"helo_name {secret(2)}")
