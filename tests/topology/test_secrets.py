@@ -1,104 +1,155 @@
-"""Logs, dump files, status, recordings and core files of a running daemon contain no password or key."""
+"""No output or file of a running daemon, or of a command, has a secret or the password of a URL.
+
+tests/unit/config/test_secrets.py has each keyword that can hold a URL, and lines with mistakes.
+"""
 
 from __future__ import annotations
 
-import base64
 import contextlib
 import os
-import signal
+import subprocess
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.daemon.signals import signal_number
-from tests.topology.daemons import OURS, pyvrrp
+from tests.markers import leaks, secret_line, url
+from tests.topology.daemons import BIN, OURS
 from tests.topology.lab import Lab, instance
+from tests.topology.net import Host, inside
+from tests.topology.snmpd import KEEPALIVED_MIB, Snmpd
+from tests.unit.config.keyword_table import known
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
 
-PASSWORDS = ("s3cr3tXY", "k" * 20 + "S3cretHmacKey", "tlsS3cret", "urlS3cret", "miscS3cret", "trackS3cret")
-PASSWORD, KEY, TLS, URL, MISC, TRACK = PASSWORDS
-FORMS = {
-    form
-    for text in (word.encode() for word in PASSWORDS)
-    for form in (text, text.hex().encode(), base64.b64encode(text)[:-4])
-}
+SECRET = {place: row for place, row in known().items() if row.secret}
+WEB = "127.0.0.1:9650"
+"""The daemon's status page. It is also the real server, whose answer fails the health check."""
 
 
-def configuration(directory: Path) -> str:
-    hmac = f'auth_hmac {{\n key 1 "{KEY}"\n active_key 1\n }}'
-    return (
-        f"""global_defs {{
+def configuration(directory: Path, snmpd: Snmpd, version: int) -> str:
+    def secrets(block: str) -> str:
+        return "\n".join(secret_line(row, version) for (path, _), row in SECRET.items() if path.endswith(block))
+
+    address = url(version, WEB)
+    failing = f'"/bin/ls {address}"'  # its error message has the URL
+    first = f"""authentication {{\n auth_type PASS\n {secrets("authentication")}\n }}
+    track_script {{\n page\n pipe\n }}
+    track_process {{\n client\n }}
+    notify_master {failing}
+    {secrets("vrrp_instance")}"""
+    second = f"auth_hmac {{\n {secrets('auth_hmac')}\n active_key 2\n }}"
+    return f"""global_defs {{
     state_dump_file {directory}/state.data
     stats_dump_file {directory}/statistics.data
     json_dump_file {directory}/state.json
+    config_save_dir {directory}
+    metrics_address {WEB}
+    enable_snmp_vrrp
+    enable_snmp_checker
+    snmp_socket {snmpd.socket}
     script_user root
+    {secrets("global_defs")}
 }}
 SSL {{
-    password {TLS}
+    {secrets("SSL")}
 }}
-vrrp_script check {{
-    script "/bin/false http://user:{TRACK}@192.0.2.1/"
-    interval 1
+vrrp_script page {{
+    script {failing}
     weight -5
 }}
-virtual_server 192.0.2.50 80 {{
+vrrp_script pipe {{
+    script "/bin/ls {address} | grep ok"
+}}
+vrrp_track_process client {{
+    process client {address}
+    weight -5
+}}
+virtual_server 192.0.2.100 80 {{
     delay_loop 1
+    retry 0
     protocol TCP
-    real_server 192.0.2.1 81 {{
+    {secrets("virtual_server")}
+    real_server {WEB.replace(":", " ")} {{
+        notify_down {failing}
         HTTP_GET {{
+            {secrets("HTTP_GET")}
             url {{
-                path http://monitor:{URL}@192.0.2.1/status
+                path {address}
+                {secrets("HTTP_GET/url")}
             }}
-            connect_timeout 1
-            retry 0
         }}
         MISC_CHECK {{
-            misc_path "/bin/false http://user:{MISC}@192.0.2.1/"
+            misc_path {failing}
         }}
         SSL_GET {{
             url {{
-                path /
+                path {address}
             }}
-            connect_timeout 1
         }}
     }}
 }}
-"""
-        + instance(version=2, interval=1, password=PASSWORD, more="track_script {\n check\n }")
-        + instance("VI_2", vrid=52, vips=("192.0.2.102/24",), more=hmac)
-    )
+{instance(version=2, interval=1, more=first)}
+{instance("VI_2", vrid=52, vips=("192.0.2.102/24",), more=second)}"""
+
+
+def run_all(host: Host, *commands: str) -> dict[str, str]:
+    outputs = {}
+    for command in commands:
+        words = host.command(str(BIN / "pyvrrp"), *command.split())
+        done = subprocess.run(words, capture_output=True, text=True, check=False)
+        assert done.stdout, f"{command}: {done.stderr}"
+        outputs[command] = done.stdout + done.stderr
+    return outputs
+
+
+def get_page(host: Host, path: str) -> str:
+    with contextlib.closing(HTTPConnection(WEB, timeout=30)) as connection:
+        with inside(host.namespace):
+            connection.request("GET", path)
+        return connection.getresponse().read().decode()
 
 
 def test_secrets_stay_in_the_configuration(lab: Lab, tmp_path: Path, state_directory: Path) -> None:
-    output = tmp_path / "output"
+    host, output, old_file = lab.hosts["d1"], tmp_path / "output", tmp_path / "old.conf"
     output.mkdir()
-    lab.start("d1", OURS, configuration(output), flags=("-d", "--record", str(output / "recording")))
-    daemon = lab.daemons["d1"]
-    lab.until(lambda: len(lab.hosts["d1"].addresses()) >= 3, what="d1 is master")
-    lab.until_started("d1")
-    lab.until(lambda: "Misc check" in daemon.log(), what="a check has failed")
+    with Snmpd(host, tmp_path) as snmpd:
+        old_file.write_text(configuration(output, snmpd, 1))
+        lab.start("d1", OURS, old_file.read_text(), flags=("-d", "--record", str(output / "recording")))
+        daemon = lab.daemons["d1"]
+        lab.until_master("d1")
+        lab.until_started("d1")
+        lab.until_logged("d1", "Misc check")
+        until(lambda: "/bin/ls" in str(snmpd.walk(KEEPALIVED_MIB)), "SNMP shows the scripts")
+        outputs = {"SNMP": str(snmpd.walk(KEEPALIVED_MIB))}
     for name, file in (("DATA", "state.data"), ("STATS", "statistics.data"), ("JSON", "state.json")):
         number = signal_number(name)
         assert number is not None
         os.kill(daemon.pid, number)
         until((output / file).exists, f"{file} is written")
-    lab.until(lambda: any(file.stat().st_size for file in state_directory.glob("*/events-*.jsonl")), what="events")
-    socket = f"/run/pyvrrp/{daemon.pid}.sock"
-    for command in (("show",), ("show", "--json"), ("show", "VI_1"), ("events",), ("config", str(daemon.conf))):
-        result = pyvrrp(*command, *([] if command[0] == "config" else ["--socket", socket]))
-        assert result.stdout, result.stderr
-        (output / "-".join(command).replace("/", "_")).write_text(result.stdout + result.stderr)
-    for process in lab.hosts["d1"].processes():
-        with contextlib.suppress(OSError):  # the process of a check has ended
-            if b"pyvrrp" in (command := Path(f"/proc/{process}/cmdline").read_bytes()):
-                (output / f"{process}.command").write_bytes(command + Path(f"/proc/{process}/environ").read_bytes())
-    daemon.process.send_signal(signal.SIGTERM)
-    daemon.process.wait(60)
-    (output / "log").write_text(daemon.log())
+    outputs |= {path: get_page(host, path) for path in ("/", "/metrics")}
+    outputs |= run_all(host, "show --json", "show VI_1", "show 192.0.2.100:80")
 
+    conf = daemon.conf
+    conf.write_text(configuration(output, snmpd, 2))
+    outputs |= run_all(host, f"check {conf} --against {old_file}", f"check --sarif {conf}", f"config --origins {conf}")
+    outputs |= run_all(host, f"doctor --listen 0 --json {conf}", f"probe {conf}")
+    outputs |= run_all(host, "reload --plan --json", "reload", "events --json")
+    for process in host.processes():
+        with contextlib.suppress(OSError):  # the process has ended
+            if b"pyvrrp" in (command := Path(f"/proc/{process}/cmdline").read_bytes()):
+                outputs[f"process {process}"] = str(command + Path(f"/proc/{process}/environ").read_bytes())
+    lab.stop("d1")
+    outputs |= run_all(host, f"replay --json {output}/recording.checkers")
     files = [*output.iterdir(), *state_directory.glob("*/*")]
-    assert len(files) > 12
-    leaks = {(file.name, form) for file in files for form in FORMS if form in file.read_bytes()}
-    assert leaks == set()
+    outputs |= {file.name: file.read_text(errors="replace") for file in files}
+    outputs["log"] = daemon.log()
+
+    assert leaks(outputs) == {}
+    assert {file.suffix for file in files} >= {".conf", ".data", ".json", ".jsonl", ".vrrp", ".checkers"}
+    assert "monitor:***@" in outputs["show --json"]
+    assert "script (not shown)" in outputs["reload"]
+    assert "auth_pass (not shown)" in outputs["reload"]
+    assert '"different": 0' in outputs[f"replay --json {output}/recording.checkers"]
