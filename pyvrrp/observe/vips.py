@@ -3,6 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import replace
+from math import gcd
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.checkers.ask.answers import Place, Port, Vip
 from pyvrrp.model.config import Config
@@ -11,30 +14,59 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
 
+if TYPE_CHECKING:
+    from pyvrrp.model.lvs import VirtualServer
+
+_MAX_CONNECTIONS: Final = 32
+"""The limit for `Port.connections`. A firewall may take more for an attack."""
+
 
 def place_of(port: ports.Port) -> Place:
     """Convert a port that `ports.find_ports` has found."""
     return port.address, Port(port.number, port.protocol)
 
 
+def _port_of(pool: VirtualServer) -> Port:
+    """Return what all ports of a virtual server have in common."""
+    servers = [(endpoint.address, real) for endpoint, real in pool.real_servers.places()]
+    weights = [real.weight for _, real in servers if real.weight]
+    connections = max(2 * len(weights), sum(weights) // gcd(*weights)) if weights[1:] else 0
+    return Port(
+        0,
+        is_virtual_server=True,
+        nat_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.NAT),
+        tunnel_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.TUN),
+        connections=min(connections, _MAX_CONNECTIONS),
+    )
+
+
 class VipMaker:
     def __init__(self, config: Config) -> None:
         self.virtual = config.vips
         """The VIPs of all instances, for the parameter `virtual` of `ask`."""
-        self._balanced: dict[tuple[Address, int, str], frozenset[Address]] = {}
-        """The virtual servers on VIPs, with their NAT real servers."""
+        self._balanced: dict[tuple[Address, int, str], Port] = {}
+        """The virtual servers on VIPs."""
+        marked = []
         for server in config.virtual_servers:
-            places = server.real_servers.places()
-            nat = frozenset(endpoint.address for endpoint, real in places if real.forwarding is Forwarding.NAT)
+            port = _port_of(server)
             for key in server.services():
-                if key.endpoint is not None and key.protocol is not None and key.endpoint.address in self.virtual:
-                    self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = nat
+                if key.endpoint is None or key.protocol is None:
+                    marked.append(port)
+                elif key.endpoint.address in self.virtual:
+                    self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = port
+        self._other = Port(
+            0,
+            nat_servers=frozenset(address for port in marked for address in port.nat_servers),
+            tunnel_servers=frozenset(address for port in marked for address in port.tunnel_servers),
+            connections=max((port.connections for port in marked), default=0),
+        )
+        """A firewall mark can lead any other port to a virtual server."""
 
     def _with_servers(self, address: Address, port: Port) -> Port:
         """Add to a port whether it is a virtual server."""
-        for_all_ports = self._balanced.get((address, 0, port.protocol))
-        nat = self._balanced.get((address, port.number, port.protocol), for_all_ports)
-        return Port(port.number, port.protocol, is_virtual_server=nat is not None, nat_servers=nat or frozenset())
+        for_all_ports = self._balanced.get((address, 0, port.protocol), self._other)
+        found = self._balanced.get((address, port.number, port.protocol), for_all_ports)
+        return replace(found, number=port.number, protocol=port.protocol)
 
     def vips(self, instance: VrrpInstance, wanted: Iterable[Place], *, is_here: bool) -> list[Vip]:
         """Return all VIPs of the instance, with the ports that are `wanted` on each. `is_here`: it is MASTER."""

@@ -62,6 +62,13 @@ def test_direct_routing(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> 
     states = {line.split()[2] for line in bed.directors["d2"].run("ipvsadm", "-Lnc").splitlines() if VIP in line}
     assert states <= {"CLOSE"}, "a half-open connection would count for 60 s"
 
+    server = next(iter(bed.servers.values()))
+    server.run_ip(f"address del {VIP}/32 dev lo")
+    status, output = run(bed, capsys)
+    assert status == 1, output
+    assert "connections got no answer" in output
+    server.run_ip(f"address add {VIP}/32 dev lo")
+
     # The IPVS table of d1 takes the request of a check there.
     check = f"bash -c ': < /dev/tcp/{VIP}/{PORT}' & sleep 1; kill $! 2> /dev/null; true"
     with inside(bed.directors["d1"].namespace):
@@ -86,6 +93,7 @@ def test_nat_with_the_gateway_of_the_real_servers(bed: TrafficBed, capsys: pytes
     set_gateway(f"10.71.12.{DIRECTORS['d1']}")  # this works only while d1 is master
     status, output = run(bed, capsys)
     assert (status, "the answer comes from 10.71.12.1" in output) == (1, True), output
+    assert "default gateway of this real server" in " ".join(output.split())
 
 
 def test_a_check_counts_only_connections_to_its_vips(bed: TrafficBed) -> None:

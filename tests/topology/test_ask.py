@@ -241,3 +241,22 @@ def test_many_vips_and_ports(lab: Lab, listeners: Listeners, monkeypatch: pytest
         ((lab.mac("d2"),), "answers", "refused", "refused")
     }
     assert results(last) == ["answers", *["cannot be tested: more than 598 ports"] * 2]
+
+
+@FAMILIES
+@pytest.mark.parametrize(
+    ("rule", "detail"),
+    [
+        ("tcp sport & 1 == 1 drop", "2 of 4 connections got no answer"),
+        ("tcp flags syn tcp sport != @seen add @seen { tcp sport } numgen inc mod 2 1 drop", ""),
+    ],
+    ids=["one server hangs", "packets are lost"],
+)
+def test_connections_without_an_answer(lab: Lab, listeners: Listeners, vip: str, rule: str, detail: str) -> None:
+    give(lab, give(lab, vip), "d1", "lo")  # only frames reach the master, as with IPVS
+    listeners.tcp(lab.hosts["d2"], 80)
+    chain = f"chain i {{ type filter hook input priority 0; {rule}; }}"
+    lab.hosts["d2"].run("nft", f"table inet f {{ set seen {{ type inet_service; flags dynamic; }}; {chain}; }}")
+    (answer,) = ask(lab, vip, Port(80, is_virtual_server=True, connections=4), thorough=True).ports
+    assert answer.result is Result.ANSWERED
+    assert answer.detail == detail

@@ -19,6 +19,10 @@ class Port:
     is_virtual_server: bool = field(default=False, compare=False)
     nat_servers: frozenset[Address] = field(default=frozenset(), compare=False)
     """The real servers of a virtual server with NAT."""
+    tunnel_servers: frozenset[Address] = field(default=frozenset(), compare=False)
+    """Those with TUN."""
+    connections: int = field(default=0, compare=False)
+    """How many further connections a thorough test opens, so that each real server gets one."""
 
     @classmethod
     def parse(cls, text: str) -> Port:
@@ -90,11 +94,13 @@ class PortAnswer:
     detail: str = ""
     """Why it cannot be tested, or the error that came instead of an answer."""
     sender: Address | None = None
-    """With OTHER_ADDRESS: where the answer came from."""
+    """With OTHER_ADDRESS or `unanswered`: where the answer came from, if not from the VIP."""
     rcode: int | None = None
     """The response code of a name server for the name localhost (`wire.dns.RCODES`)."""
     reaction: Reaction | None = None
     """None if it was not watched. Some working programs do not react normally, so only a comparison means something."""
+    unanswered: int = 0
+    """With ANSWERED: how many of `Port.connections` got no answer that a client accepts. `detail` describes them."""
 
     @property
     def text(self) -> str:

@@ -146,14 +146,17 @@ class Direct:
                 break
         return list(found)
 
-    async def ask_port(self, device: str, path: Path, port: Port, seconds: float, *, is_balanced: bool) -> PortAnswer:
+    async def ask_port(
+        self, device: str, path: Path, port: Port, seconds: float, *, is_balanced: bool, as_one_client: bool = False
+    ) -> PortAnswer:
         """Each attempt has another source port, so that a virtual server can choose another real server.
 
-        `is_balanced`: the port may be a virtual server.
+        `is_balanced`: the port may be a virtual server. `as_one_client`: all attempts have the same source port,
+        so they reach the same real server, and only make up for lost packets.
         """
         probe = _Probe(path, port)
         payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
-        used = [next(self._ports) for _ in payloads]
+        used = [next(self._ports)] * len(payloads) if as_one_client else [next(self._ports) for _ in payloads]
         try:
             for ours, payload in zip(used, payloads, strict=True):
                 self._listeners[ours] = probe.received
@@ -161,7 +164,9 @@ class Direct:
                     self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
                 else:
                     self._send(device, probes.udp_frame(path, ours, port.number, payload))
-                if await self._wait(probe.done, seconds / len(payloads)):
+                self._read()  # the answers to many probes would overflow the buffer
+                is_done = await self._wait(probe.done, seconds / len(payloads))
+                if is_done or (as_one_client and probe.answer.result is Result.ANSWERED):
                     break
         finally:
             for ours in used:
@@ -214,7 +219,8 @@ class _Probe:
             return PortAnswer(port, Result.SILENT, f"rejected by {seen.sender}")
         if seen.source == path.source:
             # The master has chosen this machine as real server, whose kernel drops packets from its own address.
-            if port.is_virtual_server and (port.protocol == "udp" or seen.sequence == self.sequence):
+            may_be_balanced = port.is_virtual_server or port.connections > 0
+            if may_be_balanced and (port.protocol == "udp" or seen.sequence == self.sequence):
                 self.answer = PortAnswer(port, Result.ANSWERED, "forwarded to this machine")
             return None
         if seen.target != path.source:

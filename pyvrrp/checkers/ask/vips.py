@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import ip_interface
 from itertools import islice
@@ -29,10 +29,13 @@ MAX_PORTS: Final = 4096
 """Of all VIPs together. More are not asked."""
 _AT_ONCE: Final = 256
 """Maximum number of unanswered questions. Each has a socket."""
+_MAX_CONNECTIONS: Final = 1024
+"""The limit for the sum of `Port.connections`."""
 _MAX_OWNERS: Final = 4
 """Maximum number of machines that are asked if several answer ARP for a VIP."""
 _IPVS_HEADER_LINES: Final = 3
-_BEST_FIRST: Final = (Result.ANSWERED, Result.NOT_ASKED, Result.SILENT, Result.OTHER_ADDRESS, Result.REFUSED)
+_FAILURES: Final = (Result.SILENT, Result.OTHER_ADDRESS, Result.REFUSED)
+_BEST_FIRST: Final = (Result.ANSWERED, Result.NOT_ASKED, *_FAILURES)
 
 
 def ask(
@@ -53,7 +56,7 @@ async def ask_async(
 
     `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
     three steps (ARP, socket, frames). `thorough`: send other UDP ports than 53 an empty datagram, to find closed ones,
-    and watch the `Reaction` to TCP connections.
+    watch the `Reaction` to TCP connections, and open several connections to each virtual server.
     """
     machine = _Machine({*virtual, *(vip.address.ip for vip in vips)})
     ways = [machine.way_to(vip) for vip in vips]
@@ -84,6 +87,8 @@ class _Way:
     obstacle: str
     """Why the packets of a socket would not leave this machine; empty if they would."""
     has_ipvs: bool
+    local: Collection[Address]
+    """All addresses of this machine."""
 
 
 class _Machine:
@@ -130,6 +135,7 @@ class _Machine:
             bind_if=bind_if,
             obstacle=f"this machine has the address on {self._local[address]}" if is_kept else "",
             has_ipvs=self._has_ipvs,
+            local=self._local,
         )
 
     def _vrf_of(self, device: str) -> str | None:
@@ -153,6 +159,7 @@ class _Asker:
         self._direct, self._timeout, self._thorough = direct, timeout, thorough
         self._slots = asyncio.Semaphore(_AT_ONCE)
         self._left = MAX_PORTS
+        self._connections_left = _MAX_CONNECTIONS
 
     async def ask_vip(self, vip: Vip, way: _Way) -> VipAnswer:
         allowed, self._left = self._left, max(0, self._left - len(vip.ports))
@@ -189,7 +196,8 @@ class _Asker:
             # A client can get any of the MAC addresses.
             seen = max(await asyncio.gather(*map(probe, paths)), key=lambda attempt: _BEST_FIRST.index(attempt.result))
             if seen.result is Result.ANSWERED:
-                needs_socket = self._thorough and port.protocol == "tcp"
+                seen = await self._count_unanswered(vip, way, seen, partial(probe, paths[0], as_one_client=True))
+                needs_socket = self._thorough and port.protocol == "tcp" and not seen.unanswered
             else:  # a route may lead to a VIP that is no neighbor
                 needs_socket = not way.has_arp or way.source_device != way.device
             if not needs_socket:
@@ -201,6 +209,25 @@ class _Asker:
             return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
         answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
         return answer if seen is None or answer.result is Result.ANSWERED else seen
+
+    async def _count_unanswered(
+        self, vip: Vip, way: _Way, answer: PortAnswer, connect: Callable[[], Awaitable[PortAnswer]]
+    ) -> PortAnswer:
+        """One answer of a virtual server shows only that one of its real servers works."""
+        port = answer.port
+        if not self._thorough or port.connections > self._connections_left:
+            return answer
+        if any(server in way.local for server in port.tunnel_servers):  # this machine does not answer its own address
+            return answer
+        self._connections_left -= port.connections
+        results = await asyncio.gather(*(connect() for _ in range(port.connections)))
+        failed = [result for result in results if result.result in _FAILURES and not _why_no_proof(vip, way, result)]
+        if not failed:
+            return answer
+        were_refused = all(result.result is Result.REFUSED for result in failed)
+        detail = f"{len(failed)} of {len(results)} connections got {'refused' if were_refused else 'no answer'}"
+        sender = next((result.sender for result in failed if result.sender is not None), None)
+        return replace(answer, detail=detail, sender=sender, unanswered=len(failed))
 
     def _why_not(self, vip: Vip, way: _Way, port: Port) -> str:
         if port.number == 0:

@@ -32,6 +32,17 @@ _ASK_TIMEOUT_SECONDS: Final = 120.0
 _SSH: Final = 22
 _FIRST_UNPRIVILEGED: Final = 1024
 _DNS_WORKS: Final = (RCODES.index("NOERROR"), RCODES.index("NXDOMAIN"))
+_ONE_SERVER: Final = (
+    "a real server does not serve the VIP, or a firewall limits new connections."
+    " With DR or TUN, run pyvrrp doctor --real-server VIP on each real server; with NAT, check their default gateways"
+)
+
+
+def _describe_sender(answer: PortAnswer) -> str:
+    text = f"the answer comes from {answer.sender}, so clients drop it"
+    if answer.sender in answer.port.nat_servers:
+        text += ". The default gateway of this real server must be a VIP that moves too, not an address of one director"
+    return text
 
 
 @dataclass(slots=True)
@@ -54,6 +65,8 @@ class Observed:
     """What the new master answered to this director."""
     on_new_master: PortAnswer | None = None
     """What the new master answered to itself."""
+    unanswered: int = 0
+    """The connections to the new master that got no answer while others did, in all rounds."""
 
     def judge(self, *, answers_elsewhere: bool = False, answers_on_other_device: bool = False) -> tuple[Verdict, str]:
         """Return the verdict and a note.
@@ -68,7 +81,7 @@ class Observed:
         if after.result is Result.NOT_ASKED:
             is_open = after.port.protocol == "udp" and not after.port.is_dns and after.port.number != 0
             return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
-        note = after.detail if after.sender is None else f"the answer comes from {after.sender}, so clients drop it"
+        note = after.detail if after.sender is None else _describe_sender(after)
         failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
         if failed_before and answers_elsewhere and not self.is_pinned:
             return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
@@ -87,6 +100,8 @@ class Observed:
 
     def _judge_answer(self, after: PortAnswer) -> tuple[Verdict, str]:
         """An answer does not show that the service works. What the backup got before is the best comparison."""
+        if after.unanswered:
+            return Verdict.DEAD, f"{after.detail}: {_ONE_SERVER if after.sender is None else _describe_sender(after)}"
         is_from_backup = self.from_backup is not None and self.from_backup.reaction is not None
         seen = self.from_backup if is_from_backup else self.before
         if seen is not None and seen.reaction is Reaction.NORMAL and after.reaction not in (None, Reaction.NORMAL):
@@ -99,6 +114,8 @@ class Observed:
         if before in _DNS_WORKS and after.rcode is not None and after.rcode not in _DNS_WORKS:
             name = RCODES[after.rcode] if after.rcode < len(RCODES) else f"error {after.rcode}"
             return Verdict.DEAD, f"the name server answers with {name}, unlike that of this director"
+        if self.unanswered:  # under traffic, the last round can miss a real server
+            return Verdict.GOOD, f"earlier in the test, {self.unanswered} of the connections got no answer"
         return Verdict.GOOD, after.detail
 
     @property
@@ -141,6 +158,7 @@ class _PortResult:
     sender: str | None
     rcode: int | None
     reaction: Reaction | None
+    unanswered: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -219,6 +237,7 @@ class Survey:
         self._addresses |= {answer.vip.address.ip: answer for answer in answers}
         for place, answer in by_place(answers).items():
             self.observed[place].after = answer
+            self.observed[place].unanswered += answer.unanswered
 
     async def ask_again(self, places: Collection[Place]) -> list[Place]:
         """Return those of the ports on which this director does not answer as master. Raises OSError."""
@@ -312,7 +331,9 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
     results = []
     for answer in ask(vips, virtual=virtual, thorough=thorough):
         replies = tuple(
-            _PortResult(reply.result, reply.detail, _to_text(reply.sender), reply.rcode, reply.reaction)
+            _PortResult(
+                reply.result, reply.detail, _to_text(reply.sender), reply.rcode, reply.reaction, reply.unanswered
+            )
             for reply in answer.ports
         )
         results.append(_VipResult(_to_text(answer.source), answer.device, answer.macs, replies))
@@ -321,7 +342,9 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
 
 def _read_result(vip: Vip, result: _VipResult) -> VipAnswer:
     replies = tuple(
-        PortAnswer(port, reply.result, reply.detail, _to_address(reply.sender), reply.rcode, reply.reaction)
+        PortAnswer(
+            port, reply.result, reply.detail, _to_address(reply.sender), reply.rcode, reply.reaction, reply.unanswered
+        )
         for port, reply in zip(vip.ports, result.ports, strict=True)
     )
     return VipAnswer(vip=vip, source=_to_address(result.source), device=result.device, macs=result.macs, ports=replies)

@@ -11,13 +11,16 @@ import pytest
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.checkers.ask.direct import _Probe
 from pyvrrp.checkers.ask.sockets import Datagrams
+from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.daemon.commands.failover_ports import Observed
 from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
+from pyvrrp.observe.vips import VipMaker
 from pyvrrp.wire import probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Segment, Unreachable
+from tests.unit.config.files import source
 
 HERE, OTHER, VIP = (ip_address(f"192.0.2.{number}") for number in (1, 2, 100))
 WEB, DNS, NTP = Port(80), Port(53, "udp"), Port(123, "udp")
@@ -204,3 +207,35 @@ def state(*failures: str, weight: int = 0, **changes: Any) -> InstanceSnapshot:
 )
 def test_the_way_back(before: InstanceSnapshot, now: InstanceSnapshot, problem: str) -> None:
     assert new_problem([before], [now]) == problem
+
+
+def test_a_port_fails_if_some_connections_get_no_answer() -> None:
+    answer = PortAnswer(BALANCED, Result.ANSWERED, "2 of 4 connections got no answer", unanswered=2)
+    verdict, note = Observed(after=answer).judge()
+    assert verdict is Verdict.DEAD
+    assert note.startswith("2 of 4 connections got no answer: a real server")
+
+
+def test_a_later_round_does_not_hide_connections_without_an_answer() -> None:
+    observed = Observed(after=PortAnswer(BALANCED, Result.ANSWERED), unanswered=3)
+    assert observed.judge() == (Verdict.GOOD, "earlier in the test, 3 of the connections got no answer")
+
+
+@pytest.mark.parametrize("is_nat", [True, False])
+@pytest.mark.parametrize(("result", "unanswered"), [(Result.OTHER_ADDRESS, 0), (Result.ANSWERED, 2)])
+def test_the_gateway_of_a_nat_server_is_named(result: Result, unanswered: int, is_nat: bool) -> None:
+    port = replace(BALANCED, nat_servers=frozenset([OTHER] * is_nat))
+    _, note = Observed(after=PortAnswer(port, result, sender=OTHER, unanswered=unanswered)).judge()
+    assert ("default gateway" in note) == is_nat
+
+
+@pytest.mark.parametrize("service", [f"{VIP} 80", "fwmark 7"])
+@pytest.mark.parametrize(
+    ("weights", "connections"), [([1], 0), ([1, 0], 0), ([1, 1], 4), ([100, 100, 100], 6), ([9, 1], 10), ([99, 1], 32)]
+)
+def test_each_real_server_gets_a_connection(service: str, weights: list[int], connections: int) -> None:
+    servers = "".join(f"real_server 10.0.0.{n} 80 {{\nweight {weight}\n}}\n" for n, weight in enumerate(weights, 1))
+    text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}\n}}\n}}\n"
+    config = load(source(f"{text}virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{servers}}}\n")).config
+    (vip,) = VipMaker(config).vips(config.vrrp_instances[0], [(VIP, WEB)], is_here=False)
+    assert vip.ports[0].connections == connections
