@@ -6,18 +6,20 @@ With DR and TUN, IPVS sees only the packets of clients. A connection is half-ope
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from functools import cache
+from dataclasses import dataclass, field
+from functools import cached_property
 from ipaddress import ip_address
-from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.ipvs_listing import ConnectionReader
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
 
 HALF_OPEN: Final = "SYN_RECV"
@@ -26,101 +28,153 @@ _FIXED_TIMEOUTS: Final = {HALF_OPEN: 60, "TIME_WAIT": 120, "CLOSE": 10, "CLOSE_W
 """Seconds from the last packet of a connection until it expires, by state. lvs_timeouts sets two more."""
 _IN_FLIGHT: Final = 1
 """Up to this number of seconds after its last packet, a handshake may still be on its way."""
+_MAX_CLIENTS: Final = 16
+"""Among this many clients of a port, one is not the director itself."""
+_MAX_ROWS: Final = 200_000
+_MAX_SECONDS: Final = 2.0
+"""The limits for a command, such as `pyvrrp doctor`."""
 
 
-class _Connection(NamedTuple):
-    """The columns of /proc/net/ip_vs_conn."""
+@dataclass(slots=True)
+class _Group:
+    """The TCP connections of one virtual server to one real server."""
 
-    protocol: str
-    client: str
-    client_port: str
-    virtual: str
-    port: str
-    real: str
-    real_port: str
-    state: str
-    expires: str
+    virtual: Endpoint
+    real: Endpoint
+    half_open: list[tuple[str, int]] = field(default_factory=list)
+    """The client of each half-open connection, and the seconds until it expires."""
+    latest: dict[str, int] = field(default_factory=dict)
+    """For each other state: the seconds until its last connection expires."""
 
 
-def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
-    """How many clients wait for an answer, by virtual and real server. None of them, if a later one was served."""
-    groups: dict[tuple[str, str, str], list[_Connection]] = {}
-    for connection in _connections(connection_rows()):
-        groups.setdefault((connection.virtual, connection.port, connection.real), []).append(connection)
-    own, timeouts = cache(_own_addresses), cache(_timeouts)
-    return {
-        (Endpoint(_address(virtual), int(port, 16)), _address(real)): count
-        for (virtual, port, real), connections in groups.items()
-        if (count := len(_waiting(connections, own, timeouts)))
-    }
+class ClientTable:
+    """A summary of the connections in IPVS. It is empty until `load` has run."""
+
+    def __init__(self) -> None:
+        self.is_complete = False
+        """A part of the table does not show that clients wait: during a SYN flood, it can lack all served ones."""
+        self._groups: dict[tuple[str, ...], _Group] = {}
+        self._by_virtual: dict[Endpoint, list[_Group]] = {}
+        self._by_real: dict[Address, list[_Group]] = {}
+        self._served: dict[tuple[str, str, str], set[str]] = {}
+        """By protocol, VIP and port: some clients that have sent a datagram, or completed a handshake."""
+
+    def load(self, max_rows: int, max_seconds: float) -> Iterator[None]:
+        """Read the table. It yields after each page, so that the caller can do other work."""
+        with suppress(OSError), closing(ConnectionReader(max_rows=max_rows, max_seconds=max_seconds)) as reader:
+            while not reader.has_ended:
+                for line in reader.read(0):
+                    self._add(line.decode(errors="replace").split())
+                yield
+            self.is_complete = reader.is_complete
+
+    def _add(self, row: list[str]) -> None:
+        """An entry without a client port is no connection: it keeps a client with its server (persistence_timeout)."""
+        if len(row) < 9 or row[0] not in ("TCP", "UDP") or row[2] == "0000":
+            return
+        client, key, state, expires = row[1], tuple(row[3:7]), row[7], int(row[8])
+        if state not in (HALF_OPEN, "CLOSE"):
+            clients = self._served.setdefault((row[0], row[3], row[4]), set())
+            if len(clients) < _MAX_CLIENTS:
+                clients.add(client)
+        if row[0] != "TCP":
+            return
+        if (group := self._groups.get(key)) is None:
+            group = self._groups[key] = _Group(_endpoint(*key[:2]), _endpoint(*key[2:]))
+            self._by_virtual.setdefault(group.virtual, []).append(group)
+            self._by_real.setdefault(group.real.address, []).append(group)
+        if state == HALF_OPEN:
+            group.half_open.append((client, expires))
+        else:
+            group.latest[state] = max(expires, group.latest.get(state, 0))
+
+    def half_open(self) -> dict[tuple[Endpoint, Address], int]:
+        """Count the clients that wait, by virtual and real server. The result is empty if the table is incomplete."""
+        pairs: dict[tuple[Endpoint, Address], list[_Group]] = {}
+        for group in self._groups.values() if self.is_complete else ():
+            pairs.setdefault((group.virtual, group.real.address), []).append(group)
+        return {pair: count for pair, groups in pairs.items() if (count := self._waiting(groups))}
+
+    def waiting_at(self, virtual: Endpoint) -> int:
+        """Count the clients that wait for a virtual server."""
+        return self._waiting(self._by_virtual.get(virtual, ()))
+
+    def waiting_for(self, servers: Iterable[Endpoint]) -> int:
+        """Count the clients that wait for these real servers. Port 0 means any port.
+
+        The table has no firewall marks, so only the real servers lead to the connections of a mark.
+        """
+        groups = [
+            group
+            for server in servers
+            for group in self._by_real.get(server.address, ())
+            if server.port in (0, group.real.port)
+        ]
+        return self._waiting(groups)
+
+    def answering_servers(self) -> set[Address]:
+        """Return the real servers whose latest client has got an answer.
+
+        A reset connection proves nothing: the probes of `pyvrrp doctor` end in this way, even without an answer.
+        """
+        return {
+            real
+            for real, groups in self._by_real.items()
+            if any(group.latest.keys() - {"CLOSE"} for group in groups) and not self._waiting(groups, ignored="CLOSE")
+        }
+
+    def served_ports(self) -> set[tuple[Protocol, Endpoint]]:
+        """Return the UDP ports that another machine has reached, and the TCP ports whose latest client was answered."""
+        found = (
+            (Protocol[protocol], _endpoint(address, port))
+            for (protocol, address, port), clients in self._served.items()
+            if clients - self._own
+        )
+        return {
+            (protocol, virtual)
+            for protocol, virtual in found
+            if protocol is Protocol.UDP or not self._waiting(self._by_virtual[virtual], ignored="CLOSE")
+        }
+
+    def _waiting(self, groups: Collection[_Group], ignored: str = "") -> int:
+        """Count the half-open connections that are newer than the last packet of all complete ones.
+
+        A complete one stays in the table for 15 minutes, so it shows only that clients were served until its last
+        packet. The director itself is no client: it gets no answer through DR or TUN. Of several virtual ports, only
+        the one with the highest number counts.
+        """
+        if not any(group.half_open for group in groups):
+            return 0
+        latest = (entry for group in groups for entry in group.latest.items())
+        served = min((self._idle(state, expires) for state, expires in latest if state != ignored), default=None)
+        counts = Counter[Endpoint]()
+        for group in groups:
+            counts[group.virtual] += sum(
+                client not in self._own
+                for client, expires in group.half_open
+                if served is None or _IN_FLIGHT < self._idle(HALF_OPEN, expires) < served
+            )
+        return max(counts.values())
+
+    def _idle(self, state: str, expires: int) -> int:
+        """Return the seconds since the last packet of a connection; 0 if that is not known."""
+        return self._state_timeouts.get(state, expires) - expires
+
+    @cached_property
+    def _state_timeouts(self) -> Mapping[str, int]:
+        return _timeouts()
+
+    @cached_property
+    def _own(self) -> set[str]:
+        return set(map(spell, _own_addresses()))
 
 
-def latest_states(virtual: Endpoint) -> list[str]:
-    """The states of the connections to a virtual server that came after the last packet of a complete one."""
-    address = virtual.address
-    wanted = f"{int(address):08X}" if address.version == 4 else address.exploded.upper(), f"{virtual.port:04X}"
-    connections = [
-        connection
-        for connection in _connections(connection_rows())
-        if (connection.virtual.strip("[]").upper(), connection.port) == wanted
-    ]
-    return [HALF_OPEN] * len(_waiting(connections, _own_addresses, _timeouts))
-
-
-def waiting_for(servers: Collection[Endpoint], limit: int) -> int:
-    """Returns the highest number of clients of one port that wait for these real servers. Port 0 means any port.
-
-    The table has no firewall marks, so only the real servers lead to their connections. It reads `limit` rows at most.
-    """
-    wanted, address = {(server.address, server.port) for server in servers}, cache(_address)
-    connections = [
-        connection
-        for connection in _connections(connection_rows(limit))
-        if any((address(connection.real), port) in wanted for port in (0, int(connection.real_port, 16)))
-    ]
-    waiting = _waiting(connections, _own_addresses, _timeouts)
-    return max(Counter((connection.virtual, connection.port) for connection in waiting).values(), default=0)
-
-
-def answering_servers() -> set[Address]:
-    """Returns the real servers whose latest TCP client has got an answer.
-
-    A connection that was reset proves nothing: the probes of `pyvrrp doctor` end in this way, even without an answer.
-    """
-    groups: dict[str, list[_Connection]] = {}
-    for connection in _connections(connection_rows()):
-        if connection.state != "CLOSE":
-            groups.setdefault(connection.real, []).append(connection)
-    own, timeouts = cache(_own_addresses), cache(_timeouts)
-    return {
-        _address(real)
-        for real, connections in groups.items()
-        if any(connection.state != HALF_OPEN for connection in connections) and not _waiting(connections, own, timeouts)
-    }
-
-
-def _waiting(
-    connections: Collection[_Connection],
-    read_own: Callable[[], Collection[Address]],
-    read_timeouts: Callable[[], Mapping[str, int]],
-) -> list[_Connection]:
-    """Returns the half-open connections that are newer than the last packet of all complete ones.
-
-    A complete one stays in the table for 15 minutes, so it shows only that clients were served until its last packet.
-    The director itself is no client: it gets no answer through DR or TUN.
-    """
-    waiting = [connection for connection in connections if connection.state == HALF_OPEN]
-    if waiting and len(waiting) < len(connections):
-        timeouts = read_timeouts()
-
-        def idle(connection: _Connection) -> int:
-            """Seconds since its last packet; 0 if that is not known."""
-            return timeouts[connection.state] - int(connection.expires) if connection.state in timeouts else 0
-
-        served = min(idle(connection) for connection in connections if connection.state != HALF_OPEN)
-        waiting = [connection for connection in waiting if _IN_FLIGHT < idle(connection) < served]
-    own = read_own() if waiting else ()
-    return [connection for connection in waiting if _address(connection.client) not in own]
+def read_client_table() -> ClientTable:
+    """Read the table in one step, which can take seconds."""
+    table = ClientTable()
+    for _ in table.load(_MAX_ROWS, _MAX_SECONDS):
+        pass
+    return table
 
 
 def _timeouts() -> dict[str, int]:
@@ -137,19 +191,15 @@ def _own_addresses() -> set[Address]:
     return set()
 
 
-def _address(spelled: str) -> Address:
-    return ip_address(spelled.strip("[]") if ":" in spelled else int(spelled, 16))
+def spell(address: Address) -> str:
+    """Write an address as the table does."""
+    return f"{int(address):08X}" if address.version == 4 else address.exploded
 
 
-def _connections(rows: Iterable[list[str]]) -> Iterable[_Connection]:
-    """An entry without a client port is no connection: it keeps a client with its server (persistence_timeout)."""
-    return (_Connection(*row[: len(_Connection._fields)]) for row in rows if int(row[2], 16))
+def _endpoint(address: str, port: str) -> Endpoint:
+    return Endpoint(ip_address(address.strip("[]") if ":" in address else int(address, 16)), int(port, 16))
 
 
-def connection_rows(limit: int | None = None) -> list[list[str]]:
-    """The columns of all TCP connections in IPVS, or of those among its first `limit` rows."""
-    try:
-        with open("/proc/net/ip_vs_conn") as file:
-            return [row for line in islice(file, limit) if (row := line.split())[0] == "TCP"]
-    except OSError:
-        return []
+def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
+    """Read the table, and return `ClientTable.half_open`."""
+    return read_client_table().half_open()

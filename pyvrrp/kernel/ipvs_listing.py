@@ -13,7 +13,7 @@ from __future__ import annotations
 import math
 import os
 from collections.abc import Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from time import monotonic
 from typing import Final, NamedTuple
 
@@ -21,13 +21,20 @@ _TABLE: Final = "/proc/thread-self/net/ip_vs_conn"
 _READ_BYTES: Final = 65536
 """The largest page size."""
 _FULL_PAGE_BYTES: Final = 3600
-"""A shorter page is the last one."""
+"""A shorter page is the last one. Another `read` would walk the whole table again."""
 
 
 class Listing(NamedTuple):
     lines: Sequence[bytes]
     """The rows, without the header and without line ends."""
     is_complete: bool = True
+
+
+def count_buckets() -> int:
+    """Return the size of the hash table, or 0 without IPVS."""
+    with suppress(OSError, ValueError), open(_TABLE.removesuffix("_conn"), "rb") as file:
+        return int(file.readline().partition(b"size=")[2].partition(b")")[0])
+    return 0
 
 
 def read_connections(*, max_rows: float, max_seconds: float, with_origin: bool = False) -> Listing:
@@ -63,7 +70,7 @@ class ConnectionReader:
         return self._descriptor is None
 
     def read(self, seconds: float = math.inf) -> list[bytes]:
-        """Return the next rows. A step reads at least one page, and stops at the first full page after `seconds`."""
+        """Return the next rows. A step reads at least one page, and stops at the first page after `seconds`."""
         lines: list[bytes] = []
         start, earlier = monotonic(), self.seconds
         while self._descriptor is not None:
@@ -71,11 +78,10 @@ class ConnectionReader:
             lines += self._split(page)
             elapsed = monotonic() - start
             self.seconds = earlier + elapsed
-            is_full = len(page) >= _FULL_PAGE_BYTES
-            if not page or self._rows_left < 0 or (is_full and self.seconds >= self._max_seconds):
-                self.is_complete = not page
+            self.is_complete = len(page) < _FULL_PAGE_BYTES and self._rows_left >= 0
+            if self.is_complete or self._rows_left < 0 or self.seconds >= self._max_seconds:
                 self.close()
-            elif is_full and elapsed >= seconds:
+            elif elapsed >= seconds:
                 break
         return lines
 

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Iterator, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from functools import cache, lru_cache
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
+from itertools import islice
 from socket import IPPROTO_TCP
 from typing import Final, NamedTuple
 
 from pyvrrp.core.drain.routes import RouteEntry
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import (
     NETLINK_ROUTE,
     Netlink,
@@ -18,6 +20,7 @@ from pyvrrp.kernel.netlink import (
     attributes,
 )
 from pyvrrp.kernel.route_messages import (
+    PROTOCOL_OFFSET,
     RTA_DST,
     RTA_GATEWAY,
     RTA_OIF,
@@ -38,10 +41,15 @@ _FIB_MATCH: Final = 0x2000
 _DOWN: Final = 0x11
 """RTNH_F_DEAD and RTNH_F_LINKDOWN."""
 _RTA_IIF, _RTA_MARK, _RTA_IP_PROTO, _RTA_SPORT = 3, 16, 27, 28
-_RTPROT_KERNEL: Final = 2
+_RTPROT_KERNEL, _RTPROT_RA = 2, 9
+_TYPE_OFFSET: Final = 7
 _FRA_FWMASK: Final = 16
 _AT_ONCE: Final = 1000
 """The number of lookups whose requests and answers are in memory at the same time."""
+_MAX_LISTED: Final = 10_000
+"""With more routes, as on a BGP router, lookups replace the listing."""
+_UNROUTED: Final = {AF_INET: ("198.18.0.1", "240.0.0.1"), AF_INET6: ("2001:2::1", "4000::1")}
+"""Addresses that the Internet does not use, so a lookup finds the default route."""
 
 
 class Packet(NamedTuple):
@@ -150,31 +158,78 @@ def has_mark_rules() -> bool:
 
 def routes_to(network: IPv4Network | IPv6Network, table: int) -> list[RouteEntry]:
     """Return the usable routes to exactly this network. Raises KernelError."""
-    bodies = _dump(family(network.network_address), RouteType.UNICAST)
-    usable = (body for body in bodies if body[1] == network.prefixlen and not RTMSG.unpack_from(body)[-1] & _DOWN)
+    packed, length = network.network_address.packed, network.prefixlen
+    bodies = _routes(family(network.network_address), RouteType.UNICAST)
+    usable = (body for body in bodies if body[1] == length and (not length or packed in body) and _is_up(body))
     return [entry for entry in map(_entry, usable) if (entry.table, entry.destination) == (table, network)]
 
 
 def has_local_ranges() -> bool:
     """Whether someone has added IPv4 routes of the type `local`. Raises KernelError."""
-    return any(RTMSG.unpack_from(body)[5] != _RTPROT_KERNEL for body in _dump(AF_INET, RouteType.LOCAL))
+    return any(body[PROTOCOL_OFFSET] != _RTPROT_KERNEL for body in _routes(AF_INET, RouteType.LOCAL))
 
 
-def _dump(address_family: int, kind: RouteType) -> list[bytes]:
+class RouteSummary(NamedTuple):
+    """What the routes of one address family have, in any table."""
+
+    has_default: bool
+    has_gateway: bool
+    advertised_devices: frozenset[int]
+    """The devices with a default route from a router advertisement."""
+    is_complete: bool
+    """False if there are too many routes. `has_default` may then miss a table that only some packets use."""
+
+
+def summarize_routes(address_family: int) -> RouteSummary:
+    """List the first routes, and ask the kernel for the default routes among the rest. Raises KernelError."""
+    bodies = list(islice(_routes(address_family, RouteType.UNICAST), _MAX_LISTED))
+    if not (is_complete := len(bodies) < _MAX_LISTED):
+        for address in _UNROUTED[address_family]:
+            with suppress(KernelError):  # there is no route
+                bodies.append(_ask(Packet(ip_address(address)), _FIB_MATCH))
+        if address_family == AF_INET6:
+            bodies += _routes(address_family, RouteType.UNICAST, _RTPROT_RA)
+    defaults = [body for body in bodies if not body[1] and _is_up(body)]
+    advertised = (attributes(body, RTMSG.size) for body in defaults if body[PROTOCOL_OFFSET] == _RTPROT_RA)
+    return RouteSummary(
+        has_default=bool(defaults),
+        has_gateway=any(RTA_GATEWAY in attributes(body, RTMSG.size) for body in bodies),
+        advertised_devices=frozenset(_hop(found)[0] for found in advertised),
+        is_complete=is_complete,
+    )
+
+
+def _is_up(body: bytes) -> bool:
+    return not RTMSG.unpack_from(body)[-1] & _DOWN
+
+
+def _routes(address_family: int, kind: RouteType, protocol: int = 0) -> Iterator[bytes]:
+    """Yield the routes of this type, and of this protocol unless it is 0. Kernels before 4.20 ignore the filter."""
+    for body in _dump(RTM_GETROUTE, RTMSG.pack(address_family, 0, 0, 0, 0, protocol, 0, kind, 0)):
+        if body[0] == address_family and body[_TYPE_OFFSET] == kind and protocol in (0, body[PROTOCOL_OFFSET]):
+            yield body
+
+
+def _dump(message: int, request: bytes) -> Iterator[bytes]:
+    """The kernel lists only as much as the caller reads."""
     with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        bodies = netlink.dump(RTM_GETROUTE, 0, RTMSG.pack(address_family, 0, 0, 0, 0, 0, 0, kind, 0), "list routes")
-    return [body for body in bodies if RTMSG.unpack_from(body)[7] == kind]  # kernels before 4.20 list all
+        for bodies in netlink.dump_in_parts(message, request, "list routes and rules"):
+            yield from bodies
 
 
-def destinations() -> list[tuple[Address, int]]:
-    """Return the destinations of all routes and rules that have one, with their prefix lengths. Raises KernelError."""
-    with closing(Netlink(NETLINK_ROUTE)) as netlink:
-        bodies = [
-            body
-            for kind in (RTM_GETROUTE, RTM_GETRULE)
-            for version in (AF_INET, AF_INET6)
-            for body in netlink.dump(kind, 0, RTMSG.pack(version, 0, 0, 0, 0, 0, 0, 0, 0), "list routes and rules")
-        ]
+def destinations() -> list[tuple[Address, int]] | None:
+    """Return the destinations of all routes and rules, with their prefix lengths. None if there are too many.
+
+    Raises KernelError.
+    """
+    listed = (
+        body
+        for message in (RTM_GETROUTE, RTM_GETRULE)
+        for version in (AF_INET, AF_INET6)
+        for body in _dump(message, RTMSG.pack(version, 0, 0, 0, 0, 0, 0, 0, 0))
+    )
+    if len(bodies := list(islice(listed, _MAX_LISTED))) == _MAX_LISTED:
+        return None
     # A rule has the family, the prefix length and the destination at the same places as a route.
     found = ((body[0], body[1], attributes(body, RTMSG.size).get(RTA_DST)) for body in bodies)
     return [(ip_address(packed), length) for kind, length, packed in found if packed and kind in (AF_INET, AF_INET6)]

@@ -1,3 +1,4 @@
+import math
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -41,8 +42,12 @@ class Decoder:
 
 def connection_states(virtual: Endpoint) -> list[str]:
     """The states of all TCP connections to a virtual server, such as ESTABLISHED."""
-    from pyvrrp.kernel.ipvs_clients import connection_rows
+    from pyvrrp.kernel.ipvs_clients import spell
+    from pyvrrp.kernel.ipvs_listing import read_connections
 
-    address, port = virtual.address, f"{virtual.port:04X}"
-    spelled = f"{int(address):08X}" if address.version == 4 else address.exploded.upper()
-    return [row[7] for row in connection_rows() if [row[3].strip("[]").upper(), row[4]] == [spelled, port]]
+    try:
+        lines = read_connections(max_rows=math.inf, max_seconds=math.inf).lines
+    except OSError:
+        return []
+    rows = (line.decode().split() for line in lines if line.startswith(b"TCP"))
+    return [row[7] for row in rows if row[3:5] == [spell(virtual.address), f"{virtual.port:04X}"]]

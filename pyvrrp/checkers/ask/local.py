@@ -10,11 +10,14 @@ import socket
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import closing, suppress
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.ipvs_clients import spell
+from pyvrrp.kernel.ipvs_listing import read_connections
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.net import Address
 
@@ -24,7 +27,22 @@ _DESTINATION_OFFSET: Final = {4: 16, 6: 24}
 _POLL_SECONDS: Final = 5.0
 """IPVS keeps a closed connection in its table for 10 s."""
 _READ_TIMEOUT_SECONDS: Final = 20.0
+_MAX_ROWS: Final = 20_000
+_MAX_SECONDS: Final = 0.5
+"""The limits for the connection table. Beyond them, the counters of the virtual servers decide."""
+_UPDATE_SECONDS: Final = 2.2
+"""The kernel updates those counters every two seconds."""
 _BALANCED: Final = "the IPVS table of this machine has taken a connection"
+_MAYBE_BALANCED: Final = "the IPVS table of this machine may have taken a connection, and is too large to list"
+
+
+class _Scheduled(NamedTuple):
+    """The connections to some VIPs that IPVS has scheduled here, without the copies from another director."""
+
+    rows: set[tuple[str, ...]] | None
+    """None if the table is too large."""
+    total: int | None = None
+    """Instead of the rows: the sum of the counters, including all firewall marks. None if it cannot be read."""
 
 
 async def watch_check(
@@ -36,21 +54,31 @@ async def watch_check(
         for virtual in virtual_servers
         if any(key.endpoint is None or key.endpoint.address in vips for key in virtual.services())
     ]
-    read = partial(in_child, partial(_connections_to, vips), _READ_TIMEOUT_SECONDS)  # the table can be large
-    before, total = (await read(), _ipvs_connections()) if balancers else (set(), 0)
+    read = partial(in_child, partial(_connections_to, vips), _READ_TIMEOUT_SECONDS)
+    before, total = (await read(), _ipvs_connections()) if balancers else (_Scheduled(set()), 0)
     is_unlisted = any(virtual.flags & ServiceFlag.ONE_PACKET for virtual in balancers)  # `ops` adds no entry
-    is_balanced = has_ended = False
+    balanced, has_ended = "", False
     with closing(LocalRequests(vips)) as requests:
         run = asyncio.ensure_future(check())
         try:
             while not has_ended:
                 await asyncio.wait([run], timeout=_POLL_SECONDS)
                 has_ended = run.done()
-                if balancers and not is_balanced and _ipvs_connections() != total:
-                    is_balanced = is_unlisted or bool(await read() - before)
+                if balancers and not balanced and _ipvs_connections() != total:
+                    balanced = _BALANCED if is_unlisted else await _compare(before, read)
         finally:
             run.cancel()
-        return run.result(), requests.describe() or (_BALANCED if is_balanced else "")
+        return run.result(), requests.describe() or balanced
+
+
+async def _compare(before: _Scheduled, read: Callable[[], Awaitable[_Scheduled]]) -> str:
+    """Say whether IPVS has scheduled a connection since `before`; empty if it has not."""
+    if before.rows is None:
+        await asyncio.sleep(_UPDATE_SECONDS)
+    now = await read()
+    if before.rows is not None and now.rows is not None:
+        return _BALANCED if now.rows - before.rows else ""
+    return "" if now.total is not None and now.total == before.total else _MAYBE_BALANCED
 
 
 class LocalRequests:
@@ -101,10 +129,12 @@ def _ipvs_connections() -> int:
     return sum(int(row[1], 16) for row in rows[2:] if len(row) == 6 and row[0] != "~")
 
 
-def _connections_to(vips: Iterable[Address]) -> set[tuple[str, ...]]:
-    """The connections to these addresses that IPVS has scheduled here, without the copies from another director."""
-    spelled = {f"{int(vip):08X}" if vip.version == 4 else vip.exploded for vip in vips}
-    with suppress(FileNotFoundError), open("/proc/thread-self/net/ip_vs_conn_sync") as table:
-        rows = (line.split() for line in table if " LOCAL " in line)
-        return {tuple(row[:5]) for row in rows if row[3] in spelled}
-    return set()
+def _connections_to(vips: Collection[Address]) -> _Scheduled:
+    lines, is_complete = read_connections(max_rows=_MAX_ROWS, max_seconds=_MAX_SECONDS, with_origin=True)
+    if is_complete:
+        spelled, rows = set(map(spell, vips)), (line.decode().split() for line in lines if b" LOCAL " in line)
+        return _Scheduled({tuple(row[:5]) for row in rows if row[3] in spelled})
+    with suppress(KernelError), closing(LinuxIpvs()) as ipvs:
+        wanted = {key: entry for key, entry in ipvs.table().items() if not key.endpoint or key.endpoint.address in vips}
+        return _Scheduled(None, sum(state.traffic.connections for state, _ in ipvs.dump(wanted).values()))
+    return _Scheduled(None)

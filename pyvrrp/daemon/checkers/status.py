@@ -20,6 +20,8 @@ from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Tab
 from pyvrrp.core.lvs.pool_health import health_of
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
+from pyvrrp.daemon.checkers.unanswered_clients import Judge
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.tracked_pools import Health
@@ -49,10 +51,11 @@ def pieces(
     unanswered: Collection[ServiceKey] = (),
     disabled_forwarding: tuple[str, ...] = (),
     failed_scripts: tuple[FailedScript, ...] = (),
+    judge: Judge = lambda dump, at: iter([dump]),
 ) -> Iterator[str]:
     """The `LvsSnapshot`, or this part of it (`observe.control`), as `codec.to_json_chunks` returns it.
 
-    `unanswered`: services without answers to clients.
+    `unanswered`: services without answers to clients. `judge` marks such services in the counters.
     """
     summary, chosen = balancer.summary(), None
     if part == OVERVIEW and _size(balancer) > MANY:
@@ -70,7 +73,7 @@ def pieces(
     def is_wanted(virtual: VirtualServerState) -> bool:
         return name in (None, virtual.name) or (place is not None and virtual.has_server(place))
 
-    parts = _virtual_servers(balancer, chosen, is_wanted, read, part)
+    parts = _virtual_servers(balancer, chosen, is_wanted, read, judge, part)
     yield from to_json_chunks(summary, **{"metrics" if part == METRICS else "virtual_servers": parts})
 
 
@@ -88,6 +91,7 @@ def _virtual_servers(
     chosen: list[ServiceKey] | None,
     is_wanted: Callable[[VirtualServerState], bool],
     read: ReadCounters,
+    judge: Judge,
     part: str,
 ) -> Iterator[Iterable[str]]:
     """The pieces of each wanted virtual server. `chosen`: the keys among which they are; None: all."""
@@ -104,8 +108,9 @@ def _virtual_servers(
             if (counters := read(step)) is None:
                 kernel = None
                 break
-            found |= counters
-            yield ("",)
+            for judged in judge(counters, monotonic()):
+                found |= judged
+                yield ("",)
         for virtual in batch:
             yield _virtual(virtual, kernel, wanted, part)
 

@@ -4,16 +4,20 @@ Packets come in and none go out if the kernel does not forward, or if the real s
 IPVS counts both directions only with NAT. Over TCP, each client gets an answer within a moment. With DR and TUN, IPVS
 sees only whether clients have confirmed an answer. A firewall mark can also carry UDP that needs no answer, such as
 syslog, so only TCP clients that wait count there.
+
+The counters decide whether a status needs the connection table. If that is too large, DR and TUN are not judged.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
-from pyvrrp.kernel.ipvs_clients import HALF_OPEN, latest_states, waiting_for
+from pyvrrp.kernel.ipvs_clients import HALF_OPEN, ClientTable
+from pyvrrp.kernel.throttle import CpuTimer, Throttle
+from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros
@@ -22,10 +26,17 @@ _PACKETS: Final = 4
 """Number of packets without an answer. The last ones of a connection may have none."""
 CONNECTIONS: Final = 3
 """Number of connections that nobody has answered. A single one may be a moment old."""
-_MOST: Final = 10_000
+_MAX_ROWS: Final = 10_000
+_MAX_SECONDS: Final = 0.5
+"""The limits for the connection table. Health checks continue between its pages."""
+_LISTING: Final = Throttle(factor=10, maximum=5.0)
+"""During the pause, each status uses the last listing."""
 _ANSWER_TIMEOUT: Final[Micros] = 3 * SECOND
 _MAX_AGE: Final[Micros] = 2 * MINUTE
 """The result expires if no further clients come."""
+
+Judge: TypeAlias = Callable[[Dump, Instant], Iterator[Dump]]
+"""Yields an empty dump after each page of the connection table, and then the judged services."""
 
 
 @dataclass(slots=True)
@@ -48,12 +59,13 @@ class UnansweredClients:
     def __init__(
         self,
         is_counted: Callable[[ServiceKey], bool],
-        read_states: Callable[[Endpoint], list[str]] = latest_states,
+        read_states: Callable[[Endpoint], list[str]] | None = None,
     ) -> None:
-        """`is_counted`: whether all real servers of a service use NAT."""
+        """`is_counted`: whether all real servers of a service use NAT. `read_states` replaces the connection table."""
         self._read_states = read_states
         self._is_counted = is_counted
         self._seen: dict[ServiceKey, _Counters] = {}
+        self._table, self._table_expires = ClientTable(), 0
         self.missing: dict[ServiceKey, Instant] = {}
         """The services without answers, and since when. `judge` must still confirm a firewall mark with NAT."""
 
@@ -77,31 +89,64 @@ class UnansweredClients:
             self.missing.setdefault(key, seen.answered)
 
     def judge(self, dump: Dump, at: Instant) -> Dump:
-        """The same services, with what is known of their answers."""
-        connections = sum(
-            destination.active_connections + destination.inactive_connections
-            for _, destinations in dump.values()
-            for destination in destinations.values()
-        )
+        """Return the same services, with what is known of their answers. Unlike `for_status`, it takes one step."""
+        return {key: entry for part in self.for_status()(dump, at) for key, entry in part.items()}
+
+    def for_status(self) -> Judge:
+        """Return the function that judges all services of one status. It reads the connection table at most once."""
+        table: ClientTable | None = None
+
+        def judge(dump: Dump, at: Instant) -> Iterator[Dump]:
+            nonlocal table
+            for key, (state, _) in dump.items():
+                self.observe(key, state.traffic.in_packets, state.traffic.out_packets, at)
+            if table is None and any(self._needs_table(key, servers) for key, (_, servers) in dump.items()):
+                yield from ({} for _ in self._refresh_table())
+                table = self._table
+            yield self._mark(dump, at, table or ClientTable())
+
+        return judge
+
+    def _refresh_table(self) -> Iterator[None]:
+        if monotonic() >= self._table_expires:
+            table, timer = ClientTable(), CpuTimer()
+            yield from table.load(_MAX_ROWS, _MAX_SECONDS)
+            self._table, self._table_expires = table, monotonic() + round(SECOND * _LISTING.pause(timer.seconds()))
+
+    def _mark(self, dump: Dump, at: Instant, table: ClientTable) -> Dump:
         marked = {}
         for key, (state, destinations) in dump.items():
-            self.observe(key, state.traffic.in_packets, state.traffic.out_packets, at)
-            if key.protocol in (Protocol.TCP, None) and not self._is_counted(key):
-                # With many connections, the table takes long to read.
-                if destinations and connections <= _MOST and self._is_unanswered(key, destinations):
+            if self._is_direct(key):
+                if destinations and self._count_waiting(key, destinations, table) >= CONNECTIONS:
                     self.missing.setdefault(key, at)
                 else:
                     self.missing.pop(key, None)
-            elif key.fwmark and key in self.missing and not waiting_for(destinations, _MOST):
+            # The counters show that no client is served, so a part of the table is enough here.
+            elif key.fwmark and key in self.missing and not table.waiting_for(destinations):
                 continue
             if key in self.missing:
                 marked[key] = replace(state, unanswered=self.missing[key]), destinations
         return {**dump, **marked} if marked else dump
 
-    def _is_unanswered(self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState]) -> bool:
-        """Whether clients connect, but none gets an answer through DR or TUN."""
-        if key.endpoint is None:
-            inactive = sum(destination.inactive_connections for destination in destinations.values())
-            return inactive >= CONNECTIONS and waiting_for(destinations, _MOST) >= CONNECTIONS
-        states = self._read_states(key.endpoint)
-        return len(states) >= CONNECTIONS and set(states) == {HALF_OPEN}
+    def _is_direct(self, key: ServiceKey) -> bool:
+        """Whether the service has TCP clients whose answers bypass IPVS."""
+        return key.protocol in (Protocol.TCP, None) and not self._is_counted(key)
+
+    def _needs_table(self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState]) -> bool:
+        """IPVS counts a half-open connection as inactive."""
+        if not self._is_direct(key):
+            return bool(key.fwmark) and key in self.missing
+        inactive = sum(destination.inactive_connections for destination in destinations.values())
+        active = sum(destination.active_connections for destination in destinations.values())
+        return inactive >= CONNECTIONS and active + inactive <= _MAX_ROWS
+
+    def _count_waiting(
+        self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState], table: ClientTable
+    ) -> int:
+        """Count the clients that get no answer through DR or TUN. The result is 0 if that cannot be judged."""
+        if self._read_states is not None and key.endpoint is not None:
+            states = self._read_states(key.endpoint)
+            return len(states) if set(states) == {HALF_OPEN} else 0
+        if not table.is_complete or not self._needs_table(key, destinations):
+            return 0
+        return table.waiting_for(destinations) if key.endpoint is None else table.waiting_at(key.endpoint)

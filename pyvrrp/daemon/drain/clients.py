@@ -5,13 +5,14 @@ The functions raise KernelError. They can take seconds, so the supervisor calls 
 
 from __future__ import annotations
 
+import errno
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import cache, cached_property
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.core.drain.accounting import Count, Forwarding, Port
 from pyvrrp.core.drain.messages import Segment, Service
@@ -20,16 +21,29 @@ from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.daemon.connections.moving import OwnAddresses
 from pyvrrp.daemon.drain.replies import Hop, find_hops, find_missing_routes
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import conntrack, ipvs_connections, tcp_sockets
+from pyvrrp.kernel import conntrack, tcp_sockets
 from pyvrrp.kernel.containers import Containers
+from pyvrrp.kernel.errors import kernel_error, translated
+from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing
 from pyvrrp.kernel.listeners import Listener, read_sockets
 from pyvrrp.kernel.route_lookups import Packet, find_route, has_mark_rules
 from pyvrrp.kernel.tcp_sockets import TcpSocket, read_tcp_sockets
+from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
 from pyvrrp.wire.connections import Connection, Way
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.drain.network import Network
+
+_MAX_ROWS: Final = 10_000_000
+_MAX_SECONDS: Final = 1200.0
+"""The limits for the connections of IPVS. The time limit of the drain usually ends the child process earlier."""
+_SAMPLE_SECONDS: Final = 2.0
+"""After this time, the listing continues only if a virtual server makes that necessary."""
+_UPDATE_SECONDS: Final = 0.1
+"""The time for finding further balanced ports during a drain."""
+_LISTING: Final = "list the connections of IPVS"
 
 
 class Client(NamedTuple):
@@ -63,6 +77,8 @@ class Offer:
     client answers again. A client that becomes silent later always counts, because the drain may be the cause."""
     needs_conntrack: bool = False
     """Whether a client has NAT or a mark. Otherwise conntrack is not read again before the handover."""
+    balanced_ports: frozenset[Port] = frozenset()
+    """The ports that had connections in IPVS."""
 
     @property
     def ports(self) -> set[Port]:
@@ -72,17 +88,22 @@ class Offer:
 class Tables:
     """The TCP connections to some VIPs in conntrack and in IPVS. Each table is read once, when it is first needed."""
 
-    def __init__(self, vips: Collection[Address]) -> None:
+    def __init__(
+        self, vips: Collection[Address], *, flows_of: Collection[Port] = (), offer: Offer | None = None
+    ) -> None:
+        """`flows_of`: the ports for which `balanced_flows` must be complete. `offer` has the known balanced ports."""
         self._vips = {vip.packed: vip for vip in vips}
+        self._flows_of, self._offer = flows_of, offer
 
     @cached_property
     def tracked(self) -> list[tuple[Flow, Way, Connection]]:
         """The connections with NAT, or with a mark that may choose their route. Each has the packets of its server."""
         marks, connections = False, []
+        with_ipvs = bool(self._balanced) or not self._listing.is_complete
         with suppress(KernelError):  # the kernel has no policy routing
             marks = has_mark_rules()
         with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
-            connections = table.read_translated(self._vips, with_ipvs=bool(self._balanced), with_marked=marks)
+            connections = table.read_translated(self._vips, with_ipvs=with_ipvs, with_marked=marks)
         return [
             (Flow(ip_address(way.source), way.source_port, vip, way.destination_port), other, connection)
             for connection in connections
@@ -94,7 +115,7 @@ class Tables:
     def _balanced(self) -> dict[Port, list[bytes]]:
         """The lines of the IPVS table, by their port. Few of them have to be decoded."""
         lines: dict[tuple[bytes, bytes], list[bytes]] = {}
-        for line in ipvs_connections.read():
+        for line in self._listing.lines:
             protocol, _, _, address, port, _ = line.split(maxsplit=5)
             if protocol == b"TCP":
                 lines.setdefault((address, port), []).append(line)
@@ -104,9 +125,28 @@ class Tables:
             if (vip := self._vips.get(_packed(address))) is not None
         }
 
+    @cached_property
+    def _listing(self) -> Listing:
+        """A busy director can need minutes for all lines, so it reads only a sample if that is enough."""
+        with translated(_LISTING), closing(ConnectionReader(max_rows=_MAX_ROWS, max_seconds=_MAX_SECONDS)) as reader:
+            lines = reader.read(_SAMPLE_SECONDS if self._offer is None else _UPDATE_SECONDS)
+            if reader.is_complete or self._offer is not None or not self._needs_all_lines():
+                return Listing(lines, reader.is_complete)
+            lines += reader.read()
+        if not reader.is_complete:
+            raise kernel_error(errno.EMSGSIZE, _LISTING, "there are too many")
+        return Listing(lines)
+
+    def _needs_all_lines(self) -> bool:
+        """Only the connections show the ports of a firewall mark, and of a virtual server for all ports."""
+        wanted = {*self._flows_of, *((vip, 0) for vip in self._vips.values())}
+        with closing(LinuxIpvs()) as ipvs:
+            endpoints = [key.endpoint for key in ipvs.table() if key.protocol in (Protocol.TCP, None)]
+        return any(endpoint is None or (endpoint.address, endpoint.port) in wanted for endpoint in endpoints)
+
     @property
-    def balanced_ports(self) -> Collection[Port]:
-        return self._balanced.keys()
+    def balanced_ports(self) -> frozenset[Port]:
+        return frozenset(self._balanced).union(() if self._offer is None else self._offer.balanced_ports)
 
     def balanced_flows(self, port: Port) -> Iterator[Flow]:
         for line in self._balanced.get(port, ()):
@@ -127,8 +167,9 @@ def _packed(address: bytes) -> bytes:
 
 def read_flows(ports: Mapping[Address, Collection[int]]) -> list[Flow]:
     """Return the connections to these VIPs that this director serves or translates, or balances on these ports."""
-    tables = Tables(ports)
-    balanced = (flow for vip in ports for port in ports[vip] for flow in tables.balanced_flows((vip, port)))
+    wanted = [(vip, port) for vip in ports for port in ports[vip]]
+    tables = Tables(ports, flows_of=wanted)
+    balanced = (flow for port in wanted for flow in tables.balanced_flows(port))
     return [*(found.flow for found in read_tcp_sockets(ports)), *tables.translated_flows(), *balanced]
 
 
@@ -244,7 +285,8 @@ def count(
     by_port: dict[int, list[tuple[int, Listener]]] = {}
     for inode, listener in read_listeners().items():
         by_port.setdefault(listener.port, []).append((inode, listener))
-    clients = [client for client in read_clients(network, Tables(network.links), with_nat=with_nat) if client.is_open]
+    tables = Tables(network.links, offer=offer)
+    clients = [client for client in read_clients(network, tables, with_nat=with_nat) if client.is_open]
     # If both ends of a connection are here, only one of them counts.
     local = {client.flow for client in clients if client.flow.client in network.links}
     skipped = {flow for flow in local if flow.port > flow.client_port and (*flow[2:], *flow[:2]) in local}
@@ -278,7 +320,7 @@ def count(
 def reset(network: Network, offer: Offer, lost: Collection[Flow], *, with_nat: bool) -> None:
     """End the connections. The client of a container gets its reset from the new master, after its next packet."""
     ports = offer.ports
-    clients = read_clients(network, Tables(network.links), with_nat=with_nat)
+    clients = read_clients(network, Tables(network.links, offer=offer), with_nat=with_nat)
     clients = [client for client in clients if client.flow[2:] in ports or client.flow in lost]
     tcp_sockets.reset([client.socket for client in clients if client.socket is not None])
     with closing(conntrack.Conntrack()) as table:

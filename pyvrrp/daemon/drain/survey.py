@@ -97,7 +97,8 @@ def read_offer(network: Network) -> Offer:
     if len(segments) > MAX_SEGMENTS:
         raise BadRequestError(f"the VIPs and their clients are in more than {MAX_SEGMENTS:,} networks")
     abandoned = frozenset(client.flow for client in clients if client.is_abandoned)
-    return Offer(services, segments, abandoned, needs_conntrack=any(client.tracked for client in all_clients))
+    needs_conntrack = any(client.tracked for client in all_clients)
+    return Offer(services, segments, abandoned, needs_conntrack, tables.balanced_ports)
 
 
 def _segments(network: Network, clients: Iterable[Client], version: int) -> Iterator[Segment]:

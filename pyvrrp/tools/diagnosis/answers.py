@@ -13,26 +13,28 @@ from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.ping import check
 from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.ipvs_clients import half_open_connections
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.net import Address, Interface
+from pyvrrp.net import Address, Interface, Network
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.frontends import network_of
 from pyvrrp.tools.diagnosis.pool_nat import uses_source_nat
 from pyvrrp.tools.diagnosis.pool_packets import blocked_servers, nat_paths
-from pyvrrp.tools.diagnosis.pool_traffic import served_by, waiting_servers
+from pyvrrp.tools.diagnosis.pool_traffic import client_table, served_by, unanswered_servers, waiting_servers
 from pyvrrp.units import SECOND
 
 
 def judge_answers(
-    case: Case, read: Callable[[], Mapping[tuple[Endpoint, Address], int]] = half_open_connections
+    case: Case, read: Callable[[], Mapping[tuple[Endpoint, Address], int]] | None = None
 ) -> Iterator[ConfigProblem]:
     """The cause can only be found on the real server itself."""
-    waiting = read()
+    if not case.loaded.config.virtual_servers:
+        return
+    waiting = client_table(case).half_open() if read is None else read()
     if not waiting:
         return
     blocked = blocked_servers(case)
@@ -77,6 +79,7 @@ class Probe:
 
 def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
     """Real servers with NAT whose default gateway is not the master."""
+    yield from _lost_as_master(case)
     found = list(probes(case))
     if not found:
         return
@@ -103,6 +106,35 @@ def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
         hint = f"its default gateway must be {gateway}, unless both directors use source NAT."
         hint += " Clients in its own network need DR or source NAT"
         yield finding("return-path", message, "clients drop them", command, hint=hint, machine=where)
+
+
+def _lost_as_master(case: Case) -> Iterator[ConfigProblem]:
+    """A backup cannot ping from the VIP. But after a failover test, its counters show whether answers came back."""
+    silent, lvs = unanswered_servers(case), case.status and case.status.lvs
+    was_master = any(instance.stats.become_master for instance in case.snapshots)
+    if not silent or not was_master or (lvs and lvs.disabled_forwarding):
+        return
+    silent -= blocked_servers(case)
+    own, vips = case.host.own_addresses, case.config.vips
+    by_network: dict[tuple[Network | None, bool], dict[Address, None]] = {}
+    for path in nat_paths(case):
+        server = path.server.endpoint.address
+        if server in silent and path.frontend.address not in own and not uses_source_nat(case, path):
+            network = network_of(case, server)
+            is_one_armed = network is not None and path.frontend.address in network
+            by_network.setdefault((network, is_one_armed), {})[server] = None
+    for (network, is_one_armed), servers in by_network.items():
+        gateway = min((vip for vip in vips if network and vip in network), key=int, default=None)
+        where = f"the real server {listing(servers, short=True)}"
+        message = f"while this machine was master, answers to clients did not come back through it from {where}"
+        hint = f"its default gateway must be {gateway or 'a VIP'}, not the own address of a director,"
+        hint += " unless both directors use source NAT"
+        if is_one_armed:
+            hint += ". If it is, the clients were in its own network, and need DR or source NAT"
+        command = f"ip {'-6 ' if next(iter(servers)).version == 6 else ''}route "
+        command += "show default" if gateway is None else f"replace default via {gateway}"
+        effect = "a failover stops the service"
+        yield finding("return-path", message, effect, command, hint=hint, machine=where, is_guess=is_one_armed)
 
 
 def probes(case: Case) -> Iterator[Probe]:

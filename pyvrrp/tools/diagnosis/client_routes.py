@@ -101,6 +101,8 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
             cause = "the default gateway is a VIP" if is_loop else f"there is no default route for IPv{version}"
             message = f"{cause}, so this director has no route to clients of {vip.address} in other networks"
             is_sure = vip.address.is_global or (host.drops_unroutable_clients and version not in host.gateways)
+            if version in host.large_routing_tables and not is_loop:  # a full BGP table needs no default route
+                is_sure = False
             command = f"{_IP[version]} route replace default via GATEWAY dev {quote(vip.dev)}"
             hint = "write the router of this network for GATEWAY"
             severity = Severity.WARNING if is_sure else Severity.NOTICE

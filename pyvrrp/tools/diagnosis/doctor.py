@@ -36,7 +36,7 @@ from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import load_balancing, network, pool_ftp, pool_nat
+from pyvrrp.tools.diagnosis import ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
@@ -160,7 +160,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
-    return found, replace(seen, not_tested=tuple(pool_nat.untested(case)))
+    return found, replace(seen, not_tested=(*pool_nat.untested(case), *pool_traffic.untested_clients(case)))
 
 
 def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:
@@ -437,6 +437,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     arp,
     judge_return_path,
     judge_answers,
+    ipvs_buckets.hash_table,
     load_balancing.announcements,
     network_services,
     confinement,

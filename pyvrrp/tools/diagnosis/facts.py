@@ -13,6 +13,7 @@ from pyvrrp.net import Address, Interface, Network
 
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
+    from pyvrrp.kernel.ipvs_clients import ClientTable
     from pyvrrp.kernel.listeners import Listener, Process
     from pyvrrp.model.real_server import Forwarding
     from pyvrrp.tools.diagnosis.firewall import Firewall
@@ -240,6 +241,10 @@ class Host:
     """Returns the prefix length and the metric of the route that `route_from` finds."""
     confined_programs: Mapping[str, str] = field(default_factory=dict)
     """The programs of the service that an enforcing SELinux confines, with their types."""
+    large_routing_tables: frozenset[int] = frozenset()
+    """IP versions with too many routes to list, as on a BGP router. `default_routes` may then lack other tables."""
+    ipvs_clients: Callable[[], ClientTable] | None = None
+    """Returns the connections of IPVS, which it reads only once."""
 
     @property
     def is_enabled(self) -> bool:

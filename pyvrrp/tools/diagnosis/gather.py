@@ -11,17 +11,18 @@ import subprocess
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import replace
+from functools import cache
 from importlib.util import find_spec
 from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
 from typing import Final, Literal, TypeVar
 
-from pyroute2 import IPRoute
-
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel import selinux
+from pyvrrp.kernel.ipvs_clients import read_client_table
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
 from pyvrrp.kernel.processlist import process_ids, read_stat
+from pyvrrp.kernel.route_lookups import summarize_routes
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,
@@ -73,12 +74,7 @@ UNITS: Final = (*OTHERS, "pyvrrp")
 """The names of their services, and of ours."""
 _TIME_ERROR: Final = 5
 """adjtimex(2) returns it while the clock is not synchronized with a time server."""
-_BY_ROUTER: Final = 9
-"""The kernel has the route from a router advertisement (RTPROT_RA)."""
 _PATH: Final = "/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin"
-_UNICAST: Final = 1
-_LINK_DOWN: Final = 16
-"""The type of an ordinary route (RTN_UNICAST), and the flag of one whose device has no link (RTNH_F_LINKDOWN)."""
 _PID_FILES: Final = ("/run/keepalived.pid", "/run/keepalived/keepalived.pid")
 _SETS_MARKS: Final = r'-j (CONN)?MARK |"mangle": \{"key": \{"(meta|ct)": \{"key": "mark"'
 _HELPERS: Final = r'-j CT .*--helper ftp|"type": "ftp"'
@@ -109,21 +105,20 @@ def gather() -> Host:
             unread.append(Unread(what, str(error), error.command))
         return None
 
-    with IPRoute() as netlink:
-        routes = [route for family in (AF_INET, AF_INET6) for route in netlink.get_routes(family, type=_UNICAST)]
-    defaults = [route for route in routes if not route["dst_len"] and not route["flags"] & _LINK_DOWN]
-    by_routers = {route.get("oif") for route in defaults if route["proto"] == _BY_ROUTER}
+    routes = {4: summarize_routes(AF_INET), 6: summarize_routes(AF_INET6)}
     programs, daemons = tuple(read_programs()), tuple(read(DAEMONS, _daemons) or ())
     network, listeners = read_network(), read(SOCKETS, lambda: _listeners(programs)) or ()
     # The files of systemd-networkd and NetworkManager are about the host's own devices.
     managers = Managers() if (first := in_first_namespace()) else None
     return replace(
         network,
-        default_routes=frozenset(4 if route["family"] == AF_INET else 6 for route in defaults),
-        gateways=frozenset(4 if route["family"] == AF_INET else 6 for route in routes if route.get("gateway")),
+        default_routes=frozenset(version for version, found in routes.items() if found.has_default),
+        gateways=frozenset(version for version, found in routes.items() if found.has_gateway),
+        large_routing_tables=frozenset(version for version, found in routes.items() if not found.is_complete),
         drops_unroutable_clients=_drops_unroutable_clients(),
-        advertised_defaults=frozenset(name for index, name in if_nameindex() if index in by_routers),
+        advertised_defaults=frozenset(name for index, name in if_nameindex() if index in routes[6].advertised_devices),
         ipvs=os.path.exists("/proc/net/ip_vs"),
+        ipvs_clients=cache(read_client_table),
         modules=Asked(_module),
         firewall=read(FIREWALL, _firewall),
         routing_daemon=find_routing_daemon(own_namespace()) is not None,

@@ -10,6 +10,7 @@ import re
 import sys
 from collections.abc import Callable
 from contextlib import closing
+from functools import cached_property
 from ipaddress import ip_interface
 from socket import if_indextoname
 from typing import Any, Final, TypeVar
@@ -22,7 +23,7 @@ from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
 _SINGLE_LOOKUPS: Final = 200
-"""Listing the routes of a BGP router takes far longer than this many lookups."""
+"""Up to this number of lookups, listing the routes saves no time."""
 _IFLA_IPTUN_PROTO: Final = 9
 K = TypeVar("K")
 V = TypeVar("V")
@@ -53,20 +54,24 @@ class _Routes(Asked[Address, Route]):
 
     def __init__(self) -> None:
         super().__init__(self._find)
-        self._prefixes: dict[tuple[int, int], set[int]] | None = None
-        """The destinations of all routes and rules, by IP version and by the number of their host bits."""
         self._found: dict[tuple[tuple[int, int, int], ...], Route | None] = {}
 
-    def _find(self, address: Address) -> Route | None:
-        if len(self) < _SINGLE_LOOKUPS:
-            return find_route(address)
-        if self._prefixes is None:
-            from pyvrrp.kernel.route_lookups import destinations
+    @cached_property
+    def _prefixes(self) -> dict[tuple[int, int], set[int]] | None:
+        """The destinations of all routes and rules, by IP version and host bits. None if there are too many."""
+        from pyvrrp.kernel.route_lookups import destinations
 
-            self._prefixes = {(4, 32): {0}, (6, 128): {0}}
-            for destination, length in destinations():
-                bits = destination.max_prefixlen - length
-                self._prefixes.setdefault((destination.version, bits), set()).add(int(destination) >> bits)
+        if (listed := destinations()) is None:
+            return None
+        prefixes = {(4, 32): {0}, (6, 128): {0}}
+        for destination, length in listed:
+            bits = destination.max_prefixlen - length
+            prefixes.setdefault((destination.version, bits), set()).add(int(destination) >> bits)
+        return prefixes
+
+    def _find(self, address: Address) -> Route | None:
+        if len(self) < _SINGLE_LOOKUPS or self._prefixes is None:
+            return find_route(address)
         key = tuple(
             (version, bits, int(address) >> bits)
             for (version, bits), known in self._prefixes.items()

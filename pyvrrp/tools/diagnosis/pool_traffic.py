@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections import Counter
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Iterator
 from contextlib import closing, suppress
 from typing import Final, TypeVar
 
@@ -13,8 +13,9 @@ from pyvrrp.core.lvs.ipvs_table import Dump
 from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_clients import answering_servers, half_open_connections
-from pyvrrp.model.lvs import ServiceKey
+from pyvrrp.kernel.ipvs_clients import ClientTable, read_client_table
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
 
@@ -58,16 +59,24 @@ def rising(read: Callable[[], Counter[K]], keys: Collection[K]) -> set[K]:
     return found
 
 
-def waiting_servers(case: Case) -> set[Address]:
-    """Returns the real servers whose TCP clients get no answer."""
-    waiting, totals = half_open_connections(), Counter[object]()
-    for (virtual, _), clients in waiting.items():
-        totals[virtual] += clients
+def client_table(case: Case) -> ClientTable:
+    return (case.host.ipvs_clients or read_client_table)()
+
+
+def unanswered_servers(case: Case) -> set[Address]:
+    """Returns the real servers of the pools in which the daemon has seen clients without an answer."""
     shown = () if case.status is None else case.status.virtual_servers
     names = {pool.name for pool in shown if pool.unanswered is not None}
     pools = (pool for pool in case.config.virtual_servers if str(pool.key) in names)
-    found = {real.endpoint.address for pool in pools for real in pool.real_servers}
-    return found | {real for virtual, real in waiting if totals[virtual] >= CONNECTIONS}
+    return {real.endpoint.address for pool in pools for real in pool.real_servers}
+
+
+def waiting_servers(case: Case) -> set[Address]:
+    """Returns the real servers whose TCP clients get no answer."""
+    waiting, totals = client_table(case).half_open(), Counter[object]()
+    for (virtual, _), clients in waiting.items():
+        totals[virtual] += clients
+    return unanswered_servers(case) | {real for virtual, real in waiting if totals[virtual] >= CONNECTIONS}
 
 
 def served_by(case: Case, servers: set[Address]) -> set[Address]:
@@ -76,5 +85,21 @@ def served_by(case: Case, servers: set[Address]) -> set[Address]:
         return set()
     counts = answer_counts()
     servers = {server for server in servers if counts[server]} - waiting_servers(case)
-    by_tcp = servers & answering_servers()
+    by_tcp = servers & client_table(case).answering_servers()
     return by_tcp | rising(answer_counts, servers - by_tcp)
+
+
+def served_ports(case: Case) -> set[tuple[Protocol, Endpoint]]:
+    """Returns the ports that clients have reached. A backup has only copies of the master's connections."""
+    return set() if case.instances and not case.mastered else client_table(case).served_ports()
+
+
+def untested_clients(case: Case) -> Iterator[str]:
+    if case.config.virtual_servers and not client_table(case).is_complete:
+        yield "IPVS has too many connections to list, so it was not tested whether some clients wait for an answer."
+
+
+def count_entries() -> int:
+    """Returns the number of active and inactive connections."""
+    servers = (server for _, destinations in _read_counters().values() for server in destinations.values())
+    return sum(server.active_connections + server.inactive_connections for server in servers)

@@ -18,7 +18,6 @@ from types import SimpleNamespace
 import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel import ipvs_clients
 from pyvrrp.kernel.netns import visit
 from pyvrrp.tools.diagnosis import (
     answers,
@@ -42,6 +41,7 @@ from pyvrrp.tools.diagnosis.pool_packets import CONNTRACK
 from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST, pool, web
+from tests.unit.kernel.connection_table import fake_connections
 from tests.unit.observe.example_status import EXAMPLE_STATUS, SERVICE
 
 EXAMINATIONS = (
@@ -70,7 +70,7 @@ MASQUERADE = "nat POSTROUTING -o eth1 -j MASQUERADE"
 def _without_traffic(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pool_traffic, "_read_counters", dict)
     monkeypatch.setattr(pool_traffic, "UPDATE_SECONDS", 0)
-    monkeypatch.setattr(ipvs_clients, "connection_rows", list)
+    fake_connections(monkeypatch)
     monkeypatch.setattr(pool_marks, "_read_other_users", lambda: (False, set()))
 
 
@@ -321,7 +321,7 @@ def test_a_server_that_answers_no_ping_from_the_vip(
 
     row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "0A000005", "0050", state, "5"]
     monkeypatch.setattr(answers, "_answers", ping)
-    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: [row] * 3 if state else [])
+    fake_connections(monkeypatch, [row] * 3 if state else [])
     monkeypatch.setattr(pool_traffic, "answer_counts", lambda: Counter({SERVER: 9}))
     assert names(answers.judge_return_path(director(conf, rules, 1, is_master=True))) == expected
 

@@ -9,7 +9,6 @@ from ipaddress import ip_address, ip_interface
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.kernel import ipvs_clients
 from pyvrrp.terminal import protect, unprotect
 from pyvrrp.tools.diagnosis import addresses, doctor, severity
 from pyvrrp.tools.diagnosis.answers import judge_return_path
@@ -17,6 +16,7 @@ from pyvrrp.tools.diagnosis.facts import Route
 from pyvrrp.tools.diagnosis.scripts import useless_scripts
 from tests.unit.cli.examined import case_of, examine
 from tests.unit.cli.hosts import ETH0, ETH1, HOST, pool, web
+from tests.unit.kernel.connection_table import fake_connections
 
 SCRIPT = "vrrp_script chk {\nscript /bin/check\n%s\n}\n"
 TRACK = "track_script {\n%s\n}"
@@ -93,7 +93,7 @@ def test_each_link_can_have_the_same_link_local_address(address: str, device: st
 @pytest.mark.parametrize("state", ["SYN_RECV", "ESTABLISHED"])
 def test_the_gateway_of_a_nat_server_in_the_directors_network(state: str, monkeypatch: pytest.MonkeyPatch) -> None:
     row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "C0000215", "0050", state, "50"]
-    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: [row] * 3)
+    fake_connections(monkeypatch, [row] * 3)
     master = replace(ETH0, addresses=(*ETH0.addresses, ip_interface("192.0.2.10/24")))
     host = replace(HOST, devices={"eth0": master}, routes={ip_address("192.0.2.21"): Route(device="eth0")})
     case = case_of(web() + pool(server="192.0.2.21"), host)

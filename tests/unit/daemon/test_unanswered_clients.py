@@ -7,11 +7,11 @@ import pytest
 from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Service, ServiceState
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.daemon.checkers.unanswered_clients import UnansweredClients
-from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.units import SECOND
+from tests.unit.kernel.connection_table import fake_connections
 
 KEY = ServiceKey.of(Endpoint.parse("192.0.2.10:80"), Protocol.TCP)
 
@@ -67,7 +67,7 @@ def test_a_mark_counts_only_tcp_clients(
     real: str, state: str, is_missing: bool, is_nat: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     row = ["TCP", "C6336464", "9C40", "C000020A", "0050", real, "0050", state, "50"]
-    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda limit: [row] * 3 if real else [])
+    fake_connections(monkeypatch, [row] * 3 if real else [])
     answers, key = UnansweredClients(lambda key: is_nat), ServiceKey(KEY.family, None, None, 7)
     server = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.NAT, weight=1)
     for second in (0, 10):

@@ -19,10 +19,11 @@ from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.drain import changes, clients, replies
 from pyvrrp.daemon.drain.network import Device, Link, Network
-from pyvrrp.kernel import conntrack, ipvs_connections, tcp_sockets
+from pyvrrp.kernel import conntrack, tcp_sockets
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.wire.connections import Connection, Way
+from tests.unit.kernel.connection_table import fake_connections
 
 VIP, OWN, PEER, CLIENT = (ip_address(f"192.0.2.{number}") for number in (10, 1, 2, 50))
 CONTAINER, SERVER, MAC = ip_address("203.0.113.2"), ip_address("198.51.100.7"), "02:00:00:00:00:01"
@@ -90,7 +91,7 @@ def test_each_connection_is_counted(
 ) -> None:
     monkeypatch.setattr(tcp_sockets, "_dump", lambda _: facts.get("sockets", [sock()]))
     monkeypatch.setattr(conntrack.Conntrack, "read_translated", lambda *_, **__: facts.get("nat", []))
-    monkeypatch.setattr(ipvs_connections, "read", lambda: [b"TCP C0000232 D431 C000020A 0050 C0000201 0050"])
+    fake_connections(monkeypatch, [["TCP", "C0000232", "D431", "C000020A", "0050", "C0000201", "0050"]])
     monkeypatch.setattr(clients, "Containers", lambda _: {CONTAINER.packed})
     monkeypatch.setattr(clients, "read_listeners", lambda: {9: Listener(protocol="tcp", address=VIP, port=81)})
     monkeypatch.setattr(clients, "find_route", lambda _: (2, None))

@@ -13,11 +13,11 @@ from pyvrrp.core.drain.ports import balanced_ports, local_ports, required_ports
 from pyvrrp.core.drain.routes import MasterRouting, RouteEntry
 from pyvrrp.daemon.drain import clients, survey
 from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
-from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.kernel.listeners import Listener, Sockets
 from pyvrrp.model.config import Config
 from pyvrrp.observe.control import BadRequestError
+from tests.unit.kernel.connection_table import fake_connections
 
 
 def config(tmp_path: Path, text: str) -> Config:
@@ -120,7 +120,7 @@ def test_connections_of_ipvs_stay_with_the_new_master(monkeypatch: pytest.Monkey
         "TCP C0000232 D431 C000020B 0050 0A000001 0050 ESTABLISHED 899",
         f"TCP {six}32 D431 {six}0a 01BB {six}01 01BB ESTABLISHED 899",
     ]
-    monkeypatch.setattr(ipvs_connections, "read", lambda: [line.encode() for line in lines])
+    fake_connections(monkeypatch, map(str.split, lines))
     monkeypatch.setattr(Conntrack, "read_translated", lambda *_, **__: [])
     monkeypatch.setattr(clients, "read_tcp_sockets", lambda _: [])
     flows = clients.read_flows({ip_address("192.0.2.10"): [53, 80], ip_address("2001:db8::a"): [443]})

@@ -8,6 +8,7 @@ import pytest
 
 from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
+from tests.unit.kernel.connection_table import fake_connections
 
 CLIENT, DIRECTOR = 99, 1
 WAITING = 3 * [("SYN_RECV", 55, CLIENT, 4000)]
@@ -44,9 +45,31 @@ def test_waiting_clients(
         for state, expires, client, port in connections
     ]
     timeouts = {**ipvs_clients._FIXED_TIMEOUTS, "ESTABLISHED": 300, "FIN_WAIT": 30}
-    monkeypatch.setattr(ipvs_clients, "connection_rows", lambda: rows)
+    fake_connections(monkeypatch, rows)
     monkeypatch.setattr(ipvs_clients, "_timeouts", lambda: timeouts)
     monkeypatch.setattr(ipvs_clients, "_own_addresses", lambda: {first + DIRECTOR})
     virtual = Endpoint(first + 10, 80)
     assert ipvs_clients.half_open_connections() == ({(virtual, first + 21): expected} if expected else {})
-    assert len(ipvs_clients.latest_states(virtual)) == expected
+    assert ipvs_clients.read_client_table().waiting_at(virtual) == expected
+
+
+@pytest.mark.parametrize(
+    ("protocol", "client", "states", "is_served"),
+    [
+        ("TCP", CLIENT, ["TIME_WAIT"], True),
+        ("TCP", CLIENT, ["TIME_WAIT", "SYN_RECV"], False),
+        ("TCP", CLIENT, ["CLOSE"], False),
+        ("TCP", DIRECTOR, ["TIME_WAIT"], False),
+        ("UDP", CLIENT, ["UDP"], True),
+        ("UDP", DIRECTOR, ["UDP"], False),
+    ],
+)
+def test_served_ports(
+    protocol: str, client: int, states: list[str], is_served: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    start = [protocol, f"C00002{client:02X}", "9C40", "C000020A", "0035", "0A000001", "0035"]
+    fake_connections(monkeypatch, [[*start, state, "50"] for state in states])
+    monkeypatch.setattr(ipvs_clients, "_timeouts", lambda: ipvs_clients._FIXED_TIMEOUTS)
+    monkeypatch.setattr(ipvs_clients, "_own_addresses", lambda: {ip_address(f"192.0.2.{DIRECTOR}")})
+    found = [f"{kind.name} {port}" for kind, port in ipvs_clients.read_client_table().served_ports()]
+    assert found == [f"{protocol} 192.0.2.10:53"] * is_served

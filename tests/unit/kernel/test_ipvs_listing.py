@@ -55,3 +55,9 @@ def test_steps_share_the_limit_on_time(limit: float, rows: int, count: int) -> N
     assert len(steps) == count
     assert list(itertools.chain(*steps)) == ROWS[:rows]
     assert reader.is_complete == (rows == len(ROWS))
+
+
+def test_the_number_of_buckets(table: Path) -> None:
+    assert ipvs_listing.count_buckets() == 0
+    table.with_name("ip_vs").write_text("IP Virtual Server version 1.2.1 (size=4096)\nProt LocalAddress:Port\n")
+    assert ipvs_listing.count_buckets() == 4096
