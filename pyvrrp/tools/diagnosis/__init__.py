@@ -14,6 +14,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | reading devices, routes and sysctls, for both commands | `own_network` |
 | reading all other facts, for doctor; the files of network managers and of sysctl | `gather`, `managers` |
 | whether firewall rules drop a packet; reading the rules | `firewall`, `iptables_rules`, `nft_rules` |
+| which rule drops it, and for whom; the commands that open a firewall | `drops`, `firewall_commands` |
 | the addresses and ports of pools; their packets; their real clients | `frontends`, `pool_packets`, `pool_traffic` |
 | **Examinations of the file, for both commands** | |
 | VIPs and other addresses; unused definitions | `addresses`, `definitions` |
@@ -27,7 +28,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | **Examinations of the machine, for doctor** | |
 | interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
-| what the firewall must accept, and commands that open it; the daemon's own rules | `openings`, `own_rules` |
+| what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |

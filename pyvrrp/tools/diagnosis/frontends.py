@@ -16,7 +16,7 @@ from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import AF_INET, Address, Network
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.firewall import WHOLE_MARK, Firewall, Rule, Value, Wanted
+from pyvrrp.tools.diagnosis.firewall import Firewall, Rule, Value, Wanted
 
 ALL_PORTS: Final = range(1, 65536)
 _TCP_PORTS: Final = frozenset({21, 25, 80, 443, 3306, 5432})
@@ -110,15 +110,11 @@ class Marks:
 
     def __init__(self, case: Case) -> None:
         self._case = case
+        self._firewall = case.host.firewall or Firewall()
 
     @cached_property
-    def _rules(self) -> dict[tuple[int, int | None], list[Rule]]:
-        """The rules by IP version and mark. None has those that set only some bits, or an unknown value."""
-        found: dict[tuple[int, int | None], list[Rule]] = {}
-        for version in (4, 6):
-            for rule in (self._case.host.firewall or Firewall()).input_marks(version):
-                found.setdefault((version, rule.mark if rule.mark_mask == WHOLE_MARK else None), []).append(rule)
-        return found
+    def _masks(self) -> dict[int, set[int]]:
+        return {version: {mask for _, mask in rules} for version, rules in self._firewall.input_marks.items()}
 
     @cached_property
     def _vips(self) -> set[Address]:
@@ -132,12 +128,11 @@ class Marks:
 
     def rules(self, key: ServiceKey) -> list[Rule]:
         """Returns the rules that set the mark of a service, or some of its bits."""
-        partial = self._rules.get((version_of(key), None), ())
-        fitting = (rule for rule in partial if rule.mark and key.fwmark & rule.mark_mask == rule.mark)
-        return [*self._rules.get((version_of(key), key.fwmark), ()), *fitting]
+        rules, masks = self._firewall.input_marks[version_of(key)], sorted(self._masks[version_of(key)], reverse=True)
+        return [rule for mask in masks if key.fwmark & mask for rule in rules.get((key.fwmark & mask, mask), ())]
 
     def has_unknown_values(self, version: int) -> bool:
-        return any(not rule.mark_mask for rule in self._rules.get((version, None), ()))
+        return 0 in self._masks[version]
 
     def likely_addresses(self, pool: VirtualServer, version: int) -> list[Address]:
         """Returns the VIPs, without those that are probably only the gateway of the real servers."""

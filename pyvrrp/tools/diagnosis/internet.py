@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from shlex import join, quote
+from shlex import quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
@@ -13,7 +13,8 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls, write_file
-from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
+from pyvrrp.tools.diagnosis.firewall import Firewall, Value
+from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
 from pyvrrp.tools.distribution import this_distribution
 
 DHCP_CLIENTS: Final = ("dhclient", "dhcpcd", "udhcpc", "dhcpcd5")
@@ -119,7 +120,8 @@ def _firewall(wanted: DhcpAddress, case: Case) -> Iterator[ConfigProblem]:
     if chain is not None:
         message = f"the firewall forwards nothing from {instance.interface} to {device}"
         message += f" (chain {chain.name} of table {chain.family} {chain.table})"
-        yield finding("dhcp-address", message, effect, _accept(chain, instance.interface, device))
+        command = accept(chain, packet, host.firewall)
+        yield finding("dhcp-address", message, effect, command, hint=zone(command))
 
 
 def _device(wanted: DhcpAddress, firewall: Firewall) -> str:
@@ -127,11 +129,3 @@ def _device(wanted: DhcpAddress, firewall: Firewall) -> str:
     conditions = (condition for chain in firewall.chains for rule in chain.rules for condition in rule.conditions)
     is_named = any(wanted.former_device in condition.wanted for condition in conditions)
     return wanted.former_device if is_named else wanted.interface
-
-
-def _accept(chain: Chain, inside: str, outside: str) -> str:
-    """The command that lets packets to the Internet pass the chain."""
-    if chain.tool == "iptables":
-        return join(["iptables", "-t", chain.table, "-I", chain.name, "-i", inside, "-o", outside, "-j", "ACCEPT"])
-    place = " ".join(map(quote, (chain.family, chain.table, chain.name)))
-    return f"nft insert rule {place} iifname {quote(inside)} oifname {quote(outside)} accept"

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shlex
 from collections.abc import Callable, Iterator
 from ipaddress import ip_address
 from typing import Final
@@ -22,6 +21,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     hook_name,
 )
 
+_WORD: Final = re.compile(r'"(?:[^"\\]|\\.)*"|\S+')
 _HOOKS: Final = {name.upper(): name for name in ("prerouting", "input", "forward", "output", "postrouting")}
 _ORDER: Final = {"raw": -300, "mangle": -150, "filter": 0, "security": 50, "nat": 100}
 """Priorities of the tables."""
@@ -39,7 +39,7 @@ _UNKNOWN: Final = frozenset({"NFQUEUE", "QUEUE", "SYNPROXY"})
 """Targets that may accept or drop."""
 _CONTINUING: Final = frozenset(
     {"AUDIT", "CHECKSUM", "CLASSIFY", "CONNMARK", "CONNSECMARK", "CT", "DSCP", "ECN", "HL", "IDLETIMER", "LED"}
-    | {"LOG", "NFLOG", "NOTRACK", "RATEEST", "SECMARK", "SET", "TCPMSS", "TCPOPTSTRIP", "TEE", "TOS", "TRACE"}
+    | {"LOG", "NFLOG", "RATEEST", "SECMARK", "SET", "TCPMSS", "TCPOPTSTRIP", "TEE", "TOS", "TRACE"}
     | {"TTL", "ULOG"}
 )
 """Targets after which the next rule follows."""
@@ -101,7 +101,7 @@ _OPTIONS: Final[dict[str, tuple[str, Callable[[str], Wanted | None]]]] = {
     "--pkt-type": ("pkttype", lambda text: text.replace("unicast", "host")),
     "--ttl-eq": ("ttl", _number),
     "--hl-eq": ("ttl", _number),
-    "--helper": ("helper", str),
+    "--helper": ("helper", lambda text: text.strip('"')),
     "--ctdir": ("direction", str.lower),
     "--ctproto": ("protocol", _protocol),
     "--ctstatus": ("status", str.lower),
@@ -142,13 +142,13 @@ def read_iptables(text: str, family: str, tool: str = "iptables") -> list[Chain]
                 )
             )
         elif line.startswith("-A "):
-            _, chain, *words = shlex.split(line)
-            if (rule := _rule(words)) is not None:
+            _, chain, *words = _WORD.findall(line)
+            if (rule := _rule(words, line)) is not None:
                 chains.add_rule(family, table, chain, rule)
     return list(chains.all())
 
 
-def _rule(words: list[str]) -> Rule | None:
+def _rule(words: list[str], line: str) -> Rule | None:
     """Returns None for a rule that has no effect on the way of a packet."""
     conditions: list[Condition] = []
     rest = iter(words)
@@ -158,7 +158,7 @@ def _rule(words: list[str]) -> Rule | None:
             negated = True
             continue
         if word in ("-j", "-g"):
-            return _verdict(tuple(conditions), word, next(rest, ""), " ".join(rest))
+            return _verdict(tuple(conditions), word, next(rest, ""), " ".join(rest), line)
         if word == "-m":
             if (module := next(rest, "")) == "comment":
                 next(rest, ""), next(rest, "")
@@ -203,15 +203,17 @@ def _nat_target(arguments: str) -> tuple[str, str]:
     return host.strip("[]"), port if port.isdecimal() else ""
 
 
-def _verdict(conditions: tuple[Condition, ...], option: str, target: str, arguments: str) -> Rule | None:
+def _verdict(conditions: tuple[Condition, ...], option: str, target: str, arguments: str, line: str) -> Rule | None:
     if target in ("MARK", "HMARK") or "--restore-mark" in arguments:
         mark, mask = _mark(arguments.rpartition(" ")[2]) if target == "MARK" else (0, 0)
         return Rule(conditions, "mark", mark=mark, mark_mask=mask)
     if target in _VERDICTS:
         new_address, port = _nat_target(arguments)
-        return Rule(conditions, _VERDICTS[target], port, new_address)
+        return Rule(conditions, _VERDICTS[target], port, new_address, handle=line)
+    if target == "NOTRACK" or (target == "CT" and "--notrack" in arguments):
+        return Rule(conditions, "notrack")
     if target in _UNKNOWN:
         return Rule(conditions, "unknown")
     if option == "-j" and target in _CONTINUING:
         return None
-    return Rule(conditions, "goto" if option == "-g" else "jump", target)
+    return Rule(conditions, "goto" if option == "-g" else "jump", target, handle=line)

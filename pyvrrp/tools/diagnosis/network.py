@@ -21,7 +21,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
-from pyvrrp.tools.diagnosis.openings import blocked_director, firewall
+from pyvrrp.tools.diagnosis.openings import blocked_director, is_reported
 from pyvrrp.tools.sniff.output import mac_text
 from pyvrrp.tools.sniff.validation import Validator
 from pyvrrp.units import SECOND
@@ -191,9 +191,8 @@ def _two_masters(
         return
     if len(others) + is_master < 2:
         if case.status is None:  # the split brain would begin with the start of the daemon
-            yield from _unreported(case, [blocked_director(instance, others[0], case.host, everybody=False)])
+            yield from _unreported(case, instance, others, everybody=False)
         return
-    blocked = [found for sender in others if (found := blocked_director(instance, sender, case.host)) is not None]
     unlisted = [sender for sender in others if instance.unicast_peer and sender not in instance.unicast_peer]
     names = listing([*(["this machine"] if is_master else []), *map(str, sorted(others))], short=True)
     hint = f"the advertisements of all of them arrive on {instance.interface} of this machine: run this on each of them"
@@ -201,18 +200,21 @@ def _two_masters(
     if unlisted and is_master:
         hint = f"{unlisted[0]} is not in unicast_peer here, so it gets no advertisements: add it, and reload"
         command = edit(case.file)
-    elif blocked:
-        yield from _unreported(case, blocked)
+    elif any(blocked_director(instance, sender, case.host) for sender in others):
+        yield from _unreported(case, instance, others, everybody=True)
         return
     elif is_master:
         hint, command = advice_if_heard(case, instance, others[0])
     yield finding("two-masters", f"{instance.name} has several masters: {names}", _BOTH, command, hint=hint)
 
 
-def _unreported(case: Case, blocked: Iterable[ConfigProblem | None]) -> Iterator[ConfigProblem]:
-    """Yields the findings whose command the examination of the firewall does not print anyway."""
-    for problem in filter(None, blocked):
-        if not any(problem.command in known.command for known in firewall(case)):
+def _unreported(
+    case: Case, instance: VrrpInstance, senders: Iterable[Address], *, everybody: bool
+) -> Iterator[ConfigProblem]:
+    """Yields the findings about blocked directors that the examination of the firewall does not print anyway."""
+    for sender in senders:
+        problem = blocked_director(instance, sender, case.host, everybody=everybody)
+        if problem is not None and not is_reported(case, instance, sender):
             yield problem
 
 

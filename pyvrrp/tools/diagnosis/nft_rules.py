@@ -72,11 +72,11 @@ _CONNECTION: Final = {
 _NOT_OURS: Final = frozenset({"udplite", "dccp", "comp", "arp", "gre"})
 """Protocols whose packets no examination asks about."""
 _MARK: Final = {"meta": {"key": "mark"}}
+_DEFAULT: Final = "*"
+"""The element of a set or map that matches all other packets."""
 _LARGEST: Final = 2**32
 _FAMILIES: Final = {"ip": "ipv4", "ip6": "ipv6"}
-_HARMLESS: Final = frozenset(
-    {"counter", "log", "mangle", "notrack", "ct helper", "ct timeout", "set", "comment", "flow", "dup"}
-)
+_HARMLESS: Final = frozenset({"counter", "log", "mangle", "ct helper", "ct timeout", "set", "comment", "flow", "dup"})
 """Statements that neither select packets nor decide about them."""
 _RESULTS: Final = {"reject": "drop", "masquerade": "masquerade", "snat": "snat", "dnat": "dnat", "redirect": "dnat"}
 """Other statements that end a chain, and what they do."""
@@ -86,15 +86,13 @@ _UNDERSTOOD: Final = frozenset({"accept", "drop", "return", "jump", "goto"})
 def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> list[Chain]:
     """The chains that filter packets. `without`: family, table and name of base chains that iptables has listed."""
     objects = json.loads(text)["nftables"]
-    sets = {
-        (table_set["family"], table_set["table"], table_set["name"]): _elements(table_set.get("elem", []))
-        for entry in objects
-        for kind in ("set", "map")
-        if (table_set := entry.get(kind))
-    }
+    sets: dict[tuple[str, str], dict[str, list[Any]]] = {}
+    for entry in objects:
+        if named := entry.get("set") or entry.get("map"):
+            sets.setdefault(_place(named), {})[named["name"]] = _elements(named.get("elem", []))
     chains = Chains()
     tables = (entry["table"] for entry in objects if "table" in entry)
-    dormant = {(table["family"], table["name"]) for table in tables if "dormant" in table.get("flags", ())}
+    flags = {(table["family"], table["name"]): str(table.get("flags")) for table in tables}
     for entry in objects:
         if chain := entry.get("chain"):
             key = (*_place(chain), chain["name"])
@@ -102,7 +100,7 @@ def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> li
                 devices = _values("iifname", chain.get("dev"), {})
                 others = Condition("iifname", devices, negated=True) if devices else Condition(_SENDER)
                 chains.add_rule(*key, Rule((others,), "accept" if devices else "unknown"))
-            if not ("hook" in chain and key in without) and _place(chain) not in dormant:
+            if not ("hook" in chain and key in without) and "dormant" not in flags.get(_place(chain), ""):
                 chains.add(
                     Chain(
                         family=chain["family"],
@@ -112,12 +110,16 @@ def read_nft(text: str, *, without: Collection[tuple[str, str, str]] = ()) -> li
                         hook=hook_name(chain.get("hook", ""), is_nat=chain.get("type") == "nat"),
                         priority=chain.get("prio", 0),
                         policy=chain.get("policy", "accept"),
+                        has_owner="owner" in flags.get(_place(chain), ""),
                     )
                 )
         elif listed := entry.get("rule"):
-            own_sets = {key[2]: value for key, value in sets.items() if key[:2] == _place(listed)}
-            for rule in _rules(listed["expr"], own_sets):
-                chains.add_rule(listed["family"], listed["table"], listed["chain"], rule)
+            try:
+                rules = list(_rules(listed["expr"], sets.get(_place(listed), {})))
+            except (AttributeError, KeyError, TypeError, ValueError):  # one rule must not hide all the others
+                rules = [Rule((Condition(None),), "accept"), Rule((Condition(None),), "drop")]
+            for rule in rules:
+                chains.add_rule(*_place(listed), listed["chain"], replace(rule, handle=str(listed.get("handle", ""))))
     return list(chains.all())
 
 
@@ -140,6 +142,8 @@ def _rules(expressions: list[dict[str, Any]], sets: dict[str, list[Any]]) -> Ite
                     yield from (replace(r, conditions=conditions + chosen + r.conditions) for r in _rules(rest, sets))
                 return
             conditions += alternatives[0]
+        elif kind == "notrack":
+            yield Rule(conditions, kind)
         elif kind == "vmap":
             yield from _verdict_map(conditions, value, sets)
             return
@@ -191,16 +195,19 @@ def _verdict_map(
     conditions: tuple[Condition, ...], value: dict[str, Any], sets: dict[str, list[Any]]
 ) -> Iterator[Rule]:
     data = value["data"]
-    entries = sets.get(data.removeprefix("@"), []) if isinstance(data, str) else data["set"]
-    for entry in entries:
-        if not isinstance(entry, list) or len(entry) != 2:
-            yield Rule((*conditions, Condition(None)), "unknown")
-            continue
+    entries = sets.get(data.removeprefix("@"), []) if isinstance(data, str) else _elements(data["set"])
+    continuing = []
+    for entry in sorted(entries, key=lambda entry: entry[0] == _DEFAULT):
         wanted, verdict = entry
         ((kind, target),) = verdict.items()
         if kind == "continue":
+            continuing.append(wanted)
             continue
-        match = {"op": "==", "left": value["key"], "right": {"set": _elements([wanted])}}
+        match = {"op": "==", "left": value["key"], "right": {"set": [wanted]}}
+        if kind == "jump" and wanted != _DEFAULT:
+            continuing.append(wanted)
+        elif wanted == _DEFAULT and continuing:  # the default is not for packets that another entry has matched
+            match |= {"op": "!=", "right": {"set": continuing}}
         for chosen in _alternatives(match, sets):
             yield Rule((*conditions, *chosen), kind, target["target"] if target else "")
 
@@ -208,10 +215,15 @@ def _verdict_map(
 def _alternatives(value: dict[str, Any], sets: dict[str, list[Any]]) -> Iterator[tuple[Condition, ...]]:
     """The conditions of a match. A concatenation (`ip saddr . tcp dport`) has some for each element of its set."""
     left, right = value["left"], value["right"]
+    elements = _elements(right.get("set", [right])) if isinstance(right, dict) else []
+    if isinstance(right, str) and right.startswith("@"):
+        elements = sets.get(right[1:], [])
+    if value["op"] == "==" and _DEFAULT in elements:
+        yield _implied_by(left)
+        return
     if not isinstance(left, dict) or "concat" not in left or value["op"] != "==":
         yield _match(value, sets)
         return
-    elements = sets.get(right[1:], []) if isinstance(right, str) else _elements(right.get("set", [right]))
     for element in elements:
         pairs = zip(left["concat"], element["concat"], strict=True)
         yield tuple(c for field, item in pairs for c in _match({"op": "==", "left": field, "right": item}, sets))

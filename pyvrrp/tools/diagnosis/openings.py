@@ -2,95 +2,98 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache
-from shlex import quote
 from typing import Final
 
 from pyvrrp.daemon.connections.director_link import PORT
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import AuthType, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Interface, Network
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.drops import Blocker, Drop, Extent, find_drops
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import Chain, Condition, Firewall, Opening, Rule, Value
-from pyvrrp.tools.diagnosis.pool_packets import check_openings, client_openings
+from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Opening, Value
+from pyvrrp.tools.diagnosis.firewall_commands import ICMPV6, IGMP, TCP, UDP, joined, open_for, zone
+from pyvrrp.tools.diagnosis.pool_packets import check_openings, client_drops
 
-IGMP: Final = 2
-TCP: Final = 6
-UDP: Final = 17
-SCTP: Final = 132
-"""ufw does not know it."""
-ICMPV6: Final = 58
 MLD_QUERY: Final = 130
 NEIGHBOR_SOLICITATION: Final = 135
 NEIGHBOR_ADVERTISEMENT: Final = 136
 UNREADABLE: Final = "unless a rule that pyvrrp does not understand accepts them"
-_TUNNELS: Final = (4, 41, 47)
-_PORT_NAMES: Final = {TCP: "tcp", UDP: "udp", SCTP: "sctp"}
-_NAMES: Final = {IPPROTO_VRRP: "vrrp", IPPROTO_AH: "ah", IGMP: "igmp", 41: "ipv6", 47: "gre"}
-"""The other protocols that ufw knows."""
 
 
 def firewall(case: Case) -> Iterator[ConfigProblem]:
     """One finding for all that a chain drops, with the command that opens it."""
-    host, found = case.host, dict[tuple[str, Severity, str], list[tuple[Opening, str]]]()
-    if host.firewall is None or not host.firewall.chains:
+    rules = case.host.firewall
+    if rules is None or not rules.chains:
         return
-    virtual = [vip.interface for instance in case.instances for vip in instance.addresses]
-    unreadable: set[str] = set()
+    # `pool_nat` reports what the sysctl for connection tracking repairs.
+    of_clients = ((one.opening, one.drop, one.is_served) for one in client_drops(case) if not one.needs_tracking)
+    every = *((*pair, False) for pair in _director_drops(case, rules)), *of_clients
+    found: dict[tuple[str, str, bool, bool, bool], list[tuple[Opening, str]]] = {}
+    printed: set[object] = set()
+    for opening, drop, is_served in sorted(every, key=lambda entry: bool(entry[0].doubt)):
+        command = _command(rules, replace(opening, only_flags=()), drop)
+        fix = command or (describe(drop), opening.packet.get("daddr"), opening.packet.get("dport"))
+        if opening.only_flags:
+            if fix in printed:  # the rule for an earlier packet of the connection accepts this one too
+                continue
+            command = _command(rules, opening, drop)
+        printed.add(fix)
+        doubt = opening.doubt
+        if drop.extent is Extent.UNKNOWN:
+            doubt = doubt or "this matters only if no such rule is meant for them"
+        elif (
+            drop.extent is Extent.BY_DEFAULT
+            and opening.direction == "input"
+            and (opening.neighbors_on or "saddr" in opening.packet)
+        ):
+            doubt = "rules accept all packets of single hosts: this matters only if the sender is not one of them"
+        key = describe(drop), doubt, drop.extent.is_guess, bool(command), is_served
+        found.setdefault(key, []).append((opening, command))
+    for (place, doubt, is_guess, _, is_served), dropped in found.items():
+        effect, what = dropped[0][0].effect, listing(dict.fromkeys(opening.what for opening, _ in dropped), short=True)
+        command = joined(command for _, command in dropped)
+        yield finding(
+            "firewall",
+            f"the firewall drops {what} {place}",
+            f"if they are needed, {effect}" if is_guess else effect,
+            command,
+            hint=doubt or zone(command),
+            is_guess=is_guess or bool(doubt),
+            contradicted_by=(lambda _: True) if is_served else None,
+        )
+
+
+def _command(rules: Firewall, opening: Opening, drop: Drop) -> str:
+    return "" if drop.extent is Extent.SOME else open_for(rules, drop.chain, opening)
+
+
+def _director_drops(case: Case, rules: Firewall) -> Iterator[tuple[Opening, Drop]]:
+    """Yields what the firewall drops of the packets that the daemon itself sends and receives."""
+    devices, virtual = case.host.devices, [vip.interface for instance in case.instances for vip in instance.addresses]
 
     @cache
     def neighbors(device: str, family: str) -> tuple[Network, ...]:
-        return _networks((*host.devices[device].addresses, *virtual), family) if device in host.devices else ()
+        return _networks((*devices[device].addresses, *virtual), family) if device in devices else ()
 
     # All instances on an interface need the same packets.
-    every = sorted((*openings(case.config), *client_openings(case)), key=lambda opening: bool(opening.doubt))
-    different = {(rule.what, rule.direction, rule.neighbors_on, *rule.packet.items()): rule for rule in every}
-    printed: set[str] = set()
-    for opening in different.values():
-        packet = of_directors = {**opening.context, **opening.packet}
-        if near := neighbors(opening.neighbors_on, str(packet["family"])):
-            packet = {"saddr": near, **packet}
-            of_directors = {"saddr" if opening.direction == "input" else "daddr": near, **opening.packet}
-        severity, chains = Severity.WARNING, list(host.firewall.dropping(opening.direction, packet))
-        if not chains and opening.direction == "input":
-            chains = list(host.firewall.dropping(opening.direction, packet, everybody=True))
-            if opening.neighbors_on or "saddr" in opening.packet or has_unreadable_rules(host.firewall, chains):
-                severity = Severity.NOTICE  # the rule could be for the other director
-        by_sysctl = host.firewall.needs_tracking(opening) if chains else []  # `pool_nat` reports these
-        for chain in (chain for chain in chains if chain not in by_sysctl):
-            needed = of_directors if opening.neighbors_on else None
-            command = accept(chain, opening.packet, host.firewall, needed=needed)
-            if opening.context and command in printed:  # the rule for the first packet accepts the later ones too
-                continue
-            printed.add(command)
-            key = chain_name(chain), Severity.NOTICE if opening.doubt else severity, opening.doubt
-            found.setdefault(key, []).append((opening, command))
-            if has_unreadable_rules(host.firewall, [chain]):
-                unreadable.add(chain_name(chain))
-    for (name, severity, doubt), dropped in found.items():
-        effect, what = dropped[0][0].effect, listing(dict.fromkeys(opening.what for opening, _ in dropped), short=True)
-        command = " && ".join(dict.fromkeys(command for _, command in dropped))
-        message, hint = f"the firewall drops {what} ({name})", zone(command)
-        if doubt:
-            hint = doubt
-        elif severity is Severity.NOTICE and name in unreadable:
-            message, hint = f"{message}, {UNREADABLE}", "run this if no such rule is meant for them"
-        elif severity is Severity.NOTICE:
-            message, hint = f"the firewall accepts {what} only from single addresses", "run this only if it is missing"
-            effect = f"if that of the other director is missing, {effect}"
-        yield finding("firewall", message, effect, command, severity, hint)
+    different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in openings(case.config)}
+    for listed in different.values():
+        near = neighbors(listed.neighbors_on, str(listed.packet["family"]))
+        opening = replace(listed, context={"saddr": near}) if near else listed
+        yield from ((opening, drop) for drop in find_drops(rules, opening.direction, opening.known, {}))
 
 
-def has_unreadable_rules(rules: Firewall, chains: Iterable[Chain]) -> bool:
-    """Whether the tables of these chains accept packets by conditions that are not understood."""
-    tables = {(chain.tool, chain.family, chain.table) for chain in chains}
-    return any(rule.is_unreadable for c in rules.chains if (c.tool, c.family, c.table) in tables for rule in c.rules)
+def describe(drop: Drop) -> str:
+    """Returns the end of the sentence "the firewall drops these packets"."""
+    limits = {Extent.SOME: ", except for some hosts or interfaces", Extent.UNKNOWN: f", {UNREADABLE}"}
+    return f"({chain_name(drop.chain)}){limits.get(drop.extent, '')}"
 
 
 def chain_name(chain: Chain) -> str:
@@ -114,12 +117,29 @@ def blocked_director(
     if not chains:
         return None
     message = f"the firewall drops {_advertisements_name(instance)} from {source}"
-    commands = (accept(chain, opening.packet, host.firewall, needed=packet) for chain in chains)
-    command = " && ".join(dict.fromkeys(commands))
+    rules, commands = host.firewall, []
+    links = _copies(instance) if instance.options is not None and instance.options.keep_connections else ()
+    for needed in (opening, *(link for link in links if link.direction == "input")):
+        own = replace(needed, packet={**needed.packet, "saddr": source})
+        commands += [open_for(rules, chain, own) for chain in rules.dropping("input", own.packet, everybody=everybody)]
+    command = joined(commands)
     hint = zone(command)
-    if hint and host.firewall.only_for("saddr", source) != host.firewall.only_for("saddr", _nobody(source)):
+    if command and hint and host.firewall.only_for("saddr", source) != host.firewall.only_for("saddr", _nobody(source)):
         hint += f". A rich rule or a zone for {source} takes precedence: firewall-cmd --list-all-zones shows it"
     return finding("firewall", message, opening.effect, command, hint=hint)
+
+
+def is_reported(case: Case, instance: VrrpInstance, source: Address) -> bool:
+    """Whether `firewall` reports the rule that drops the advertisements of the director `source` as a problem."""
+    rules, received = case.host.firewall or Firewall(), [opening.packet for opening in _advertisements(instance)]
+    for opening, (chain, extent) in _director_drops(case, rules):
+        is_advertisement = opening.packet in received and opening.packet["protocol"] in (IPPROTO_VRRP, IPPROTO_AH)
+        if is_advertisement and opening.direction == "input" and extent is Extent.ALL:
+            packets = opening.known, {**opening.known, "saddr": source}
+            of_all, of_source = (Blocker(rules, chain, "input", packet, {}).match.rule for packet in packets)
+            if of_all == of_source:
+                return True
+    return False
 
 
 def _nobody(like: Address) -> Address:
@@ -223,124 +243,3 @@ def _copies(instance: VrrpInstance) -> Iterator[Opening]:
             packet = _packet(version, TCP, dport=PORT, state="new", **{k: v for k, v in known.items() if v})
             what = "the connection between the directors for keep_connections"
             yield Opening(what, "connections break at a failover", direction, packet, instance.interface)
-
-
-def zone(command: str) -> str | None:
-    """The hint for a firewalld command."""
-    is_for_default = command.startswith("firewall-cmd")
-    return "if the interface is not in the default zone, add --zone=ZONE after --permanent" if is_for_default else None
-
-
-def accept(
-    chain: Chain,
-    packet: Mapping[str, Value],
-    rules: Firewall | None = None,
-    *,
-    needed: Mapping[str, Value] | None = None,
-) -> str:
-    """The command that lets the packet pass the chain: with the program that manages the firewall, if it can.
-
-    `rules`: all chains. They show whether a new rule must come before others.
-    `needed`: the packet with the addresses of the other directors. The new rule comes before a ban of those. It comes
-    after any other ban, so that a banned client stays banned.
-    """
-    if chain.hook in ("input", "output") and packet.get("state") not in ("established", "invalid"):
-        if chain.table == "firewalld" and chain.hook == "input":
-            return _firewalld(packet)
-        if (command := _ufw(chain, packet, rules, needed)) is not None:
-            return command
-    return insert_rule(chain, packet, "accept")
-
-
-def insert_rule(
-    chain: Chain, packet: Mapping[str, Value], verdict: str, *, iptables: str = "", at_end: bool = False
-) -> str:
-    """Returns the command that puts a rule for the packet at the top of the chain, or at its end.
-
-    `verdict` is for nft. `iptables` is the target for that program, if it is not the same word.
-    """
-    if chain.tool != "nft":
-        program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
-        table = [] if chain.table == "filter" else ["-t", chain.table]
-        target = iptables or verdict.upper()
-        return " ".join(
-            [program, *table, "-A" if at_end else "-I", quote(chain.name), *_iptables_words(packet), "-j", target]
-        )
-    place = map(quote, (chain.family, chain.table, chain.name))
-    return " ".join(["nft", "add" if at_end else "insert", "rule", *place, *_nft_words(packet), verdict])
-
-
-def _ports(packet: Mapping[str, Value], key: str, separator: str) -> str:
-    """Returns a port of the packet, or its range."""
-    return separator.join(str(packet[name]) for name in (key, f"last {key}") if name in packet)
-
-
-def _firewalld(packet: Mapping[str, Value]) -> str:
-    protocol = int(str(packet["protocol"]))
-    if "dport" in packet:
-        opening = f"--add-port={_ports(packet, 'dport', '-')}/{_PORT_NAMES[protocol]}"
-    elif protocol in _PORT_NAMES and "daddr" in packet:
-        rule = f"rule family={packet['family']} destination address={packet['daddr']}"
-        opening = f"--add-rich-rule='{rule} protocol value={_PORT_NAMES[protocol]} accept'"
-    else:
-        opening = f"--add-protocol={'ipv6-icmp' if protocol == ICMPV6 else _NAMES.get(protocol, protocol)}"
-    return f"firewall-cmd --permanent {opening} && firewall-cmd --reload"
-
-
-def _ufw(
-    chain: Chain, packet: Mapping[str, Value], rules: Firewall | None, needed: Mapping[str, Value] | None
-) -> str | None:
-    """Returns None if ufw does not manage the chain, or if none of its commands helps."""
-    protocol = int(str(packet["protocol"]))
-    prefix = "ufw6-" if chain.family == "ip6" else "ufw-"
-    if protocol not in (TCP, UDP, *_NAMES) or not any(rule.target.startswith(prefix) for rule in chain.rules):
-        return None
-    port = f" port {_ports(packet, 'dport', ':')}" if "dport" in packet else ""
-    name = _PORT_NAMES.get(protocol) or _NAMES[protocol]
-    rule = f"allow out proto {name}" if chain.hook == "output" else f"allow proto {name}"
-    rule += f" from {packet.get('saddr', 'any')} to {packet.get('daddr', 'any')}{port}"
-    user = None if rules is None else rules.find(chain, f"{prefix}user-{chain.hook}")
-    if rules is None or user is None:
-        return f"ufw {rule}"
-    keys = (key for key in ("protocol", "saddr", "daddr", "dport") if key in packet)
-    new = Rule(tuple(Condition(key, (packet[key],)) for key in keys), "accept")  # type: ignore[arg-type]
-
-    def helps(*order: Rule) -> bool:
-        chains = tuple(replace(user, rules=order) if other is user else other for other in rules.chains)
-        return chain not in replace(rules, chains=chains).dropping(chain.hook, needed or packet, everybody=True)
-
-    is_banned = needed is not None and rules.may_drop(user, chain.hook, needed)
-    if not is_banned and helps(*user.rules, new):
-        return f"ufw {rule}"
-    if not helps(new, *user.rules):
-        return None
-    # ufw inserts no rule for the same packets as an existing one. `allow` replaces that one, whatever it does.
-    is_taken = any({c.key for c in old.conditions} == {c.key for c in new.conditions} for old in user.rules)
-    return f"ufw {rule} && ufw delete {rule} && ufw prepend {rule}" if is_taken else f"ufw prepend {rule}"
-
-
-def _nft_words(packet: Mapping[str, Value]) -> list[str]:
-    if packet.get("state") == "established":
-        return ["ct state established,related"]
-    family = "ip" if packet["family"] == "ipv4" else "ip6"
-    protocol = int(str(packet["protocol"]))
-    words = [f"{family} {key} {packet[key]}" for key in ("saddr", "daddr") if key in packet and protocol in _PORT_NAMES]
-    ports = [f"{_PORT_NAMES[protocol]} {key} {_ports(packet, key, '-')}" for key in ("sport", "dport") if key in packet]
-    if "type" in packet:
-        return [f"icmpv6 type {packet['type']}"]
-    if ports:
-        return words + ports
-    if words or protocol in _TUNNELS:  # an IPv6 tunnel can have an extension header
-        return [*words, f"meta l4proto {protocol}"]
-    return [f"ip protocol {protocol}" if family == "ip" else f"ip6 nexthdr {protocol}"]
-
-
-def _iptables_words(packet: Mapping[str, Value]) -> list[str]:
-    if packet.get("state") == "established":
-        return ["-m conntrack --ctstate ESTABLISHED,RELATED"]
-    protocol = int(str(packet["protocol"]))
-    words = ["-p", _PORT_NAMES.get(protocol, "icmpv6" if protocol == ICMPV6 else str(protocol))]
-    if protocol in _PORT_NAMES:
-        words += [f"-{key[0]} {packet[key]}" for key in ("saddr", "daddr") if key in packet]
-    words += [f"--{key} {_ports(packet, key, ':')}" for key in ("sport", "dport") if key in packet]
-    return words + ([f"--icmpv6-type {packet['type']}"] if "type" in packet else [])

@@ -6,15 +6,16 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Module
 from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
+from pyvrrp.tools.diagnosis.firewall_commands import accept, insert_rule, joined
 from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, all_frontends
-from pyvrrp.tools.diagnosis.openings import accept, chain_name, insert_rule
+from pyvrrp.tools.diagnosis.openings import chain_name
 from pyvrrp.tools.diagnosis.pool_packets import (
     FTP_MODULE,
     FTP_PORT,
@@ -58,7 +59,7 @@ def ftp_module(case: Case) -> Iterator[ConfigProblem]:
     else:
         effect = f"passive FTP through {listing(control, short=True)} works only if the servers announce the VIP"
         hint = "that cannot be tested here. Run this unless they do, as with pasv_address in vsftpd"
-        yield finding("ftp", message, effect, command, Severity.NOTICE, hint)
+        yield finding("ftp", message, effect, command, hint=hint, is_guess=True)
 
 
 def _ftp_paths(case: Case) -> Iterator[ServerPath]:
@@ -80,12 +81,13 @@ def ftp_firewall(case: Case) -> Iterator[ConfigProblem]:
         ):
             continue
         answer = {**packet, "sport": _ANY_DATA_PORT, "state": "established"}
-        closed = *rules.dropping("input", {**request, "state": "related"}), *rules.dropping("forward", answer)
-        steps = _assign_helper(chain, {**request, "dport": FTP_PORT}), *(accept(other, answer) for other in closed)
+        needed = ("input", {**request, "state": "related"}), ("forward", answer)
+        steps = [_assign_helper(chain, {**request, "dport": FTP_PORT})]
+        steps += (accept(other, one, rules) for way, one in needed for other in rules.dropping(way, one))
         message = f"the firewall drops the data connections of FTP to {frontend.address} ({chain_name(chain)})"
         effect = f"clients of {name} can log in, but passive transfers fail"
         hint = "with TLS, open the passive ports of the servers instead"
-        yield finding("ftp", message, effect, " && ".join(steps), hint=hint)
+        yield finding("ftp", message, effect, joined(steps), hint=hint)
 
 
 def _high_ranges(rules: Firewall) -> set[int]:

@@ -11,7 +11,7 @@ from typing import Final
 
 from pyroute2 import IPRoute, NetlinkError
 
-from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.errors import ConfigProblem, KernelError
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding
@@ -19,8 +19,8 @@ from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
+from pyvrrp.tools.diagnosis.firewall_commands import insert_rule
 from pyvrrp.tools.diagnosis.frontends import Marks, all_frontends, likely_protocols, server_ports, version_of
-from pyvrrp.tools.diagnosis.openings import insert_rule
 from pyvrrp.tools.diagnosis.pool_traffic import connection_counts, rising
 
 _NFT_CHAIN: Final = "add table inet marks; add chain inet marks input { type filter hook input priority -10; }"
@@ -55,7 +55,7 @@ def missing_marks(case: Case) -> Iterator[ConfigProblem]:
             yield finding("firewall-mark", message, "clients do not reach its virtual server", command, hint=hint)
         else:
             effect = f"it cannot be tested whether {source} sets it. IPVS has counted {counts[key]} connections"
-            yield finding("firewall-mark", message, effect, command, Severity.NOTICE, hint)
+            yield finding("firewall-mark", message, effect, command, hint=hint, is_guess=True)
 
 
 def _read_other_users() -> tuple[bool, set[int]]:

@@ -17,16 +17,19 @@ from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis import firewall, openings
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.evidence import clients_get_answers
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import Chain, Value
+from pyvrrp.tools.diagnosis.firewall_commands import insert_rule, joined
 from pyvrrp.tools.diagnosis.frontends import network_of
-from pyvrrp.tools.diagnosis.openings import chain_name, insert_rule
+from pyvrrp.tools.diagnosis.openings import chain_name
 from pyvrrp.tools.diagnosis.own_network import Asked
 from pyvrrp.tools.diagnosis.pool_packets import (
     CONNTRACK,
     FTP_PORT,
     ServerPath,
-    client_openings,
+    client_drops,
+    has_notrack,
     is_tracked,
     nat_paths,
     remote_client,
@@ -50,7 +53,9 @@ def conntrack(case: Case) -> Iterator[ConfigProblem]:
             yield finding(
                 "ipvs-conntrack", worst.message, worst.effect, _enable(case), worst.severity, worst.suggestion
             )
-    elif any(uses_source_nat(case, path) for path in nat_paths(case)) or any(_stateful_rules(_with_tracking(case, 0))):
+    elif any(_may_use_source_nat(case, path) for path in nat_paths(case)) or any(
+        one.needs_tracking for one in client_drops(_with_tracking(case, 0))
+    ):
         effect = "after a reboot, the firewall rules do not work for NAT pools, unless another program sets it"
         yield from lost_at_boot(case, CONNTRACK, effect, is_sure=False)
 
@@ -71,19 +76,17 @@ def _enable(case: Case) -> str:
     printed = set(steps(case))
     rules = [step for step in steps(_with_tracking(case, 1)) if step not in printed]
     load = ["modprobe ip_vs"] if case.host.sysctls.get(CONNTRACK) is None else []
-    return " && ".join([*rules, *load, set_sysctls((CONNTRACK, 1))])
+    return joined([*rules, *load, set_sysctls((CONNTRACK, 1))])
 
 
 def _stateful_rules(case: Case) -> Iterator[ConfigProblem]:
-    rules = case.host.firewall or firewall.Firewall()
-    dropped = [(opening, chain) for opening in client_openings(case) for chain in rules.needs_tracking(opening)]
+    dropped = [(one.opening, one.drop.chain) for one in client_drops(case) if one.needs_tracking and not one.is_served]
     if dropped:
         first, chain = min(dropped, key=lambda pair: bool(pair[0].doubt))
         names = dict.fromkeys(opening.what for opening, other in dropped if other is chain)
         message = f"{_IS_OFF}, so the firewall drops {listing(names, short=True)} ({chain_name(chain)})"
         hint = first.doubt or "with 1, the firewall tracks the connections of IPVS. Run this on both directors"
-        severity = Severity.NOTICE if first.doubt else Severity.WARNING
-        yield finding("ipvs-conntrack", message, first.effect, severity=severity, hint=hint)
+        yield finding("ipvs-conntrack", message, first.effect, hint=hint, is_guess=bool(first.doubt))
 
 
 # ---- Source NAT.
@@ -91,7 +94,7 @@ def _stateful_rules(case: Case) -> Iterator[ConfigProblem]:
 
 def _translations(case: Case, path: ServerPath, changes: Mapping[str, Value]) -> list[tuple[Chain, set[str]]]:
     """Returns the chains that may change the source of a request while the sysctl is on, with their outcomes."""
-    if case.host.firewall is None:
+    if case.host.firewall is None or has_notrack(case, path.frontend):
         return []
     # The mark 0 keeps the rules of VPNs and of Kubernetes from counting. A pool with a mark replaces it.
     packet: dict[str, Value] = {"state": "new", "saddr": remote_client(path.frontend.address), "mark": 0}
@@ -115,22 +118,31 @@ def _is_meant_for_pool(case: Case, path: ServerPath) -> bool:
     return bool(_for_clients(case, path)) and not _for_clients(case, path, **unrelated)
 
 
+def _is_certain(translations: list[tuple[Chain, set[str]]]) -> bool:
+    return any(outcomes.isdisjoint(("accept", "unknown")) for _, outcomes in translations)
+
+
 def uses_source_nat(case: Case, path: ServerPath) -> bool:
-    """Whether the real server answers to an address of this machine, or would after the fix of `conntrack`."""
-    return bool(_for_clients(case, path))
+    """Whether the real server certainly answers to this machine, or would after the fix of `conntrack`."""
+    return _is_certain(_translations(case, path, {}))
 
 
-def servers_without_gateway(case: Case, *, for_neighbors: bool = False) -> set[Address]:
+def _may_use_source_nat(case: Case, path: ServerPath) -> bool:
+    """Also counts rules that are for some clients of this pool, but not those for containers or a VPN."""
+    return _is_certain(_for_clients(case, path)) or _is_meant_for_pool(case, path)
+
+
+def servers_without_gateway(case: Case, *, for_neighbors: bool = False, perhaps: bool = False) -> set[Address]:
     """Returns the NAT real servers that need no director as their gateway: they get source NAT, or send no answers.
 
-    `for_neighbors`: the clients are in the network of the servers.
+    `for_neighbors`: the clients are in the network of the servers. `perhaps`: source NAT for some clients counts too.
     """
 
     def is_translated(path: ServerPath) -> bool:
         if for_neighbors:
-            is_handled = is_tracked(case) or _is_meant_for_pool(case, path)
-            return is_handled and bool(_translations(case, path, {"saddr": path.frontend.address}))
-        return uses_source_nat(case, path)
+            found = _translations(case, path, {"saddr": path.frontend.address})
+            return (is_tracked(case) and _is_certain(found)) or (bool(found) and _is_meant_for_pool(case, path))
+        return _may_use_source_nat(case, path) if perhaps else uses_source_nat(case, path)
 
     servers = {path.server.endpoint.address for path in server_paths(case) if path.is_nat}
     return servers - {path.server.endpoint.address for path in nat_paths(case) if not is_translated(path)}
@@ -139,7 +151,7 @@ def servers_without_gateway(case: Case, *, for_neighbors: bool = False) -> set[A
 def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
     """A rule without effect does no harm if the director is the gateway of the real servers anyway."""
     untracked = (path for path in nat_paths(case) if not is_tracked(case, path))
-    paths = {path.server.endpoint.address: path for path in untracked if uses_source_nat(case, path)}
+    paths = {path.server.endpoint.address: path for path in untracked if _may_use_source_nat(case, path)}
     if not paths:
         return
     served, waiting, vips = served_by(case, set(paths)), waiting_servers(case), case.config.vips
@@ -147,7 +159,9 @@ def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
     without_gateway = {net for net in set(networks.values()) if net and vips and not any(vip in net for vip in vips)}
     failing = [server for server in paths if server in waiting or networks[server] in without_gateway]
     if not failing and not served:
-        failing = [server for server, path in paths.items() if _is_meant_for_pool(case, path)]
+        failing = [
+            server for server, path in paths.items() if uses_source_nat(case, path) and _is_meant_for_pool(case, path)
+        ]
     message = f"{_IS_OFF}, so source NAT does not apply to the requests for {listing(failing or paths, short=True)}"
     if failing:
         hint = "run this on both directors. Without source NAT, a VIP must be the default gateway of the real servers"
@@ -155,7 +169,7 @@ def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
     elif not served:
         effect = "without clients, it cannot be tested whether the answers return"
         hint = "run this unless a VIP is the default gateway of the real servers"
-        yield finding("ipvs-conntrack", message, effect, severity=Severity.NOTICE, hint=hint)
+        yield finding("ipvs-conntrack", message, effect, hint=hint, is_guess=True)
 
 
 def source_nat(case: Case) -> Iterator[ConfigProblem]:
@@ -171,13 +185,13 @@ def source_nat(case: Case) -> Iterator[ConfigProblem]:
             if not others and address and network and address in network and address not in local:
                 foreign.setdefault((target, chain_name(chain)), []).append((chain, path))
     for (target, name), pairs in foreign.items():
-        if not served_by(case, {path.server.endpoint.address for _, path in pairs}):
-            message = f"source NAT uses {target}, which is neither a VIP nor an address of this machine ({name})"
-            command = " && ".join(
-                dict.fromkeys(insert_rule(chain, path.request, "masquerade") for chain, path in pairs)
-            )
-            hint = "correct the address in the rule, or run this to use the address of this machine"
-            yield finding("source-nat", message, _NO_ANSWERS, command, hint=hint)
+        message = f"source NAT uses {target}, which is neither a VIP nor an address of this machine ({name})"
+        command = joined(insert_rule(chain, path.request, "masquerade") for chain, path in pairs)
+        hint = "correct the address in the rule" + (
+            ", or run this to use the address of this machine" if command else ""
+        )
+        is_served = clients_get_answers(path.server.endpoint.address for _, path in pairs)
+        yield finding("source-nat", message, _NO_ANSWERS, command, hint=hint, contradicted_by=is_served)
 
 
 def _translated_direct_routing(case: Case) -> Iterator[ConfigProblem]:
@@ -186,12 +200,13 @@ def _translated_direct_routing(case: Case) -> Iterator[ConfigProblem]:
         insert_rule(chain, path.request, "accept"): str(path.frontend)
         for path in (direct if is_tracked(case) else ())
         for chain, outcomes in _translations(case, path, {})
-        if "accept" not in outcomes and path.frontend.needs_answers
+        if _is_certain([(chain, outcomes)]) and path.frontend.needs_answers
     }
     if commands:
         message = f"source NAT changes the requests for {listing(dict.fromkeys(commands.values()), short=True)}"
         effect = "with DR, the real servers then answer this machine instead of the clients"
-        yield finding("source-nat", message, effect, " && ".join(commands))
+        hint = None if all(commands) else "exempt these requests from source NAT in the configuration of your firewall"
+        yield finding("source-nat", message, effect, joined(commands), hint=hint)
 
 
 # ---- Ports.

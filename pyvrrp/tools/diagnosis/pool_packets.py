@@ -1,7 +1,8 @@
 """Describes the packets of a pool as the firewall of its director sees them.
 
-Requests pass the input and the output hook. Only answers with NAT pass the forward hook. The state of a packet depends
-on net.ipv4.vs.conntrack: with 0, IPVS removes the firewall's entry for the connection at each packet.
+Requests pass the input and the output hook. Only answers with NAT pass the forward hook, and after it their source is
+the VIP. The state of a packet depends on net.ipv4.vs.conntrack: with 0, IPVS removes the firewall's entry for the
+connection at each packet.
 
 | packet | with 0 | with 1, NAT | with 1, DR or TUN |
 |---|---|---|---|
@@ -20,16 +21,18 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from functools import cache
 from itertools import groupby
-from typing import Final
+from typing import Any, Final, NamedTuple
 
 from pyvrrp.model.checkers import DnsCheck, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer, TunnelType
 from pyvrrp.net import Address, Network
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.drops import Drop, Extent, find_drops
 from pyvrrp.tools.diagnosis.facts import Module
-from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, TCP_FLAGS, Opening, Value
+from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, TCP_FLAGS, Firewall, Opening, Value
 from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, Frontend, all_frontends, network_of, place_name
+from pyvrrp.tools.diagnosis.pool_traffic import served_by, served_ports
 
 CONNTRACK: Final = "net/ipv4/vs/conntrack"
 """It applies to IPv6 too."""
@@ -37,6 +40,8 @@ FTP_PORT: Final = 21
 FTP_MODULE: Final = "ip_vs_ftp"
 _SYN: Final = TCP_FLAGS["syn"]
 _ACK: Final = TCP_FLAGS["ack"]
+_LATER_PACKETS: Final = ("SYN NONE",)
+_LAST_PACKETS: Final = ("SYN,FIN FIN", "SYN,RST RST")
 _GUESS: Final = "it cannot be tested which of the marked packets clients use: run this only if they need these"
 
 
@@ -74,10 +79,21 @@ class ServerPath:
 
 def is_tracked(case: Case, path: ServerPath | None = None) -> bool:
     """Whether the firewall tracks the connections of IPVS. The module for FTP switches that on for its own."""
+    if path is not None and has_notrack(case, path.frontend):
+        return False
     is_ftp = path is not None and path.is_nat and path.frontend.ports[-1] == FTP_PORT
     if is_ftp and case.host.modules.get(FTP_MODULE) is Module.LOADED:
         return True
     return bool(case.host.sysctls.get(CONNTRACK))
+
+
+def has_notrack(case: Case, frontend: Frontend) -> bool:
+    """Whether a rule exempts the requests from connection tracking. The sysctl then has no effect on them."""
+    packet = _packet(frontend.protocol, "d", frontend.address, frontend.ports)
+    packet["saddr"] = remote_client(frontend.address)
+    if (uplink := case.host.routes.get(remote_client(frontend.address))) is not None:
+        packet["iifname"] = uplink.device
+    return case.host.firewall is not None and bool(case.host.firewall.is_untracked("input", packet))
 
 
 def remote_client(like: Address) -> Address:
@@ -122,19 +138,48 @@ def check_openings(pool: VirtualServer) -> Iterator[Opening]:
                 yield Opening("answers to health checks", effect, "input", answer)
 
 
-def client_openings(case: Case) -> Iterator[Opening]:
-    """Yields the packets of clients, and the answers to them."""
-    return (opening for _, opening in _Packets(case).all())
+class ClientDrop(NamedTuple):
+    """The firewall drops packets of clients, or answers to them."""
+
+    opening: Opening
+    drop: Drop
+    servers: set[Address]
+    """The real servers that depend on these packets."""
+    needs_tracking: bool
+    """The packets would pass with net.ipv4.vs.conntrack=1."""
+    is_served: bool
+    """The rules admit some clients, and IPVS has seen that they get answers."""
+
+
+def client_drops(case: Case) -> Iterator[ClientDrop]:
+    rules, ports = case.host.firewall or Firewall(), cache(lambda: served_ports(case))
+    answering = cache(lambda: served_by(case, {path.server.endpoint.address for path in nat_paths(case)}))
+
+    def is_served(frontend: Frontend, servers: set[Address], opening: Opening) -> bool:
+        wanted = frontend.protocol, frontend.address
+        has_clients = any((protocol, at.address) == wanted and at.port in frontend.ports for protocol, at in ports())
+        return has_clients and (opening.direction == "input" or servers <= answering())
+
+    for frontend, servers, opening in _Packets(case).all():
+        for drop in find_drops(rules, opening.direction, opening.known, opening.guess):
+            needs_tracking = False
+            if opening.tracked_state and not drop.extent.is_guess:
+                tracked = find_drops(
+                    rules, opening.direction, {**opening.known, "state": opening.tracked_state}, opening.guess
+                )
+                needs_tracking = all(other.chain is not drop.chain or other.extent.is_guess for other in tracked)
+            # The table also has connections from before the last change of the rules, so a certain drop counts more.
+            is_open = drop.extent is not Extent.ALL and opening.only_flags != _LAST_PACKETS
+            yield ClientDrop(opening, drop, servers, needs_tracking, is_open and is_served(frontend, servers, opening))
 
 
 def blocked_servers(case: Case) -> set[Address]:
     """Returns the real servers whose clients get no answer because of this machine's firewall or forwarding."""
-    host, found = case.host, set[Address]()
-    for servers, opening in _Packets(case).all():
-        packet = {**opening.context, **opening.packet}
-        is_off = opening.direction == "forward" and host.sysctls.get(f"net/{packet['family']}/conf/all/forwarding") == 0
-        if is_off or (host.firewall and not opening.doubt and host.firewall.dropped_by(opening.direction, packet)):
-            found |= servers
+    behind_nat = {path.server.endpoint.address for path in nat_paths(case)}
+    found = {one for one in behind_nat if case.host.sysctls.get(f"net/ipv{one.version}/conf/all/forwarding") == 0}
+    for one in client_drops(case):
+        if not (one.opening.doubt or one.drop.extent.is_guess or one.is_served):
+            found |= one.servers
     return found
 
 
@@ -151,8 +196,8 @@ class _Packets:
         self._tunnels = {name for name, device in case.host.devices.items() if not device.arp}
         self._gateway_devices = cache(self._find_gateway_devices)
 
-    def all(self) -> Iterator[tuple[set[Address], Opening]]:
-        """Yields each opening with the real servers that depend on it."""
+    def all(self) -> Iterator[tuple[Frontend, set[Address], Opening]]:
+        """Yields each opening with its frontend, and the real servers that depend on it."""
         paths: dict[object, list[ServerPath]] = {}
         for path in server_paths(self._case):
             paths.setdefault(_identity(path.frontend), []).append(path)
@@ -164,10 +209,11 @@ class _Packets:
             )
             for frontend, openings in needs:
                 doubt = _GUESS if frontend.is_guess and not is_blocked else ""
-                yield from ((servers, replace(opening, doubt=opening.doubt or doubt)) for servers, opening in openings)
+                for servers, opening in openings:
+                    yield frontend, servers, replace(opening, doubt=opening.doubt or doubt)
 
     def _blocks(self, frontend: Frontend, opening: Opening) -> bool:
-        packet, rules = {**opening.context, **opening.packet}, self._case.host.firewall
+        packet, rules = {**opening.guess, **opening.known}, self._case.host.firewall
         servers = frontend.pool.real_servers
         if opening.direction == "input" and any(r.endpoint.port and r.forwarding is Forwarding.NAT for r in servers):
             packet.pop("dport", None)  # NAT can lead any open port to the servers
@@ -175,27 +221,36 @@ class _Packets:
 
     def _of(self, frontend: Frontend, paths: list[ServerPath]) -> Iterator[tuple[set[Address], Opening]]:
         servers = {path.server.endpoint.address for path in paths}
-        yield from ((servers, opening) for opening in self._arriving(frontend, paths))
+        first, *later = self._arriving(frontend, paths)
+        yield servers, first
+        rules = self._case.host.firewall or Firewall()
+        extents = {drop.extent for drop in find_drops(rules, "input", first.known, first.guess)}
+        others = [(servers, opening) for opening in later]
         for path in paths:
-            openings = *self._leaving(path), *self._returning(path)
-            yield from (({path.server.endpoint.address}, opening) for opening in openings)
+            others += (({path.server.endpoint.address}, one) for one in (*self._leaving(path), *self._returning(path)))
+        changes: dict[str, Any] = {"tracked_state": ""} if has_notrack(self._case, frontend) else {}
+        if Extent.SOME in extents:  # the clients are not in the usual place
+            changes["guess"] = {}
+        yield from ((some, replace(opening, **changes)) for some, opening in others)
 
     def _arriving(self, frontend: Frontend, paths: list[ServerPath]) -> Iterator[Opening]:
         packet = _packet(frontend.protocol, "d", frontend.address, frontend.ports)
-        context = {**_mark(frontend), **self._clients(frontend, paths[0] if paths else None, "saddr", "iifname")}
+        guess = self._clients(frontend, paths[0] if paths else None, "saddr", "iifname")
         effect = "clients do not reach the virtual server"
-        first = Opening(f"connections to {frontend}", effect, "input", packet, context=context)
+        first = Opening(f"connections to {frontend}", effect, "input", packet, context=_mark(frontend), guess=guess)
         yield self._with(first, "new", _SYN)
         if frontend.protocol is not Protocol.TCP or not paths:
             return
-        later = replace(first, what=f"the packets to {frontend} after the first one", effect="connections hang")
+        what = f"the packets to {frontend} after the first one"
+        later = replace(first, what=what, effect="connections hang", only_flags=_LATER_PACKETS)
         if is_tracked(self._case, paths[0]):
             yield self._with(later, "established" if all(path.is_nat for path in paths) else "invalid", _ACK)
             return
         is_strict = self._case.host.sysctls.get("net/netfilter/nf_conntrack_tcp_loose") == 0
         yield self._with(later, "invalid" if is_strict else "new", _ACK, "established")
         what, effect = f"the last packets to {frontend} as invalid", "IPVS keeps finished connections"
-        last = replace(first, what=what, effect=effect, doubt="clients are served, but a drain takes longer")
+        doubt = "clients are served, but a drain takes longer"
+        last = replace(first, what=what, effect=effect, doubt=doubt, only_flags=_LAST_PACKETS)
         yield self._with(last, "invalid", TCP_FLAGS["fin"] | _ACK, "established")
 
     def _leaving(self, path: ServerPath) -> Iterator[Opening]:
@@ -214,7 +269,8 @@ class _Packets:
         frontend, address = path.frontend, path.server.endpoint.address
         if not path.is_nat or not frontend.needs_answers:
             return
-        context = self._clients(frontend, path, "daddr", "oifname")
+        source = _packet(frontend.protocol, "s", frontend.address, frontend.ports)
+        context = {f"translated {key}": value for key, value in source.items()}
         if is_tracked(self._case, path):
             context |= {"original daddr": frontend.address, "original dport": frontend.ports[0]}
         if (route := self._case.host.routes.get(address)) is not None:
@@ -222,7 +278,8 @@ class _Packets:
             context["iifname"] = frozenset({route.device, *self._gateway_devices(network)})
         what = f"answers from {place_name(address, path.ports)} to clients"
         packet = _packet(frontend.protocol, "s", address, path.ports)
-        opening = Opening(what, "clients get no answers from the real server", "forward", packet, context=context)
+        effect, guess = "clients get no answers from the real server", self._clients(frontend, path, "daddr", "oifname")
+        opening = Opening(what, effect, "forward", packet, context=context, guess=guess)
         if is_tracked(self._case, path):
             yield self._with(opening, "established", _SYN | _ACK)
             return
@@ -238,11 +295,11 @@ class _Packets:
         return {name for vip, names in self._devices.items() if network and vip in network for name in names}
 
     def _clients(self, frontend: Frontend, path: ServerPath | None, address: str, device: str) -> dict[str, Value]:
-        """Returns where clients can be, so that rules for containers or for the servers' network do not count.
+        """Guesses where the clients are, so that rules for containers or for the servers' network do not count.
 
         `address` and `device` are the names of the two properties.
         """
-        host, found = self._case.host, dict[str, Value]({"ipvs": 0})
+        host, found = self._case.host, dict[str, Value]()
         names = self._devices.get(frontend.address, set())
         uplink = host.routes.get(remote_client(frontend.address))
         if names and all(name not in host.devices or host.devices[name].is_asked for name in names):

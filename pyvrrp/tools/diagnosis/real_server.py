@@ -19,7 +19,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, Device, Host, Module, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
-from pyvrrp.tools.diagnosis.openings import accept, zone
+from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
 from pyvrrp.tools.diagnosis.real_server_ports import Target, examine_target, find_redirects
 
 SILENT: Final = frozenset({1, 2, 8})

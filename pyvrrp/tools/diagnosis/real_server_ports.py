@@ -14,7 +14,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.facts import SOCKETS, Device, Host, Service
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Rule, Value
-from pyvrrp.tools.diagnosis.openings import accept, zone
+from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
 
 _TRANSPORTS: Final = ("tcp", "udp")
 

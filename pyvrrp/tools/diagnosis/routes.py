@@ -49,13 +49,13 @@ def direct_answers(case: Case) -> Iterator[ConfigProblem]:
                 break
 
 
-def _without_gateway(case: Case, *, for_neighbors: bool = False) -> set[Address]:
+def _without_gateway(case: Case, *, for_neighbors: bool = False, perhaps: bool = False) -> set[Address]:
     """Returns the real servers that need no director as their gateway. Only doctor reads the firewall."""
     if case.host.firewall is None:
         return set()
     from pyvrrp.tools.diagnosis.pool_nat import servers_without_gateway
 
-    return servers_without_gateway(case, for_neighbors=for_neighbors)
+    return servers_without_gateway(case, for_neighbors=for_neighbors, perhaps=perhaps)
 
 
 def _is_near(case: Case, server: RealServer, network: Network) -> bool:
@@ -74,11 +74,11 @@ def routes(case: Case) -> Iterator[ConfigProblem]:
     places: dict[Address, tuple[VirtualServer, RealServer]] = {
         real.endpoint.address: (server, real) for server in case.config.virtual_servers for real in server.real_servers
     }
-    translated = _without_gateway(case)
+    translated, unsure = _without_gateway(case), _without_gateway(case, perhaps=True)
     for address, (_, real) in places.items():
         route = case.host.routes.get(address)
         if route is not None or address in case.host.routes:
-            for problem in _route_problems(case, real, route):
+            for problem in _route_problems(case, real, route, may_be_translated=address in unsure):
                 if problem.check != "real-server-gateway" or address not in translated:
                     found.setdefault(problem, []).append(address)
     for problem, some in found.items():
@@ -89,7 +89,9 @@ def routes(case: Case) -> Iterator[ConfigProblem]:
         )
 
 
-def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterator[ConfigProblem]:
+def _route_problems(
+    case: Case, real: RealServer, route: Route | None, *, may_be_translated: bool
+) -> Iterator[ConfigProblem]:
     """What is wrong with the route to a real server. The name of the server follows the message."""
     if route is None:
         command = "ip route add NETWORK via GATEWAY"
@@ -113,7 +115,9 @@ def _route_problems(case: Case, real: RealServer, route: Route | None) -> Iterat
             effect = "after a failover, answers go to the wrong director"
             hint = "add one to virtual_ipaddress_excluded on both directors: the default gateway of the real servers"
             hint += ". With source NAT on both directors, they need none"
-            yield finding("real-server-gateway", message, effect, edit(case.file), hint=hint)
+            yield finding(
+                "real-server-gateway", message, effect, edit(case.file), hint=hint, is_guess=may_be_translated
+            )
 
 
 def _small_packets(device: Device, version: int) -> ConfigProblem:

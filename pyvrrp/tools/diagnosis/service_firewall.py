@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
-from functools import cache
 from itertools import islice
 from typing import Final, NamedTuple
 
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.drops import Blocker, Drop, Extent, find_drops
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Chain, Firewall, Value
-from pyvrrp.tools.diagnosis.openings import UNREADABLE, accept, chain_name, has_unreadable_rules, zone
+from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Opening, Value
+from pyvrrp.tools.diagnosis.firewall_commands import joined, open_for, zone
+from pyvrrp.tools.diagnosis.openings import describe
 
 ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953})
 """Ports below 1024 that clients do not use through a VIP."""
@@ -30,9 +31,11 @@ _MAX_COMMANDS: Final = 500
 class _Drop(NamedTuple):
     """A chain that drops the first packet of a client, or the answer."""
 
-    chain: Chain
+    drop: Drop
     is_answer: bool
-    is_sure: bool
+    is_explicit: bool
+    """The rule that drops it names the port."""
+    may_be_redirected: bool
 
 
 def is_for_clients(socket: Listener) -> bool:
@@ -58,29 +61,30 @@ def closed_ports(
         if not drops:
             open_on.setdefault(socket.port, set()).add(vip.dev)
     has_main_port = bool(open_on) or any(is_for_clients(socket) for socket, _, _ in tested)
-    found: dict[tuple[str, Severity], dict[str, tuple[Listener, VirtualAddress, _Drop]]] = {}
+    found: dict[tuple[str, bool, bool], dict[str, tuple[Listener, VirtualAddress, _Drop]]] = {}
     for socket, vip, drops in tested:
-        for drop in drops:
+        for one in drops:
             # A router can close a port on its outside.
             is_open_elsewhere = any(device != vip.dev for device in open_on.get(socket.port, ()))
             is_needed = is_for_clients(socket) or not socket.address.is_unspecified or not has_main_port
-            is_problem = is_needed and socket.port not in ADMIN_PORTS and drop.is_sure and not is_open_elsewhere
-            place = f"({chain_name(drop.chain)})" if drop.is_sure else f"({chain_name(drop.chain)}), {UNREADABLE}"
+            is_needed = is_needed and socket.port not in ADMIN_PORTS and not is_open_elsewhere
+            is_guess = not is_needed or one.drop.extent.is_guess or one.may_be_redirected
+            is_intended = one.drop.extent is Extent.SOME or (is_guess and one.is_explicit)
             port = f"{socket.protocol.upper()} port {socket.port} of {vip.address}"
-            dropped = found.setdefault((place, Severity.WARNING if is_problem else Severity.NOTICE), {})
-            dropped[f"the answers from {port}" if drop.is_answer else port] = socket, vip, drop
-    for (place, severity), dropped in found.items():
-        commands = (
-            accept(drop.chain, _packet(case, socket, vip, is_answer=drop.is_answer), firewall)
-            for socket, vip, drop in islice(dropped.values(), _MAX_COMMANDS)
+            dropped = found.setdefault((describe(one.drop), is_guess, is_intended), {})
+            dropped[f"the answers from {port}" if one.is_answer else port] = socket, vip, one
+    for (place, is_guess, is_intended), dropped in found.items():
+        command = joined(
+            open_for(firewall, one.drop.chain, _opening(case, socket, vip, is_answer=one.is_answer))
+            for socket, vip, one in islice(dropped.values(), 0 if is_intended else _MAX_COMMANDS)
         )
-        command = " && ".join(dict.fromkeys(commands))
-        hint = zone(command) if severity is Severity.WARNING else "run this only if clients need the port"
-        if len(dropped) > _MAX_COMMANDS:
+        hint = "run this only if clients need the port" if is_guess and command else zone(command)
+        if command and len(dropped) > _MAX_COMMANDS:
             rest = f"this opens the first {_MAX_COMMANDS} of them: then run pyvrrp doctor again"
             hint = f"{hint}; {rest}" if hint else rest
         message = f"the firewall drops {listing(dropped, short=True)} {place}"
-        yield finding("firewall", message, f"clients do not reach {name} there", command, severity, hint)
+        effect = f"{'the excluded ' if is_intended else ''}clients do not reach {name} there"
+        yield finding("firewall", message, effect, command, hint=hint, is_guess=is_guess)
 
 
 def _test_ports(
@@ -95,18 +99,18 @@ def _test_ports(
     for socket in sockets:
         bound.setdefault(socket.address, []).append(socket)
     results: dict[tuple[Firewall, Firewall, str, int], dict[tuple[str, int], list[_Drop]]] = {}
-    dnat_ports = cache(lambda version: firewall.dnat_ports({"family": f"ipv{version}"}))
+    local = {"", "127.0.0.1", *map(str, case.host.own_addresses | case.config.vips)}
 
-    def test(socket: Listener, vip: VirtualAddress, inward: Firewall, outward: Firewall) -> Iterator[_Drop]:
-        request, answer = _packet(case, socket, vip, is_answer=False), _packet(case, socket, vip, is_answer=True)
-        if str(socket.port) in dnat_ports(vip.address.version) or inward.redirects(request):
+    def test(socket: Listener, vip: VirtualAddress) -> Iterator[_Drop]:
+        request, answer = (_opening(case, socket, vip, is_answer=is_answer) for is_answer in (False, True))
+        likely = {"addrtype": "local", **request.guess, **request.packet}
+        redirects = firewall.dnat_rules(likely)
+        if firewall.dnat_targets(likely) & local or any(rule.matches(likely) for rule in redirects):
             return
-        certain = list(inward.dropping("input", request))
-        for chain in certain or inward.dropping("input", request, everybody=True):
-            is_sure = bool(certain) or not has_unreadable_rules(inward, [chain])
-            yield _Drop(firewall.find(chain, chain.name) or chain, is_answer=False, is_sure=is_sure)
-        for chain in outward.dropping("output", answer):
-            yield _Drop(firewall.find(chain, chain.name) or chain, is_answer=True, is_sure=True)
+        for opening in (request, answer):
+            way = opening.direction, opening.packet, opening.guess
+            for drop in find_drops(firewall, *way):
+                yield _Drop(drop, opening is answer, Blocker(firewall, drop.chain, *way).names_service, bool(redirects))
 
     for vip in vips:
         inward, outward = firewall.only_for("daddr", vip.address), firewall.only_for("saddr", vip.address)
@@ -115,16 +119,16 @@ def _test_ports(
             if socket.accepts(vip.address):
                 port = socket.protocol, socket.port
                 if port not in known:
-                    known[port] = list(test(socket, vip, inward, outward))
+                    known[port] = list(test(socket, vip))
                 yield socket, vip, known[port]
 
 
-def _packet(case: Case, socket: Listener, vip: VirtualAddress, *, is_answer: bool) -> dict[str, Value]:
-    """Returns the properties of the first packet of a client, or of the answer to it."""
+def _opening(case: Case, socket: Listener, vip: VirtualAddress, *, is_answer: bool) -> Opening:
+    """Returns the first packet of a client, or the answer to it."""
     packet, device = first_packet(socket, vip.address), case.host.devices.get(vip.dev)
     if is_answer:
         answer = {key: packet[key] for key in ("family", "protocol")}
-        return {**answer, "saddr": vip.address, "sport": socket.port, "state": "established"}
-    if device is not None and device.is_asked:
-        packet["iifname"] = vip.dev
-    return packet
+        return Opening("", "", "output", {**answer, "saddr": vip.address, "sport": socket.port, "state": "established"})
+    return Opening(
+        "", "", "input", packet, guess={"iifname": vip.dev} if device is not None and device.is_asked else {}
+    )

@@ -7,7 +7,7 @@
 | `examples` | setups from the manual |
 | `site`, `daemons` | the machines, and the daemons on them |
 | `traffic` | the clients and the servers |
-| `verdicts` | the three assertions |
+| `verdicts` | the four assertions |
 | `results` | the verdicts, and their file |
 | `guest` | a kernel with IPVS and iptables |
 """

@@ -15,6 +15,7 @@ class Verdict(StrEnum):
     FALSE_ALARM = "WRONG: false alarm"
     MISSED = "WRONG: not reported"
     NOT_REPAIRED = "WRONG: not repaired"
+    OPENED = "WRONG: stranger admitted"
     ERROR = "WRONG: error"
 
     @property

@@ -3,6 +3,8 @@
 client --- router --- front network: the directors, the VIPs, and servers with DR
              |
              +------- back network: the other servers; with NAT also the directors and their gateway VIP
+
+With `rules=office`, the client sends its requests through a further network, which only the directors are in.
 """
 
 from __future__ import annotations
@@ -16,10 +18,10 @@ DIRECTORS = (MASTER, BACKUP)
 NUMBERS = {MASTER: 1, BACKUP: 2, SERVER: 21, "server2": 22}
 """The last part of each machine's addresses."""
 ROUTER = 254
-FRONT, BACK, OUTSIDE = "front", "back", "outside"
+FRONT, BACK, OUTSIDE, OFFICE = "front", "back", "outside", "office"
 _PREFIXES = {
-    "4": {FRONT: "192.0.2.", BACK: "198.51.100.", OUTSIDE: "203.0.113."},
-    "6": {FRONT: "2001:db8:1::", BACK: "2001:db8:2::", OUTSIDE: "2001:db8:3::"},
+    "4": {FRONT: "192.0.2.", BACK: "198.51.100.", OUTSIDE: "203.0.113.", OFFICE: "10.5.0."},
+    "6": {FRONT: "2001:db8:1::", BACK: "2001:db8:2::", OUTSIDE: "2001:db8:3::", OFFICE: "2001:db8:5::"},
 }
 MARK = 7
 _SPREADING = ("rr", "wrr", "lc", "wlc", "sh", "mh")
@@ -35,6 +37,9 @@ CHOICES = {
     "rp_filter": ("0", "1", "2"),
 }
 """A value that is repeated is chosen more often."""
+RULES = ("plain", "ban", "foreign-nat", "office", "notrack")
+"""Further rules of the directors: none, a banned client, NAT for containers and a VPN, a pool for one interface only,
+and a pool without connection tracking."""
 VARIANTS = {
     "nat": ("plain", "other-port"),
     "snat": ("plain", "other-port", "masquerade"),
@@ -59,6 +64,7 @@ class Setup:
     """The kind of firewall on the directors and the servers."""
     rp_filter: str = "0"
     """The value that the distribution sets for all devices."""
+    rules: str = "plain"
     without: str = "nothing"
     """The step that is left out, as MACHINE:STEP."""
 
@@ -66,7 +72,7 @@ class Setup:
     def parse(cls, words: Iterable[str]) -> Setup:
         """Read words such as `method=dr`. Raises ValueError."""
         values = dict(word.partition("=")[::2] for word in words)
-        allowed = {**CHOICES, "variant": VARIANTS.get(values.get("method", cls.method), ())}
+        allowed = {**CHOICES, "rules": RULES, "variant": VARIANTS.get(values.get("method", cls.method), ())}
         for name, value in values.items():
             if name != "without" and value not in allowed.get(name, ()):
                 raise ValueError(f"{name}={value} is unknown; choose from {sorted(set(allowed.get(name, allowed)))}")
@@ -138,11 +144,23 @@ class Setup:
         """Enough addresses that the hashing schedulers use both servers."""
         return [self.address(OUTSIDE, number) for number in range(101, 113)]
 
-    def networks(self, machine: str) -> tuple[str, ...]:
-        """The networks of eth0 and eth1."""
+    @property
+    def stranger(self) -> str:
+        """An address of the router, which sends requests too."""
+        return self.address(OUTSIDE, ROUTER)
+
+    @property
+    def excludes_stranger(self) -> bool:
+        return self.rules in ("ban", "office")
+
+    def networks(self, machine: str) -> dict[str, str]:
+        """The network of each interface."""
+        office = {"eth2": OFFICE} if self.rules == "office" else {}
+        if machine == "client":
+            return {"eth0": OUTSIDE} | office
         if machine not in DIRECTORS:
-            return (self.server_network,)
-        return (FRONT, BACK) if self.is_nat else (FRONT,)
+            return {"eth0": self.server_network}
+        return {"eth0": FRONT} | ({"eth1": BACK} if self.is_nat else {}) | office
 
     def leaves_out(self, machine: str, step: str) -> bool:
         return f"{machine}:{step}" == self.without
@@ -157,6 +175,7 @@ class Setup:
         lines += ["vrrp_instance web {", "interface eth0", "virtual_router_id 51", "version 3", "nopreempt"]
         lines += ["priority 250", "track_file {", "fault", "}", "virtual_ipaddress {"]
         lines += ["fe80::10/64"] if self.ip == "6" else []
+        lines += [f"{self.address(OFFICE, 10)} dev eth2"] if self.rules == "office" else []
         lines += [*self.vips, *([f"{self.gateway_vip} dev eth1"] if self.is_nat else []), "}", "}"]
         return "\n".join([*lines, self.virtual_server()])
 

@@ -20,8 +20,8 @@ from pyvrrp import api
 from pyvrrp.cli.parser import app
 from tests.chaos.pools import steps
 from tests.chaos.pools.daemons import fork_daemon
-from tests.chaos.pools.setups import BACK, BACKUP, DIRECTORS, FRONT, MASTER, NUMBERS, OUTSIDE, ROUTER, Setup
-from tests.chaos.pools.traffic import answered_ports, serving
+from tests.chaos.pools.setups import BACK, BACKUP, DIRECTORS, FRONT, MASTER, NUMBERS, OFFICE, OUTSIDE, ROUTER, Setup
+from tests.chaos.pools.traffic import answered_ports, request_of_stranger, serving
 from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
@@ -49,6 +49,8 @@ class Site:
         self.hosts = {name: net.add_host(name) for name in (*DIRECTORS, *setup.servers, "client")}
         self.active = MASTER
         """The director that has the VIPs."""
+        self.has_admitted_stranger = False
+        """A request of the stranger has got through the firewall of a director."""
         self._router = net.switch
         self._directory = directory
         self._sockets: dict[str, str] = {}
@@ -60,20 +62,22 @@ class Site:
     def _build(self) -> None:
         setup = self.setup
         router = [f"sysctl net.ipv{setup.ip}.conf.all.forwarding=1"]
-        for network in (FRONT, BACK, OUTSIDE):
+        for network in dict.fromkeys((FRONT, BACK, *setup.networks("client").values())):
             router.append(f"ip link add {network} up type bridge mcast_snooping 0")
             router.append(f"ip address add {setup.with_prefix(network, ROUTER)} dev {network}")
         commands = defaultdict(list)
         for name, host in self.hosts.items():
-            for index, network in enumerate((OUTSIDE,) if name == "client" else setup.networks(name)):
-                router.append(f"ip link add name {name}-{index} type veth peer name eth{index} netns {host.namespace}")
-                router.append(f"ip link set dev {name}-{index} master {network} up")
+            for device, network in setup.networks(name).items():
+                router.append(f"ip link add name {name}-{device} type veth peer name {device} netns {host.namespace}")
+                router.append(f"ip link set dev {name}-{device} master {network} up")
                 address = setup.with_prefix(network, NUMBERS.get(name, 100))
-                commands[name] += [f"ip link set eth{index} up", f"ip address add {address} dev eth{index}"]
+                commands[name] += [f"ip link set {device} up", f"ip address add {address} dev {device}"]
             if name != "client":
                 commands[name] += steps.commands(setup, name)
         commands["client"] += (f"ip address add {address} dev eth0" for address in setup.clients)
         commands["client"].append(f"ip route add default via {setup.address(OUTSIDE, ROUTER)}")
+        if setup.rules == "office":
+            commands["client"] += (f"ip route add {vip} via {setup.address(OFFICE, 10)}" for vip in setup.vips)
         self._apply(self._router, router)
         for name, host in self.hosts.items():
             self._apply(host, commands[name])
@@ -85,6 +89,8 @@ class Site:
         arguments = _by_first_word(commands)
         host.run_ip(*arguments["ip"])
         host.set_sysctls(*arguments["sysctl"])
+        if host in (self._router, self.hosts["client"]):
+            return
         tables = {"filter": [], **_by_first_word(arguments["iptables"])}
         text = "".join("\n".join([f"*{table}", *rules, "COMMIT\n"]) for table, rules in tables.items())
         program = "iptables-restore" if self.setup.ip == "4" else "ip6tables-restore"
@@ -164,9 +170,11 @@ class Site:
         return self._failed_requests() or self._failed_requests()
 
     def _failed_requests(self) -> int:
-        answered = answered_ports(self.setup, self.hosts["client"])
+        with request_of_stranger(self.setup, self._router) as port_of_stranger:
+            answered = answered_ports(self.setup, self.hosts["client"])
         self._check_roles()
         servers = {int(row[2], 16): row[5] for row in self._table(self.active, "ip_vs_conn")}
+        self.has_admitted_stranger |= port_of_stranger in servers
         failed = len(self.setup.clients) - len(answered & servers.keys())
         assert failed or len({servers[port] for port in answered}) == len(self.setup.servers), "a server got no client"
         return failed

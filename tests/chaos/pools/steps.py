@@ -13,7 +13,9 @@ from tests.chaos.pools.setups import (
     FRONT,
     MARK,
     NUMBERS,
+    OFFICE,
     ROUTER,
+    RULES,
     SERVER,
     VARIANTS,
     Setup,
@@ -32,7 +34,10 @@ def generate(seed: int) -> Setup:
     setup = Setup(**values, variant=chance.choice(VARIANTS[values["method"]]))
     if setup.has_mark and setup.persistent == "yes" and setup.variant == "other-port":
         setup = replace(setup, variant="plain")  # the kernel does not translate the port of such a pool
-    return setup if chance.random() < 0.25 else replace(setup, without=chance.choice(needed_steps(setup)))
+    if chance.random() < 0.25:
+        possible = [rules for rules in RULES if (rules, setup.method) != ("notrack", "snat")]
+        return replace(setup, rules=chance.choice(possible))
+    return replace(setup, without=chance.choice(needed_steps(setup)), rules=chance.choice(RULES[:3]))
 
 
 def needed_steps(setup: Setup) -> list[str]:
@@ -52,6 +57,8 @@ def _steps(setup: Setup, machine: str) -> Iterator[Step]:
     for scope in ("all", "tunl0"):
         yield _ALWAYS, f"sysctl net.ipv4.conf.{scope}.rp_filter={setup.rp_filter}"
     yield from _director(setup) if is_director else _server(setup)
+    if is_director:
+        yield from ((_ALWAYS, command) for command in _further_rules(setup))
     if setup.firewall != "none":
         yield from _closed_firewall(setup)
         yield from _director_firewall(setup) if is_director else _server_firewall(setup, setup.servers[machine])
@@ -77,6 +84,25 @@ def _director(setup: Setup) -> Iterator[Step]:
             yield "source-nat", f"iptables nat -A POSTROUTING -m ipvs --vaddr {vip} -j {target}"
     if setup.has_mark:
         yield "mark", f"iptables mangle -A PREROUTING {_requests(setup, setup.vips[0])} -j MARK --set-mark {MARK}"
+
+
+def _further_rules(setup: Setup) -> Iterator[str]:
+    if setup.rules == "ban":
+        yield f"iptables filter -A INPUT -s {setup.stranger} -p {setup.protocol} -j DROP"
+    elif setup.rules == "office":
+        yield from (f"ip route add {client} via {setup.address(OFFICE, 100)}" for client in setup.clients)
+        yield f"iptables filter -A INPUT -i eth2 -p {setup.protocol} --dport {setup.port} -j ACCEPT"
+        yield f"iptables filter -A INPUT -p {setup.protocol} --dport {setup.port} -j DROP"
+    elif setup.rules == "notrack":
+        yield from (f"iptables raw -A PREROUTING {_requests(setup, vip)} -j NOTRACK" for vip in setup.vips)
+        answers = f"-i eth1 ! -d {setup.with_prefix(BACK)} -p {setup.protocol} --sport {setup.server_port}"
+        yield f"iptables raw -A PREROUTING {answers} -j CT --notrack"
+        yield "iptables filter -A FORWARD -m conntrack --ctstate INVALID -j DROP"
+        yield "iptables filter -A FORWARD -m conntrack --ctstate UNTRACKED -j ACCEPT"
+    elif setup.rules == "foreign-nat":
+        yield f"iptables nat -A POSTROUTING -s {setup.with_prefix(OFFICE)} ! -o docker0 -j MASQUERADE"
+        yield "iptables nat -A POSTROUTING -m dscp --dscp 46 -j MASQUERADE"  # doctor does not understand this one
+        yield f"iptables nat -A PREROUTING -i wg0 -p {setup.protocol} --dport {setup.port} -j REDIRECT --to-ports 3129"
 
 
 def _server(setup: Setup) -> Iterator[Step]:
@@ -142,7 +168,7 @@ def _director_firewall(setup: Setup) -> Iterator[Step]:
 def _server_firewall(setup: Setup, own: str) -> Iterator[Step]:
     """Health checks always pass. Otherwise the server would leave the pool, and no client would notice its fault."""
     for director in DIRECTORS:
-        source = setup.address(setup.networks(director)[-1], NUMBERS[director])
+        source = setup.address(BACK if setup.is_nat else FRONT, NUMBERS[director])
         yield _ALWAYS, f"iptables filter -A INPUT -s {source} -d {own} -p tcp --dport {setup.check_port} -j ACCEPT"
     if setup.method == "tun":
         packets = f"-s {setup.with_prefix(FRONT)} -p {4 if setup.ip == '4' else 41}"

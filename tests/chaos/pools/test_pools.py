@@ -10,7 +10,7 @@ import pytest
 
 from tests.chaos.pools.examples import EXAMPLES
 from tests.chaos.pools.guest import ROOT
-from tests.chaos.pools.setups import CHOICES, VARIANTS, Setup
+from tests.chaos.pools.setups import CHOICES, RULES, VARIANTS, Setup
 from tests.chaos.pools.steps import commands, generate
 
 SEEDS = (104, 107, 109)
@@ -34,6 +34,7 @@ def test_doctor_agrees_with_clients() -> None:
 def test_a_long_run_has_every_value() -> None:
     for name, values in CHOICES.items():
         assert {getattr(setup, name) for setup in SETUPS} == set(values)
+    assert {setup.rules for setup in SETUPS if setup.without == Setup.without} == set(RULES)
     for method, variants in VARIANTS.items():
         assert {setup.variant for setup in SETUPS if setup.method == method} == set(variants)
 

@@ -77,6 +77,18 @@ def _serve(sockets: list[socket.socket], stopped: socket.socket) -> None:
                         server.send(_answer(server.recv(512)))
 
 
+@contextmanager
+def request_of_stranger(setup: Setup, router: Host) -> Iterator[int]:
+    """Send a request without waiting for its answer. Yields its source port."""
+    with inside(router.namespace):
+        stranger = _socket(setup, setup.protocol, setup.stranger, next(_ports))
+    with stranger:
+        stranger.connect_ex((setup.vips[0], setup.port))
+        with suppress(OSError):  # with TCP, the SYN is enough
+            stranger.send(_REQUEST)
+        yield stranger.getsockname()[1]
+
+
 def answered_ports(setup: Setup, host: Host) -> set[int]:
     """Send a request from each address of the client. Returns the source ports of those that got their answer."""
     answered, quiet_rounds = set(), 0

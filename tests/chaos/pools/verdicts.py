@@ -4,6 +4,7 @@
 2. If not, doctor on the faulty machine reports a problem, or says what it could not test. A notice about the missing
    step counts as the latter.
 3. After the printed commands, clients are served, and the problem is no longer reported.
+4. A stranger whom the rules exclude stays locked out, even after the commands of notices.
 
 The backup is examined before it has ever served a client. The master examines real servers with NAT.
 """
@@ -40,6 +41,9 @@ def judge(setup: Setup) -> tuple[Verdict, list[str]]:
             with running(setup) as site:
                 verdict = _Trial(site, transcript).run()
                 assert "Traceback" not in site.logs(), site.logs()
+                if setup.excludes_stranger:
+                    return Verdict.OPENED if site.has_admitted_stranger else verdict, transcript
+                assert site.has_admitted_stranger or verdict is not Verdict.SERVED, "the stranger has sent nothing"
                 return verdict, transcript
         except StalledError:
             continue
@@ -72,12 +76,15 @@ class _Trial:
         failed += self._clients()
         if not failed:
             self._site.fail_over()
-            for name in machines:
-                findings += self._doctor(name) if name != examiner else []
-            return Verdict.FALSE_ALARM if _problems(findings) else Verdict.SERVED
+            reports = {name: findings if name == examiner else self._doctor(name) for name in machines}
+            if any(map(_problems, reports.values())):
+                return Verdict.FALSE_ALARM
+            if self._run_commands(MASTER, self._firewall_notices(reports[MASTER])):
+                assert not self._clients(), "the command of a notice has harmed the clients"
+            return Verdict.SERVED
         assert faulty, "clients are not served, although no step was left out"
         if problems := _problems(findings):
-            self._run_commands(examiner, problems)
+            self._run_commands(examiner, [*self._firewall_notices(findings), *problems])
             return self._after_repair(examiner, Verdict.REPAIRED)
         untested = [finding for finding in findings if _mentions(finding, step)]
         if not untested:
@@ -85,6 +92,11 @@ class _Trial:
         if self._run_commands(examiner, untested):
             return self._after_repair(examiner, Verdict.UNTESTED)
         return Verdict.UNTESTED
+
+    def _firewall_notices(self, findings: Iterable[Finding]) -> list[Finding]:
+        """Return the notices whose commands could admit an excluded stranger."""
+        checks = ("firewall", "ipvs-conntrack") if self._setup.excludes_stranger else ()
+        return [finding for finding in findings if finding["severity"] == "notice" and finding["check"] in checks]
 
     def _after_repair(self, examiner: str, success: Verdict) -> Verdict:
         failed = self._clients()
@@ -110,7 +122,7 @@ class _Trial:
         """Run each command on the machines that its finding names. Returns whether there was any."""
         setup = self._setup
         values = {"VIP": setup.vips[0], "PORT": str(setup.port), "PROTOCOL": setup.protocol}
-        values["GATEWAY"] = setup.address(setup.networks(examiner)[0], ROUTER)
+        values["GATEWAY"] = setup.address(setup.networks(examiner)["eth0"], ROUTER)
         commands = []
         for finding in findings:
             if finding["command"] and not finding["command"].startswith(_NO_REPAIRS):

@@ -20,10 +20,11 @@ from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Host, Sender
 from pyvrrp.tools.diagnosis.firewall import Firewall, Value
+from pyvrrp.tools.diagnosis.firewall_commands import accept
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.network import other_masters
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
-from pyvrrp.tools.diagnosis.openings import accept, blocked_director, openings
+from pyvrrp.tools.diagnosis.openings import blocked_director, openings
 from pyvrrp.tools.diagnosis.openings import firewall as judge
 from tests.unit.cli.examined import case_of, examine
 from tests.unit.cli.hosts import HOST, pool, web
@@ -266,6 +267,7 @@ def ufw_commands(rule: str, conf: str = web(), *, policy: str = "DROP", master: 
 
 
 ALLOW_VRRP = "allow proto vrrp from any to 224.0.0.18"
+ALLOW_MASTER = ALLOW_VRRP.replace("any", "192.0.2.2")
 
 
 @pytest.mark.parametrize(
@@ -274,7 +276,7 @@ ALLOW_VRRP = "allow proto vrrp from any to 224.0.0.18"
         ("-s 192.0.2.2/32 -j DROP", True),
         ("-s 192.0.2.0/28 -j REJECT", True),
         ("-s 192.0.0.0/16 -i eth0 -j DROP", True),
-        ("-s 192.0.2.2/32 -p vrrp -j DROP", True),
+        ("-s 192.0.2.2/32 -p vrrp -j DROP", False),
         ("-s 192.0.2.2/32 -p udp -j DROP", False),
         ("-s 192.0.2.2/32 -i eth1 -j DROP", False),
         ("-s 203.0.113.9/32 -j DROP", False),
@@ -283,21 +285,25 @@ ALLOW_VRRP = "allow proto vrrp from any to 224.0.0.18"
 def test_ufw_allows_vrrp_before_a_ban_of_a_neighbor(rule: str, *, is_first: bool) -> None:
     expected = f"ufw prepend {ALLOW_VRRP}" if is_first else f"ufw {ALLOW_VRRP}"
     assert expected in ufw_commands(rule)
-    assert ufw_commands(rule, master="192.0.2.2") == ufw_commands(rule)
+    assert ufw_commands(rule, master="192.0.2.200") == ufw_commands(rule)
 
 
-def test_a_ban_stays_for_clients_but_not_for_the_connection_between_directors() -> None:
-    commands = ufw_commands("-s 192.0.2.2/32 -j DROP", web(more="keep_connections") + pool())
+def test_only_a_director_that_was_heard_gets_past_its_ban_to_the_link() -> None:
+    ban, conf = "-s 192.0.2.2/32 -j DROP", web(more="keep_connections") + pool()
+    commands = ufw_commands(ban, conf)
     assert "ufw allow proto tcp from any to 192.0.2.10 port 80" in commands
-    assert f"ufw prepend allow proto tcp from any to any port {PORT}" in commands
+    assert f"ufw allow proto tcp from any to any port {PORT}" in commands
+    assert f"ufw prepend allow proto tcp from 192.0.2.2 to any port {PORT}" in ufw_commands(
+        ban, conf, master="192.0.2.2"
+    )
 
 
 def test_a_ban_of_the_master_is_found_before_the_first_start() -> None:
     ban = "-s 192.0.2.2/32 -j DROP"
-    assert ufw_commands(ban, policy="ACCEPT", master="192.0.2.2") == [f"ufw prepend {ALLOW_VRRP}"]
+    assert ufw_commands(ban, policy="ACCEPT", master="192.0.2.2") == [f"ufw prepend {ALLOW_MASTER}"]
     assert ufw_commands(ban, policy="ACCEPT", master="192.0.2.3") == []
     behind = f"{ban}\n-A ufw-user-input -d 224.0.0.18/32 -p vrrp -j ACCEPT\n-A ufw-user-input -p igmp -j ACCEPT"
-    assert ufw_commands(behind, master="192.0.2.2")[-2:] == [f"ufw delete {ALLOW_VRRP}", f"ufw prepend {ALLOW_VRRP}"]
+    assert ufw_commands(behind, master="192.0.2.2") == [f"ufw prepend {ALLOW_MASTER}"]
 
 
 @pytest.mark.parametrize(("banned", "is_named"), [("192.0.2.2", True), ("192.0.2.3", False)])
@@ -398,7 +404,7 @@ def test_finished_connections_stay_if_the_firewall_drops_invalid_packets(kind: s
     firewall = Firewall(tuple(read_iptables(f"*filter\n:INPUT ACCEPT [0:0]\n{rules}\nCOMMIT\n", "ip")))
     group = f"virtual_server_group shop {{\n192.0.2.10-11 80\n}}\n{pool(kind)}".replace("192.0.2.10 80", "group shop")
     found = list(judge(Case("k.conf", load(source(group)), Host(firewall=firewall))))
-    assert ["--dport 80 -j ACCEPT && iptables -I INPUT" in finding.command for finding in found] == [True] * named
+    assert [finding.command.count("FIN -j ACCEPT") == 2 for finding in found] == [True] * named
 
 
 def real_rules(*commands: str) -> Firewall:

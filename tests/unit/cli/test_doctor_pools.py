@@ -83,7 +83,7 @@ def in_version(text: str, version: int) -> str:
 
 def split(rules: str) -> list[tuple[str, str]]:
     """Returns the table and the rest of each rule in `[TABLE] CHAIN WORDS; …`."""
-    return [(table or "filter", rule) for table, rule in re.findall(r"(?:(nat|mangle) )?([A-Z][^;]*)", rules)]
+    return [(table or "filter", rule) for table, rule in re.findall(r"(?:(nat|mangle|raw) )?([A-Z][^;]*)", rules)]
 
 
 def director(conf: str, rules: str | Firewall, tracks: int = 0, version: int = 4, *, is_master: bool = False) -> Case:
