@@ -17,7 +17,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import ConnectionReader
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.rtnetlink import dump_addresses
+from pyvrrp.kernel.rtnetlink import IFADDRMSG, RTM_GETADDR, parse_address
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
@@ -56,17 +56,22 @@ class ClientTable:
         self._groups: dict[tuple[str, ...], _Group] = {}
         self._by_virtual: dict[Endpoint, list[_Group]] = {}
         self._by_real: dict[Address, list[_Group]] = {}
+        self._own: set[str] = set()
+        """The addresses of this machine."""
         self._served: dict[tuple[str, str, str], set[str]] = {}
         """By protocol, VIP and port: some clients that have sent a datagram, or completed a handshake."""
 
     def load(self, max_rows: int, max_seconds: float) -> Iterator[None]:
-        """Read the table. It yields after each page, so that the caller can do other work."""
+        """Read the table. It yields after each page and each own address, so that the caller can do other work."""
         with suppress(OSError), closing(ConnectionReader(max_rows=max_rows, max_seconds=max_seconds)) as reader:
             while not reader.has_ended:
                 for line in reader.read(0):
                     self._add(line.decode(errors="replace").split())
                 yield
             self.is_complete = reader.is_complete
+        for address in _own_addresses() if self._groups or self._served else ():
+            self._own.add(spell(address))
+            yield
 
     def _add(self, row: list[str]) -> None:
         """An entry without a client port is no connection: it keeps a client with its server (persistence_timeout)."""
@@ -164,10 +169,6 @@ class ClientTable:
     def _state_timeouts(self) -> Mapping[str, int]:
         return _timeouts()
 
-    @cached_property
-    def _own(self) -> set[str]:
-        return set(map(spell, _own_addresses()))
-
 
 def read_client_table() -> ClientTable:
     """Read the table in one step, which can take seconds."""
@@ -185,10 +186,10 @@ def _timeouts() -> dict[str, int]:
     return _FIXED_TIMEOUTS
 
 
-def _own_addresses() -> set[Address]:
+def _own_addresses() -> Iterator[Address]:
     with suppress(KernelError), closing(Netlink(NETLINK_ROUTE)) as netlink:
-        return {message.address for message in dump_addresses(netlink)}
-    return set()
+        for bodies in netlink.dump_in_parts(RTM_GETADDR, bytes(IFADDRMSG.size), "list addresses"):
+            yield from (message.address for message in map(parse_address, bodies) if message is not None)
 
 
 def spell(address: Address) -> str:

@@ -245,15 +245,16 @@ class Host:
     """IP versions with too many routes to list, as on a BGP router. `default_routes` may then lack other tables."""
     ipvs_clients: Callable[[], ClientTable] | None = None
     """Returns the connections of IPVS, which it reads only once."""
+    own_addresses: frozenset[Address] = field(init=False)
+
+    def __post_init__(self) -> None:
+        addresses = frozenset(held.ip for device in self.devices.values() for held in device.addresses)
+        object.__setattr__(self, "own_addresses", addresses)
 
     @property
     def is_enabled(self) -> bool:
         """Whether pyvrrpd starts at boot, by a service with any name."""
         return self.starts_at_boot or any(daemon.starts_at_boot for daemon in self.daemons)
-
-    @property
-    def own_addresses(self) -> frozenset[Address]:
-        return frozenset(held.ip for device in self.devices.values() for held in device.addresses)
 
     @property
     def has_routes(self) -> bool:

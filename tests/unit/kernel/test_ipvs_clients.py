@@ -73,3 +73,7 @@ def test_served_ports(
     monkeypatch.setattr(ipvs_clients, "_own_addresses", lambda: {ip_address(f"192.0.2.{DIRECTOR}")})
     found = [f"{kind.name} {port}" for kind, port in ipvs_clients.read_client_table().served_ports()]
     assert found == [f"{protocol} 192.0.2.10:53"] * is_served
+
+
+def test_the_own_addresses_come_from_the_kernel() -> None:
+    assert ip_address("127.0.0.1") in set(ipvs_clients._own_addresses())
