@@ -37,7 +37,8 @@ _YIELD_SECONDS: Final = 0.001
 class Phase(Enum):
     RUNNING = auto()
     DECIDING = auto()
-    """The first signal has arrived. The daemon finds out whether systemd is going to start it again."""
+    """The first signal has arrived. The daemon finds out whether systemd is going to start it again. If so, it
+    works as usual until the running drains have ended."""
     PREPARING = auto()
     """Both directors prepare the drains. This one is still master."""
     DRAINING = auto()
@@ -145,11 +146,12 @@ class Shutdown:
 
     async def _can_keep_state(self) -> bool:
         """Whether the stop can leave everything in place, because systemd starts the daemon again."""
-        from pyvrrp.daemon.processes.kept_state import reason_to_release
+        from pyvrrp.daemon.drain_timeout.restart import wait_for_drains
 
         daemon, running = self._daemon, self._daemon.running
-        daemon.service_manager.extend_timeout(0)
-        reason = await reason_to_release(running.config, running.workers.snapshot("vrrp"), daemon.blocks_downgrade)
+        reason = await self._reason_to_release()
+        if reason is None and await wait_for_drains(daemon):
+            reason = await self._reason_to_release()  # a reboot may have replaced the restart meanwhile
         if reason is None:
             running.deprecated_vips = frozenset()  # the next daemon would not know that a drain has deprecated them
             result = await running.reload()
@@ -158,3 +160,10 @@ class Shutdown:
         if reason is not None:
             daemon.log(Level.INFO, f"keep_state_on_restart has no effect: {reason}")
         return reason is None
+
+    async def _reason_to_release(self) -> str | None:
+        from pyvrrp.daemon.processes.kept_state import reason_to_release
+
+        daemon, running = self._daemon, self._daemon.running
+        daemon.service_manager.extend_timeout(0)
+        return await reason_to_release(running.config, running.workers.snapshot("vrrp"), daemon.blocks_downgrade)

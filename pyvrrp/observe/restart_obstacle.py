@@ -9,9 +9,14 @@ from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import SECOND, Instant, format_age
 
 
+def endangered_drains(drains: Iterable[DrainSnapshot]) -> list[DrainSnapshot]:
+    """Return the drains that a restart would break."""
+    return [drain for drain in drains if drain.result is None and (drain.connections or drain.began is None)]
+
+
 def restart_obstacle(drains: Iterable[DrainSnapshot], now: Instant) -> str:
     """Describe the drain that a restart would break; empty if there is none."""
-    running = [drain for drain in drains if drain.result is None and (drain.connections or drain.began is None)]
+    running = endangered_drains(drains)
     if not running:
         return ""
     left = max(SECOND, *(drain.duration - (0 if drain.began is None else now - drain.began) for drain in running))

@@ -53,6 +53,8 @@ _MAX_PROBES: Final = 16 * MAX_SEGMENTS
 _MIN_PEER_TIMEOUT: Final[Micros] = 10 * SECOND
 _RECONNECT_TIME: Final[Micros] = 5 * SECOND
 """After a change of the master, the directors need this long at most to connect again."""
+_CONNECT_TIME: Final[Micros] = 3 * SECOND
+"""How long a backup usually needs to connect after it has received an advertisement."""
 _HANDOVER_TIMEOUT: Final[Micros] = 20 * MINUTE
 """How long a master waits until the backup preempts. preempt_delay can be 1,000 seconds."""
 SETTLE_TIME: Final[Micros] = 2 * SECOND
@@ -65,6 +67,12 @@ _NO_ANSWER: Final = "{} does not answer. Check that it runs, and has pyvrrp 0.4.
 def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:
     """How long the other director may be silent. If the new master has died, the old one takes over before that."""
     return max([_MIN_PEER_TIMEOUT, *(instance.longest_takeover + _RECONNECT_TIME for instance in instances)])
+
+
+def connect_timeout(instances: Iterable[VrrpInstance]) -> Micros:
+    """How long a drain waits until a backup connects. After a start or a handover, it first needs an advertisement."""
+    intervals = (i.advert_int for i in instances if i.options and i.options.keep_connections)
+    return min(max([SECOND, *intervals]) + _CONNECT_TIME, ANSWER_TIMEOUT)
 
 
 def preparation_limit(duration: Micros) -> Micros:

@@ -10,7 +10,7 @@ from collections.abc import Coroutine, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from pyvrrp.core.drain.machines import describe_action
+from pyvrrp.core.drain.machines import connect_timeout, describe_action
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
 from pyvrrp.core.drain.rules import REQUIREMENTS, sample_table
 from pyvrrp.daemon.commands import failover
@@ -22,7 +22,7 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import describe_failures, fault
 from pyvrrp.observe.pool_tracker import describe_pools, is_ready
-from pyvrrp.units import Micros
+from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
     from pyvrrp.core.drain.machines import NewMaster, OldMaster
@@ -34,8 +34,6 @@ if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON
 
 _POLL_SECONDS: Final = 0.1
-_CONNECT_SECONDS: Final = 4.0
-"""How long a command waits for the other director. After a handover, the directors connect again."""
 _RECOVERY_SECONDS: Final = 10.0
 """How long `resume` waits for trackers. The operator may have started a service a moment ago."""
 _RETRY_SECONDS: Final = 0.5
@@ -73,7 +71,7 @@ async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance]) ->
     link, loop = daemon.services.link, asyncio.get_running_loop()
     if link is None or not link.is_configured:
         raise BadRequestError("the directors must be connected: add keep_connections to the instance on both")
-    end = loop.time() + _CONNECT_SECONDS
+    end = loop.time() + seconds(connect_timeout(daemon.running.config.vrrp_instances))
     while not link.directors:
         if loop.time() >= end:
             raise BadRequestError("no other director is connected (keep_connections): see pyvrrp show there")

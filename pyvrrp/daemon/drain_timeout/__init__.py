@@ -2,7 +2,8 @@
 
 - `stop`: a master drains before the daemon stops
 - `preemption`: a backup drains the master before its first preemption
-- `decisions`: what both decide, as functions of snapshots
-- `flags`: what both set in the configuration of the VRRP worker
+- `restart`: a restart with `keep_state_on_restart` waits for running drains
+- `decisions`: what the first two decide, as functions of snapshots
+- `flags`: what they set in the configuration of the VRRP worker
 - `groups`: which instances drain together
 """

@@ -46,12 +46,16 @@ class Group(NamedTuple):
 
 def draining_groups(config: Config) -> list[Group]:
     """The groups in which an instance has `drain_timeout`."""
+    return [group for group in all_groups(config) if group.timeout]
+
+
+def all_groups(config: Config) -> list[Group]:
     group_of = {member: group.name for group in config.vrrp_sync_groups for member in group.members}
     groups: dict[tuple[str, bool], Group] = {}
     for instance in config.vrrp_instances:
         name = group_of.get(instance.name, instance.name)
         groups.setdefault((name, instance.name in group_of), Group(name, [])).instances.append(instance)
-    return [group for group in groups.values() if group.timeout]
+    return list(groups.values())
 
 
 def merged(groups: Iterable[Group], key: Callable[[Group], Hashable]) -> list[Group]:

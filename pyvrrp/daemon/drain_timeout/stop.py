@@ -2,28 +2,32 @@
 
 1. Both directors prepare a drain for each group, while this one is still master. Without any, the stop goes on.
 2. All instances give up mastership for good, also those without a drain. The others see the priority 0 of a stop.
-3. The stop goes on when each drain has ended, or has no master that forwards its packets.
+3. The stop goes on when each drain has ended, or as soon as no other director serves the new clients of any instance.
 """
 
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.core.drain.machines import connect_timeout
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.drain_timeout.decisions import (
+    awaits_backup,
+    find_outage,
+    is_time_over,
     longest_preparation,
     preparation_timeout,
-    reason_to_stop,
     stop_obstacle,
 )
-from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, draining_groups, merged
+from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, all_groups, draining_groups, merged
 from pyvrrp.kernel.timer import monotonic
+from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.others import Takeover, own_addresses, predict_takeovers
+from pyvrrp.observe.others import Outlook, Takeover, own_addresses, predict_takeovers
 from pyvrrp.units import SECOND, Micros, format_seconds, seconds
 
 if TYPE_CHECKING:
@@ -41,12 +45,18 @@ class StopDrain:
         self._states: dict[str, InstanceSnapshot] = {}
         self._was_progressing: dict[str, bool] = {}
         """Whether the preparation of each group made progress at the last poll."""
+        self._began = monotonic()
+        instances = self._running.config.vrrp_instances
+        self._connect_timeout = connect_timeout(instances)
+        self._forced = {instance.name for instance in instances if instance.failover is Failover.FORCED}
+        """The instances that would not become master after a restart either."""
 
     async def prepare(self) -> list[Group]:
         """Return the groups that drain already, or whose drains are ready for the handover."""
         groups = draining_groups(self._running.config)
-        self._daemon.service_manager.extend_timeout(max(map(longest_preparation, groups), default=0) + _HANDOVER)
-        self._use_states(self._running.workers.instances())
+        longest = max(map(longest_preparation, groups), default=0)
+        self._daemon.service_manager.extend_timeout(self._connect_timeout + longest + _HANDOVER)
+        await self._wait_for_backup(groups)
         earlier = self._draining_backups(groups)
         ready = await self._prepare([group for group in groups if group.name not in earlier])
         return list((self._draining_backups(groups) | ready).values())
@@ -56,6 +66,8 @@ class StopDrain:
         for group in draining:
             limit = f"up to {format_seconds(group.timeout)} s"
             self._log(group, f"draining for {limit} before the stop; a second SIGTERM stops at once")
+        # A director that has just connected has not reported its trackers yet.
+        impaired = {name for name, takeover in self._takeovers().items() if takeover.outlook is not Outlook.SERVED}
         try:
             async with asyncio.timeout(seconds(_HANDOVER)):
                 await self._running.reapply()
@@ -63,7 +75,31 @@ class StopDrain:
             for group in draining:
                 self._skip(group, "the VRRP worker does not answer, or a reload is in progress")
         else:
-            await self._wait(draining)
+            await self._wait(draining, impaired)
+
+    async def _wait_for_backup(self, groups: Sequence[Group]) -> None:
+        """In a rolling restart, the backup has just started, and connects a moment later."""
+        while True:
+            self._use_states(self._running.workers.instances())
+            masters = [name for group in groups if group.is_master(self._states) for name in group.names]
+            takeovers = self._takeovers()
+            is_ready = self._is_connected and not any(takeovers[name].problem for name in takeovers.keys() & masters)
+            if is_ready or not masters or not self._awaits_backup():
+                return
+            await asyncio.sleep(_POLL_SECONDS)
+
+    @property
+    def _is_connected(self) -> bool:
+        return bool(self._link and self._link.directors)
+
+    def _awaits_backup(self) -> bool:
+        return awaits_backup(
+            is_connected=self._is_connected,
+            changed_at=None if self._link is None else self._link.directors_changed_at,
+            began=self._began,
+            now=monotonic(),
+            limit=self._connect_timeout,
+        )
 
     async def _prepare(self, groups: Sequence[Group]) -> dict[str, Group]:
         """Return the groups whose drains are ready for the handover, by name."""
@@ -96,7 +132,7 @@ class StopDrain:
             ready[group.name] = group
 
     def _obstacle(self, group: Group, takeovers: dict[str, Takeover]) -> str:
-        is_connected, is_testing = bool(self._link and self._link.directors), self._running.test is not None
+        is_connected, is_testing = self._is_connected or self._awaits_backup(), self._running.test is not None
         return stop_obstacle(group, self._states, takeovers, is_connected=is_connected, is_testing=is_testing)
 
     def _takeovers(self) -> dict[str, Takeover]:
@@ -110,7 +146,7 @@ class StopDrain:
         self._was_progressing[group.name] = now
         return preparation_timeout(group, elapsed, is_progressing=before or now)
 
-    async def _wait(self, groups: Sequence[Group]) -> None:
+    async def _wait(self, groups: Sequence[Group], impaired: Collection[str]) -> None:
         began = monotonic()
         self._daemon.service_manager.extend_timeout(max(group.timeout for group in groups))
         while groups:
@@ -119,11 +155,20 @@ class StopDrain:
             self._use_states(await self._running.workers.read_instances())
             running, remaining = self._own_drains(), []
             for group in (group for group in groups if group.name in running):
-                if reason := reason_to_stop(group, self._states, began=began, now=now):
-                    self._log(group, f"the stop waits no longer: {reason}", Level.WARNING)
+                if is_time_over(group, now - began):
+                    self._log(group, "the stop waits no longer: drain_timeout is over", Level.WARNING)
                 else:
                     remaining.append(group)
             groups = remaining
+            watched = (g for g in all_groups(self._running.config) if g.name in running or self._may_return(g))
+            others = () if self._link is None else self._link.other_directors
+            if groups and (outage := find_outage(watched, self._states, others, impaired=impaired, now=now)):
+                group, reason = outage
+                self._log(group, f"the stop waits no longer: {reason}", Level.WARNING)
+                return
+
+    def _may_return(self, group: Group) -> bool:
+        return self._forced.isdisjoint(group.names)
 
     def _own_drains(self) -> set[str]:
         """The names of the groups whose connections are draining here."""

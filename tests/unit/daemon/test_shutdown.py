@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+from ipaddress import ip_address
 from typing import Any
 from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
 from pyvrrp.daemon.commands import check_stop
-from pyvrrp.daemon.drain_timeout import stop
+from pyvrrp.daemon.drain_timeout import restart, stop
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.processes import kept_state
 from pyvrrp.daemon.processes.messages import Stop
@@ -31,13 +32,16 @@ class Daemon:
         self._results = asyncio.Queue[object]()
         monkeypatch.setattr(kept_state, "reason_to_release", self._step)
         monkeypatch.setattr(stop, "StopDrain", lambda daemon: Mock(prepare=self._step, run=self._step))
+        monkeypatch.setattr(
+            restart, "wait_for_drains", self._step if "busy" in keywords else AsyncMock(return_value=False)
+        )
         self.shutdown = Shutdown(self.mock)
 
     async def _step(self, *arguments: object) -> object:
         return await self._results.get()
 
     async def play(self, events: str) -> None:
-        results = {"restart": None, "reboot": "no restart", "ready": ["web"], "refused": [], "drained": None}
+        results = {"restart": None, "reboot": "no restart", "ready": ["web"], "refused": [], "drained": True}
         for event in events.split():
             if event == "signal":
                 self.shutdown.signal_arrived()
@@ -70,6 +74,11 @@ class Daemon:
         ("keep", "signal signal restart", Phase.RELEASING),
         ("keep drain", "signal restart", Phase.KEEPING_STATE),
         ("keep drain", "signal reboot", Phase.PREPARING),
+        ("keep busy", "signal restart", Phase.DECIDING),
+        ("keep busy", "signal restart drained restart", Phase.KEEPING_STATE),
+        ("keep busy", "signal restart drained reboot", Phase.RELEASING),
+        ("keep busy", "signal restart signal", Phase.RELEASING),
+        ("keep busy", "signal reboot", Phase.RELEASING),
     ],
 )
 async def test_phases(keywords: str, events: str, phase: Phase, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -110,6 +119,23 @@ async def test_a_signal_after_a_fatal_error_only_hurries_the_workers(monkeypatch
     await daemon.play("signal")
     daemon.workers.send.assert_called_once_with(Stop())
     assert await daemon.shutdown.wait() is ExitStatus.FATAL
+
+
+async def test_a_fatal_error_during_a_drain_decides_the_exit_status(monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon = Daemon("drain", monkeypatch)
+    await daemon.play("signal ready")
+    daemon.shutdown.finish(ExitStatus.FATAL)
+    await daemon.play("drained")
+    assert await daemon.shutdown.wait() is ExitStatus.FATAL
+
+
+async def test_a_restart_leaves_no_vip_deprecated(monkeypatch: pytest.MonkeyPatch) -> None:
+    daemon, reloaded_with = Daemon("keep", monkeypatch), []
+    running = daemon.mock.running
+    running.deprecated_vips = frozenset({ip_address("2001:db8::10")})
+    running.reload.side_effect = lambda: reloaded_with.append(running.deprecated_vips) or Mock(applied=True)
+    await daemon.play("signal restart")
+    assert reloaded_with == [frozenset()]
 
 
 @pytest.mark.parametrize("name", ["failover", "failover-test", "resume", "restart"])

@@ -11,12 +11,15 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.core.drain.messages import Result, Role
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, InstanceTracker, SeenPriority
-from pyvrrp.daemon.drain_timeout import decisions, preemption, stop
+from pyvrrp.daemon.drain_timeout import decisions, preemption, restart, stop
 from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups, merged
 from pyvrrp.model.config import Config
+from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.others import predict_takeovers
+from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import SECOND
 from tests.unit.config.files import source
 from tests.unit.observe.example_status import OTHER, READY
@@ -25,6 +28,18 @@ from tests.unit.observe.samples import ALONE
 MASTER = replace(ALONE, name="a")
 BACKUP = replace(MASTER, state="BACKUP", since=0, last_advert=None, preempt=True, master_priority=90)
 FAILED = (InstanceTracker(kind="track_script", name="web", failure="fails"),)
+LOST = (InstanceTracker(kind="track_virtual_servers", name="", failure="fails"),)
+DRAIN = DrainSnapshot(
+    id="0",
+    name="a",
+    role=Role.OLD,
+    peer=OTHER.address,
+    connections=1,
+    began=0,
+    duration=300 * SECOND,
+    result=None,
+    reason="",
+)
 
 
 def config(*timeouts: int, group: str = "") -> Config:
@@ -84,19 +99,41 @@ def test_obstacles(
         ({"cause": Cause.STOP_DRAIN, "master_priority": None}, {}, 3),  # no backup takes over
         ({"last_advert": 10 * SECOND, "master_priority": 0}, {}, 13),  # the new master stops
         ({"last_advert": 10 * SECOND}, {}, 15),  # it dies
-        ({"last_advert": 10 * SECOND, "master_advert_int": 5 * SECOND}, {}, 31),
+        ({"last_advert": 10 * SECOND, "master_advert_int": 5 * SECOND}, {}, 27),
+        ({"last_advert": 10 * SECOND, "master_advert_int": SECOND // 5}, {}, 12),
         ({}, {"last_advert": 20 * SECOND}, 25),
-        ({}, {"state": "FAULT"}, 61),
-        ({"last_advert": 60 * SECOND}, {}, 61),
+        ({}, {"state": "FAULT"}, None),
     ],
 )
-def test_how_long_the_stop_waits_for_a_drain(
-    group: Group, both: dict[str, Any], second: dict[str, Any], ends_at: int
+def test_how_long_the_stop_waits_for_a_silent_master(
+    group: Group, both: dict[str, Any], second: dict[str, Any], ends_at: int | None
 ) -> None:
     seen = states(replace(BACKUP, **both), **second)
-    assert not decisions.reason_to_stop(group, seen, began=0, now=(ends_at - 1) * SECOND)
-    expected = "drain_timeout is over" if ends_at > 60 else "no other director is master"
-    assert decisions.reason_to_stop(group, seen, began=0, now=ends_at * SECOND) == expected
+    outages = (now for now in range(60) if decisions.find_outage([group], seen, (), impaired=(), now=now * SECOND))
+    assert next(outages, None) == ends_at
+
+
+@pytest.mark.parametrize(
+    ("here", "there", "impaired", "ends_at"),
+    [
+        ((), {}, "", 0),
+        ((), {}, "ab", 10),  # notify_master may start the service
+        (FAILED, {}, "", None),
+        ((), {"failed_trackers": ()}, "", None),
+        ((), {"state": "BACKUP"}, "", None),
+        ((), {"priority": 101}, "", None),  # it would stay master after the restart
+        ((), {"failed_trackers": LOST}, "", None),  # the hold time
+        ((), {"failed_trackers": LOST, "priority": 3}, "", 0),
+    ],
+)
+def test_how_long_the_stop_waits_for_a_master_that_cannot_serve(
+    group: Group, here: tuple[InstanceTracker, ...], there: dict[str, Any], impaired: str, ends_at: int | None
+) -> None:
+    seen = states(replace(BACKUP, last_advert=60 * SECOND, trackers=here, effective_priority=1, resumed_priority=100))
+    master = replace(READY, **{"state": "MASTER", "priority": 40, "failed_trackers": FAILED} | there)
+    others = [replace(OTHER, instances=(master,))]
+    outages = (n for n in range(60) if decisions.find_outage([group], seen, others, impaired=impaired, now=n * SECOND))
+    assert next(outages, None) == ends_at
 
 
 @pytest.mark.parametrize(
@@ -152,7 +189,9 @@ class SlowDaemon:
         running.config, running.test, running.reapply = config(timeout), None, AsyncMock()
         running.drain_flags = DrainFlags(running.config)
         running.workers = Mock(instances=lambda: (state,), read_instances=AsyncMock(return_value=(state,)))
-        link.other_directors, link.drain_snapshots = (OTHER,), ()
+        link.other_directors, link.drain_snapshots, link.directors_changed_at = (OTHER,), (), None
+        self.link_changes: dict[int, dict[str, Any]] = {}
+        """New attributes of the link, by second."""
         link.drains = Mock(snapshots=(), hand_over=self._prepare, take_over=self._prepare)
         link.drains.is_progressing = lambda instances: self.second < min(stalls_at, ready_at)
         self.mock.services.run_later = asyncio.create_task
@@ -161,14 +200,18 @@ class SlowDaemon:
         while self.second < self._ready_at:
             await asyncio.sleep(0)
 
+    async def prepare_stop(self) -> list[Group]:
+        return await stop.StopDrain(self.mock).prepare()
+
     async def run(self, work: Coroutine[Any, Any, Any], seconds: int) -> Any:
         """Return the result of the work, or None if it takes longer."""
         with pytest.MonkeyPatch.context() as patch:
-            for module in (stop, preemption):
+            for module in (stop, preemption, restart):
                 patch.setattr(module, "monotonic", lambda: self.second * SECOND)
                 patch.setattr(module, "_POLL_SECONDS", 0)
             task = asyncio.create_task(work)
             for self.second in range(seconds + 1):
+                self.mock.services.link.configure_mock(**self.link_changes.get(self.second, {}))
                 for _ in range(12):  # enough turns of the event loop for several polls
                     await asyncio.sleep(0)
                 if task.done():
@@ -185,7 +228,7 @@ async def test_how_long_the_stop_waits_for_the_preparation(
     drain_timeout: int, stalls_at: int, ready_at: int, ends_at: int
 ) -> None:
     daemon = SlowDaemon(MASTER, drain_timeout, stalls_at, ready_at)
-    ready = await daemon.run(stop.StopDrain(daemon.mock).prepare(), 99)
+    ready = await daemon.run(daemon.prepare_stop(), 99)
     assert daemon.second == ends_at
     assert bool(ready) is (ready_at == ends_at)
     assert daemon.mock.service_manager.extend_timeout.call_args.args[0] > ends_at * SECOND
@@ -194,7 +237,70 @@ async def test_how_long_the_stop_waits_for_the_preparation(
 async def test_a_stop_without_a_backup_does_not_wait() -> None:
     daemon = SlowDaemon(MASTER, 600, 99, 99)
     daemon.mock.services.link.directors = []
-    assert await daemon.run(stop.StopDrain(daemon.mock).prepare(), 0) == []
+    assert await daemon.run(daemon.prepare_stop(), 0) == []
+
+
+@pytest.mark.parametrize(
+    ("backup", "ends_at", "drains"),
+    [
+        ({-2: "gone", 2: "ready"}, 3, True),
+        ({-60: "ready", 1: "gone", 2: "ready"}, 3, True),  # the master notices the restart late
+        ({-60: "stopping", 1: "gone", 2: "stopping", 3: "ready"}, 3, True),  # the first status is the old one
+        ({-2: "gone"}, 4, False),
+        ({-60: "gone"}, 0, False),
+        ({-60: "stopping"}, 2, False),
+    ],
+)
+async def test_a_stop_waits_for_a_backup_that_restarts(backup: dict[int, str], ends_at: int, drains: bool) -> None:
+    daemon = SlowDaemon(MASTER, 60, 99, 3)
+    stopping = replace(OTHER, instances=(replace(READY, problem="it stops"),))
+    for second, word in backup.items():
+        others = {"gone": [], "ready": [OTHER], "stopping": [stopping]}[word]
+        daemon.link_changes[max(0, second)] = {
+            "directors": [other.address for other in others],
+            "other_directors": others,
+            "directors_changed_at": second * SECOND,
+        }
+    assert bool(await daemon.run(daemon.prepare_stop(), 99)) is drains
+    assert daemon.second == ends_at
+
+
+@pytest.mark.parametrize(
+    ("failover", "ends_at", "line"),
+    [
+        (Failover.OFF, 5, "(b) the stop waits no longer: no other director is master"),
+        (Failover.FORCED, 21, "(a) the stop waits no longer: drain_timeout is over"),
+    ],
+)
+async def test_an_instance_without_a_drain_loses_its_master(failover: Failover, ends_at: int, line: str) -> None:
+    daemon = SlowDaemon(BACKUP, 20, 99, 0)
+    running, (first, second) = daemon.mock.running, config(20, 0).vrrp_instances
+    running.config = Config(vrrp_instances=(first, replace(second, failover=failover)))
+    running.workers.read_instances.return_value = replace(BACKUP, last_advert=99 * SECOND), replace(BACKUP, name="b")
+    daemon.mock.services.link.drain_snapshots = (DRAIN,)
+    await daemon.run(stop.StopDrain(daemon.mock).run(draining_groups(running.config)), 99)
+    assert daemon.second == ends_at
+    assert daemon.mock.log.call_args.args[1] == line
+
+
+@pytest.mark.parametrize(
+    ("drain_timeout", "drain", "ends_at"),
+    [
+        (60, {}, 30),
+        (20, {}, 20),
+        (0, {}, 30),
+        (20, {"role": Role.NEW}, 30),
+        (60, {"began": None}, 10),
+        (60, {"connections": 0}, 0),
+    ],
+)
+async def test_how_long_a_restart_waits_for_a_drain(drain_timeout: int, drain: dict[str, Any], ends_at: int) -> None:
+    daemon = SlowDaemon(BACKUP, drain_timeout, 99, 0)
+    daemon.link_changes[0] = {"drain_snapshots": [replace(DRAIN, **drain)]}
+    daemon.link_changes[30] = {"drain_snapshots": [replace(DRAIN, result=Result.FINISHED)]}
+    assert await daemon.run(restart.wait_for_drains(daemon.mock), 99) is bool(ends_at)
+    assert daemon.second == ends_at
+    assert daemon.mock.service_manager.extend_timeout.call_count >= ends_at
 
 
 @pytest.mark.parametrize(
