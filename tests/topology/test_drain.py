@@ -78,6 +78,31 @@ def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, v
         pair.until_clean(name, before[name])
 
 
+@pytest.mark.parametrize(("vip", "more"), [(VIP, "vmac_xmit_base"), (VIP_6, "")])
+def test_a_switch_floods_the_frames_for_the_virtual_mac(pair: Pair, lab: Lab, vip: str, more: str) -> None:
+    for host in lab.hosts.values():
+        lab.net.switch.run_ip(f"link set dev {lab.net.port(host, 'eth0')} type bridge_slave learning off")
+    echo = pair.start(f"preempt_delay 1\nuse_vmac\n{more}", vip)
+    echo.client.run_ip(f"neighbor replace {vip} lladdr 00:00:5e:00:0{1 + (vip == VIP_6)}:33 dev eth0")
+    first = echo.connect("d1")
+    pair.drain()
+    assert all(works(echo.connect("d2")) for _ in range(20))
+    assert works(first)
+
+    def filters(name: str) -> bool:
+        return "pyvrrp_drain_vmac" in lab.hosts[name].run("nft", "list tables")
+
+    lab.hosts["d1"].run("nft", "flush ruleset")
+    lab.until(lambda: filters("d1"), what="d1 has restored its filter")
+    second = echo.connect("d2")
+    pair.command("resume", "--drain", "5m")
+    pair.until_forwarding("d1")
+    lab.until(lambda: filters("d2"), what="d2 has a filter")
+    assert all(works(echo.connect("d1")) for _ in range(20))
+    assert works(first)
+    assert works(second)
+
+
 def test_the_drain_survives_a_fault_a_reload_and_ctrl_c(pair: Pair, lab: Lab, tmp_path: Path) -> None:
     health = tmp_path / "health"
     health.write_text("0")

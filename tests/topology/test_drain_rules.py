@@ -9,7 +9,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from pyvrrp.core.drain.rules import ForwardingTable, Path
+from pyvrrp.core.drain.rules import ForwardingTable, Path, VmacAddress, VmacFilter
 from pyvrrp.daemon.drain.clients import read_flows
 from pyvrrp.daemon.drain.network import Device, Link, Network
 from pyvrrp.daemon.drain.survey import read_offer
@@ -56,6 +56,33 @@ def test_new_connections_work_if_the_set_is_full(lab: Lab, echo: Echo) -> None:
     forward(lab, "d2", "d1", size=3)
     send_to(lab, echo, "d2")
     assert works(old)
+    assert all(works(echo.connect("d2")) for _ in range(10))
+    assert works(old)
+
+
+def test_one_director_answers_flooded_frames_in_each_step_of_a_handover(lab: Lab, echo: Echo) -> None:
+    mac, vip, backup = "00:00:5e:00:01:33", ip_address(VIP), lab.hosts["d2"]
+    backup.run_ip(f"address del {VIP}/32 dev lo")
+    echo.client.run_ip(f"neighbor replace {VIP} lladdr {mac} dev eth0")
+    for host in lab.hosts.values():
+        lab.net.switch.run_ip(f"link set dev {lab.net.port(host, 'eth0')} type bridge_slave learning off")
+        host.run_ip(f"link add vmac link eth0 address {mac} type macvlan")
+        host.set_sysctls(
+            "net.ipv6.conf.vmac.disable_ipv6=1", *(f"net.ipv4.conf.{d}.rp_filter=0" for d in ("all", "vmac"))
+        )
+        host.set_link("vmac", up=True)
+    path = Path(device="eth0", version=4, own_mac=lab.mac("d2"), peer_mac=lab.mac("d1"), vip_macs=(mac,))
+    vmac_filter = VmacFilter("vmac", frozenset({VmacAddress(vip, "eth0", mac, has_master=False)}))
+    for name, table in (("d1", vmac_filter), ("d2", ForwardingTable("0", [path], {vip: [PORT]}))):
+        with inside(lab.hosts[name].namespace), closing(LinuxFirewall()) as firewall:
+            firewall.apply(table.creation() + table.renewal(600))
+    old = echo.connect("d1")
+    assert works(old)
+
+    backup.add_address("vmac", f"{VIP}/32")
+    with inside(backup.namespace), socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM) as sock:
+        sock.sendto(bytes(46), ("vmac", 0x0806, 0, 0, b"\xff" * 6))  # a broadcast, like a gratuitous ARP
+    lab.until(lambda: mac in lab.hosts["d1"].run("nft", "list set netdev vmac moved0"), what="d1 has got the frame")
     assert all(works(echo.connect("d2")) for _ in range(10))
     assert works(old)
 

@@ -281,6 +281,11 @@ class OldMaster(Drain):
         return self.phase in (Phase.READY, Phase.ACTIVE)
 
     @property
+    def is_forwarded(self) -> bool:
+        """Whether the new master has reported its takeover."""
+        return self._forwarded_at is not None
+
+    @property
     def must_reset(self) -> bool:
         """Whether the connections that are still open cannot continue. Both ends must be informed."""
         is_master = self.moved_at is None or self._master_at is not None

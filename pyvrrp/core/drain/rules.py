@@ -1,6 +1,8 @@
 """Writes the nftables table with which the new master forwards old connections, as text for libnftables.
+The old master's tables are here too: `arp_filter` and `VmacFilter`.
 
-Its chains see each frame before the firewall and the connection tracking do. The sets exist for each IP version:
+The chains of the forwarding table see each frame before the firewall and the connection tracking do.
+The sets exist for each IP version:
 
 - `new`: the connections of this director. A SYN adds one. Their packets pass, and all others are forwarded.
 - `old`: the connections that were forwarded. They matter only when `new` is full: then only they are forwarded.
@@ -16,7 +18,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from ipaddress import IPv4Address
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.nft import FAMILIES
@@ -63,8 +65,7 @@ class ForwardingTable:
         """The commands that create the table. It notes new connections, but forwards nothing until `renewal`."""
         lines = [line for version in self._vips for line in self._sets(version)]
         lines += [line for number, path in enumerate(self._paths) for line in _chains(number, path)]
-        body = "".join(f"\t{line}\n" for line in lines)
-        return f"{removal(self.name)}table netdev {self.name} {{\n{body}}}\n"
+        return _table(self.name, lines)
 
     def additions(self, flows: Iterable[Flow]) -> str:
         """The commands that let these connections stay with this director."""
@@ -133,6 +134,58 @@ def arp_filter(name: str, vips: Iterable[Address], seconds: int) -> str:
     return f"{removal(name, 'arp')}table arp {name} {{\nset hidden {hidden}\nchain input {{ {rules} }}\n}}\n"
 
 
+class VmacAddress(NamedTuple):
+    """A VIP with a virtual MAC address that the old master has given up."""
+
+    vip: Address
+    device: str
+    mac: str
+    has_master: bool
+    """Whether another director is known to have taken over."""
+
+
+@dataclass(frozen=True, slots=True)
+class VmacFilter:
+    """The table with which the old master ignores frames for a virtual MAC address. Some switches flood them.
+
+    The old master must answer them until another director takes over. The first frame from that address shows the
+    takeover before the supervisor knows of it. Forwarded frames have the address of the network card, so they pass.
+    """
+
+    name: str
+    addresses: frozenset[VmacAddress]
+
+    def creation(self) -> str:
+        """The commands that create the table. It drops nothing until `renewal`."""
+        lines = [f"set active{version} {_set(f'ipv{version}_addr; flags timeout')}" for version in FAMILIES]
+        by_device: dict[str, list[VmacAddress]] = {}
+        for address in self.addresses:
+            by_device.setdefault(address.device, []).append(address)
+        for number, (device, addresses) in enumerate(by_device.items()):
+            macs = ", ".join({address.mac for address in addresses})
+            moved = {address.mac for address in addresses if address.has_master}
+            rules = [
+                f'type filter hook ingress device "{device}" priority {_PRIORITY - 1}; policy accept;',
+                f"ether saddr {{ {macs} }} add @moved{number} {{ ether saddr }}",
+                *(f"ether daddr @moved{number} {ip} daddr @active{version} drop" for version, ip in FAMILIES.items()),
+            ]
+            lines.append(f"set moved{number} {_set('ether_addr; size 65535; flags dynamic', moved)}")
+            lines += _chain(f"ingress{number}", rules)
+        return _table(self.name, lines)
+
+    def renewal(self, seconds: int) -> str:
+        vips = {address.vip for address in self.addresses}
+        return "".join(
+            _renewal(f"netdev {self.name} active{version}", version, (v for v in vips if v.version == version), seconds)
+            for version in FAMILIES
+        )
+
+
+def _table(name: str, lines: Iterable[str]) -> str:
+    body = "".join(f"\t{line}\n" for line in lines)
+    return f"{removal(name)}table netdev {name} {{\n{body}}}\n"
+
+
 def _chains(number: int, path: Path) -> list[str]:
     version, ip = path.version, FAMILIES[path.version]
     flow = f"{ip} saddr . tcp sport . {ip} daddr . tcp dport"
@@ -168,6 +221,9 @@ def _chains(number: int, path: Path) -> list[str]:
         f'type filter hook ingress device "{path.device}" priority {_PRIORITY}; policy accept;',
         f"ether saddr {path.peer_mac} accept",  # the other director may forward too, so this prevents a loop
     ]
+    if virtual := ", ".join(mac for mac in path.vip_macs if mac != path.own_mac):
+        # A switch may flood these frames to a backup. They belong to the master, and so do their connections.
+        ingress.append(f"{ip} daddr @vips{version} ether daddr {{ {virtual} }} fib daddr type != local drop")
     # Until a router has the VIP, it routes the packets to the master as before.
     for macs, condition in ((path.vip_macs, ""), (path.gateway_macs, "fib daddr type local ")):
         matches = ["meta pkttype host"] if path.own_mac in macs else []

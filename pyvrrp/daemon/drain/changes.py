@@ -14,7 +14,7 @@ from functools import partial
 from ipaddress import ip_address, ip_interface
 from typing import Final
 
-from pyvrrp.core.drain.rules import ForwardingTable, arp_filter, removal
+from pyvrrp.core.drain.rules import ForwardingTable, VmacAddress, VmacFilter, arp_filter, removal
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.addresses import change_addresses, encode_add, encode_remove
@@ -38,6 +38,8 @@ as the sender of a request. It still answers for all other addresses. IPv6 needs
 With arp_ignore, it does not answer for the ranges of `ip route add local` either. A machine with such a range gets an
 nftables filter instead. The setting is better elsewhere: it follows the VIP at once, and survives `nft flush ruleset`.
 """
+_VMAC_FILTER_SECONDS: Final = 3
+"""The lifetime of the `VmacFilter`. It is short, because this director may take over while its supervisor hangs."""
 
 
 class KernelChanges:
@@ -49,6 +51,8 @@ class KernelChanges:
         self._firewall: LinuxFirewall | None = None
         self._needs_filter: bool | None = None
         """Whether ARP requests need the nftables filter. It is None while no IPv4 VIP is on lo."""
+        self._vmac_filter = VmacFilter(f"pyvrrp_drain_vmac_{os.getpid()}", frozenset())
+        self._has_vmac_filter = False
 
     def remove_left(self) -> None:
         """Undo the changes of daemons that were killed."""
@@ -117,17 +121,43 @@ class KernelChanges:
                 raise
         return path
 
+    def filter_vmacs(self, addresses: frozenset[VmacAddress], *, renew: bool) -> None:
+        """Ignore the frames for these VIPs that a switch floods. After an error, it tries again at the next change."""
+        before = self._vmac_filter
+        table = self._vmac_filter = VmacFilter(before.name, addresses)
+        if table == before:
+            if not (renew and self._has_vmac_filter):
+                return
+            with suppress(KernelError):  # another program has removed the table
+                self.run(table.renewal(_VMAC_FILTER_SECONDS))
+                return
+        self._has_vmac_filter = False
+        if addresses:
+            self._create(table.name, table.creation() + table.renewal(_VMAC_FILTER_SECONDS))
+            self._has_vmac_filter = True
+        elif f"{_TABLE}{table.name}" in self._saved.entries:
+            self._remove(table.name)
+
     def create_table(self, table: ForwardingTable) -> None:
+        self._create(table.name, table.creation())
+
+    def _create(self, name: str, commands: str) -> None:
         self.run("")  # without the library, nothing must be saved
-        self._saved.save(f"{_TABLE}{table.name}", "")
-        self.run(table.creation())
+        self._saved.save(f"{_TABLE}{name}", "")
+        self.run(commands)
+
+    def _remove(self, name: str) -> None:
+        try:
+            self.run(removal(name))
+        finally:  # if the kernel has refused the table, it refuses its removal too
+            self._saved.forget(f"{_TABLE}{name}")
 
     def keep_tables(self, names: Collection[str]) -> None:
-        """Remove all other tables."""
+        """Remove all other tables, except the present filter of `filter_vmacs`."""
+        names = {*names, self._vmac_filter.name} if self._has_vmac_filter else names
         for entry in self._entries(_TABLE):
             if (name := entry.removeprefix(_TABLE)) not in names:
-                self._saved.forget(entry)  # first: if the kernel has refused the table, it refuses its removal too
-                self.run(removal(name))
+                self._remove(name)
         if self._firewall is not None and not names:
             self._firewall.close()
             self._firewall = None

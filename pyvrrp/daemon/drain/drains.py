@@ -69,6 +69,8 @@ class Drains:
         self._states: Sequence[InstanceSnapshot] = ()
         self._own_vips: frozenset[str] = frozenset()
         """The VIPs of which this director is the master in those states."""
+        self._foreign_vips: frozenset[str] = frozenset()
+        """The VIPs for which another director advertises."""
 
     @property
     def snapshots(self) -> tuple[DrainSnapshot, ...]:
@@ -351,7 +353,7 @@ class Drains:
         for drain in self._running():
             drain.update(now, is_master=not own_vips.isdisjoint(drain.addresses))
         is_due = now >= self._heartbeat_at and bool(self._running())
-        self._records.reconcile(own_vips, renew=is_due)
+        self._records.reconcile(own_vips, self._foreign_vips, renew=is_due)
         running = (record for record in self._records if not record.drain.has_ended)
         self._deprecation.request(frozenset(vip for record in running for vip in record.deprecated))
         for drain in [record.drain for record in self._records]:
@@ -375,6 +377,8 @@ class Drains:
             # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
             self._states = states
             self._own_vips = frozenset(vip.ip for state in states for vip in state.addresses if vip.present)
+            followers = (state for state in states if state.state == "BACKUP" and state.master_priority)
+            self._foreign_vips = frozenset(vip.ip for state in followers for vip in state.addresses)
         return self._own_vips
 
 

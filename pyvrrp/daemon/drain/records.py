@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from pyvrrp.core.drain.accounting import Count
 from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, Drain, OldMaster
 from pyvrrp.core.drain.messages import Phase, Result
-from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable
+from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable, VmacAddress
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.drain import clients
 from pyvrrp.daemon.drain.changes import KernelChanges
@@ -63,13 +63,7 @@ class Record:
     @property
     def kept_links(self) -> dict[Address, Link]:
         """The VIPs that must be on lo."""
-        drain, links = self.drain, self.network.links
-        if isinstance(drain, OldMaster):
-            return dict(links) if drain.keeps_addresses else {}
-        if drain.phase is Phase.READY and drain.moved_at is None:
-            # Its first advertisement draws the frames for a virtual MAC address here, before it has added the VIPs.
-            return {vip: link for vip, link in links.items() if link.virtual_mac}
-        return {}
+        return dict(self.network.links) if isinstance(self.drain, OldMaster) and self.drain.keeps_addresses else {}
 
 
 class Records:
@@ -127,15 +121,17 @@ class Records:
             if record.receiver is not None and isinstance(record.drain, OldMaster):
                 record.drain.receive_probes(record.receiver.read())
 
-    def reconcile(self, own_vips: Collection[str], *, renew: bool) -> None:
+    def reconcile(self, own_vips: Collection[str], foreign_vips: Collection[str] = (), *, renew: bool) -> None:
         """Make the kernel match the records.
 
-        This director is the master of `own_vips`. With `renew`, addresses and tables get their full lifetime again.
+        This director is the master of `own_vips`, and another one of `foreign_vips`. With `renew`, addresses and
+        tables get their full lifetime again.
         """
         for record in self:
             if isinstance(record.drain, OldMaster):
                 self._serve(record, record.drain)  # first, because a reset is sent from the VIP
         self._keep_addresses(own_vips, renew=renew)
+        self._filter_vmacs(own_vips, foreign_vips, renew=renew)
         if ended := [record for record in self if record.table and record.drain.has_ended]:
             for record in ended:
                 record.table = None
@@ -199,6 +195,20 @@ class Records:
             self._log(Level.ERROR, f"drain: {error}")
             for record in keepers:
                 record.drain.end(monotonic(), Result.ABORTED, str(error))
+
+    def _filter_vmacs(self, own_vips: Collection[str], foreign_vips: Collection[str], *, renew: bool) -> None:
+        addresses = frozenset(
+            VmacAddress(vip, link.device, link.virtual_mac, record.drain.is_forwarded or str(vip) in foreign_vips)
+            for record in self
+            if isinstance(record.drain, OldMaster)
+            for vip, link in record.kept_links.items()
+            if link.virtual_mac and str(vip) not in own_vips
+        )
+        try:
+            self._kernel.filter_vmacs(addresses, renew=renew)
+        except KernelError as error:
+            effect = "new connections fail if the switch sends frames for the virtual MAC address to both directors"
+            self._log(Level.WARNING, f"drain: {effect}: {error}")
 
     # The new master
 

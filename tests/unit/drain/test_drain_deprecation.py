@@ -8,10 +8,13 @@ from ipaddress import ip_address
 
 import pytest
 
+from pyvrrp.config import load
 from pyvrrp.daemon.drain import deprecation
 from pyvrrp.daemon.drain.network import Link, Network
+from pyvrrp.daemon.reload.running_config import _with_deprecated
 from pyvrrp.kernel.rtnetlink import IFA_F_DADFAILED, IFA_F_TENTATIVE, AddressMessage
 from pyvrrp.net import Address
+from tests.unit.config.files import source
 
 ETH0, ETH1, VMAC = 2, 3, 4
 VIP, OTHER_VIP, OWN = (AddressMessage(ETH0, ip_address(f"2001:db8::{number}"), 64, 0) for number in (10, 11, 1))
@@ -64,3 +67,11 @@ async def test_the_vip_is_restored_although_a_crashed_worker_misses_orders(
         await asyncio.gather(*asyncio.all_tasks() - {asyncio.current_task()})
         assert kernel == [state]
     assert len(orders) == expected
+
+
+@pytest.mark.parametrize("block", ["virtual_ipaddress", "virtual_ipaddress_excluded"])
+def test_the_worker_gets_the_deprecation_for_each_kind_of_vip(block: str) -> None:
+    text = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress {\nfe80::10/64\n}\n"
+    text += f"{block} {{\n{VIP.address}/64\n{OTHER_VIP.address}/64\n}}\n}}\n"
+    (instance,) = _with_deprecated(load(source(text)).config, frozenset({VIP.address})).vrrp_instances
+    assert [vip.address for vip in instance.addresses if vip.preferred_lft == 0] == [VIP.address]
