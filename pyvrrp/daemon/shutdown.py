@@ -55,6 +55,8 @@ class Shutdown:
         self.phase = Phase.RUNNING
         self._delay: asyncio.Task[None] | None = None
         """The task that runs the phases from DECIDING to DRAINING."""
+        self.cancel_at_stop: asyncio.Task[None] | None = None
+        """A task that may hand VIPs over, which would disturb the handover of the stop."""
         self._finished = asyncio.Event()
         self._status = ExitStatus.OK
 
@@ -69,8 +71,9 @@ class Shutdown:
     async def wait(self) -> ExitStatus:
         """Wait until the workers must exit, and return the exit status of the daemon."""
         await self._finished.wait()
-        if self._delay is not None:
-            self._delay.cancel()
+        for task in (self._delay, self.cancel_at_stop):
+            if task is not None:
+                task.cancel()
         return self._status
 
     def finish(self, status: ExitStatus = ExitStatus.OK) -> None:
@@ -138,6 +141,8 @@ class Shutdown:
         from pyvrrp.daemon.drain_timeout.stop import StopDrain
 
         self._enter(Phase.PREPARING)
+        if self.cancel_at_stop is not None:
+            self.cancel_at_stop.cancel()
         drain = StopDrain(self._daemon)
         if groups := await drain.prepare():
             self._enter(Phase.DRAINING)

@@ -6,16 +6,17 @@ import os
 import signal
 import socket
 from collections.abc import Iterator
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.observe.control import ControlError, run_command
 from tests.topology.daemons import OURS, show
-from tests.topology.drains import Pair, is_reset, traces
+from tests.topology.drains import Pair, ended, is_reset, traces
 from tests.topology.echo import works
 from tests.topology.lab import CALM, VIP, Lab, instance, sync_group
+from tests.topology.listeners import Listeners
 from tests.topology.net import inside
 
 pytestmark = pytest.mark.root
@@ -133,6 +134,28 @@ def test_a_preemption_that_waits_for_health_checks_drains_too(pair: Pair, lab: L
     lab.until_started("d1")
     pair.until_forwarding("d1")
     assert works(connection)
+
+
+def test_a_director_in_maintenance_is_only_a_last_resort(pair: Pair, lab: Lab) -> None:
+    echo = pair.start("nopreempt\ndrain_timeout 600")
+    assert ended(pair.command("failover", "web"))[0] == 0
+    lab.daemons["d2"].process.terminate()
+    until_stopped(lab, "d2", "Stopping")
+    lab.until(lambda: lab.holders() == ["d1"] and echo.server() == "d1", what="d1 serves")
+    connection = echo.connect("d1")
+    lab.start("d2", OURS, pair.conf("d2"))
+    lab.until_started("d2")
+    pair.until_serving("d2")
+    assert works(connection)
+    assert lab.daemons["d1"].instance("web")["failover"] == "on"
+
+    # A service is stopped on d1, and no tracker shows that. Then d2 must not drain for long.
+    echo.connect("d2")
+    pair.until_connected("d2", "d1")
+    with closing(Listeners()) as listeners:
+        listeners.tcp(lab.hosts["d2"], 81, address=VIP)
+        lab.daemons["d2"].process.terminate()
+        until_stopped(lab, "d2", f"192.0.2.1 is master, but TCP port 81 of {VIP} is closed there")
 
 
 def test_the_time_is_a_limit(pair: Pair, lab: Lab) -> None:

@@ -28,7 +28,7 @@ _RESTART_TIME: Final[Micros] = 15 * SECOND
 """A backup that has disconnected within this time may be restarting."""
 _REPORT_DELAY: Final[Micros] = 3 * SECOND // 2
 """How old the status of a connected director may be. The supervisor reads it once a second."""
-_SERVICE_START: Final[Micros] = 10 * SECOND
+_SERVICE_START: Final[Micros] = 5 * SECOND
 """How long the trackers that failed on a backup may still fail after its takeover: a script may start the service."""
 
 

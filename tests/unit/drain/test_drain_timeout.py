@@ -117,7 +117,7 @@ def test_how_long_the_stop_waits_for_a_silent_master(
     ("here", "there", "impaired", "ends_at"),
     [
         ((), {}, "", 0),
-        ((), {}, "ab", 10),  # notify_master may start the service
+        ((), {}, "ab", 5),  # notify_master may start the service
         (FAILED, {}, "", None),
         ((), {"failed_trackers": ()}, "", None),
         ((), {"state": "BACKUP"}, "", None),
