@@ -75,6 +75,7 @@ class Records:
         self._tasks: set[asyncio.Task[None]] = set()
         self._kept: tuple[dict[Address, frozenset[str]], set[Address]] = {}, set()
         """The last VIPs for `KernelChanges.keep_addresses`."""
+        self._filtered: frozenset[VmacAddress] = frozenset()
 
     def __iter__(self) -> Iterator[Record]:
         """Iterate over the records, from the oldest to the newest."""
@@ -204,6 +205,9 @@ class Records:
             for vip, link in record.kept_links.items()
             if link.virtual_mac and str(vip) not in own_vips
         )
+        if not (addresses or self._filtered):
+            return
+        self._filtered = addresses
         try:
             self._kernel.filter_vmacs(addresses, renew=renew)
         except KernelError as error:
