@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
 from pyvrrp.daemon.commands import failover
-from pyvrrp.daemon.commands.failover_drain import connected_drains
 from pyvrrp.daemon.drain_timeout.decisions import States, longest_preparation
 from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, all_groups, merged
 from pyvrrp.kernel.timer import monotonic
@@ -25,8 +24,6 @@ from pyvrrp.observe.others import OtherDirector, OtherInstance, Outlook, candida
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros, seconds
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
-
     from pyvrrp.core.drain.machines import OldMaster
     from pyvrrp.daemon.commands.table import Daemon
     from pyvrrp.daemon.connections import ConnectionsProcess
@@ -146,6 +143,8 @@ class LastResort:
                     self._link.drains.abort(drain, "the VIPs have not moved")
 
     async def _prepare(self, group: Group, prepared: list[OldMaster]) -> None:
+        from pyvrrp.daemon.commands.failover_drain import connected_drains  # it would slow each plain failover down
+
         try:
             async with asyncio.timeout(seconds(longest_preparation(group))):
                 drains = await connected_drains(self._daemon, group.instances)
