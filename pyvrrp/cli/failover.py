@@ -90,6 +90,9 @@ def failover(
                 say("This director was a backup already, so no VIP has moved.")
             say(f"{result['master']} is master of {name}. This director stays backup {until}")
             print_answers(from_json(tuple[PortRow, ...], result.get("answers", []), lenient=True), result["master"])
+            for other in from_json(tuple[str, ...], result.get("remaining", [])):
+                say(f"This director is still master of {other}. NAT pools without source NAT need both together.")
+                say(f"Move it too, and resume both later: pyvrrp failover {quote(other)}")
         case "no master" if refused:
             say(f"{refused} may be master of {name}. This director stays backup {until}")
         case "no master":

@@ -8,8 +8,19 @@ from typing import Final
 from pyvrrp.config.process_searches import Process, finds_itself
 from pyvrrp.config.shell_syntax import find_shell_word
 
-FAILS: Final = r"\b(exit|return) +([1-9$]|\"\$)|\bset -\w*e|\bpipefail|\bkill\b|(?:^|[\s;&])(?:\.|source) +[\"'$\w./~]"
+FAILS: Final = (
+    r"\b(exit|return)([ \t]+[\"']?-?0*[1-9$`]|[ \t]*[;\n])|\bset (-\w+ )*-\w*e|\b(errexit|pipefail|kill)\b"
+    r"|\bexec +[A-Za-z/]|(?:^|[\s;&])(?:\.|source) +[\"'$\w./~]"
+)
 """How a list of commands can fail, whatever its last command does. A sourced file (`.`) can exit."""
+_DAEMON: Final = r"\b(?:keepalived|pyvrrpd?)\b"
+GIVES_UP_VIPS: Final = (
+    rf"\b(?:(?:systemctl|supervisorctl|docker|podman) +(?:-\S+ +)*(?:stop|restart|disable +--now)"
+    rf"|(?:killall|pkill|kill)(?! +-0))[ \t][^;&|\n]*{_DAEMON}"
+    rf"|{_DAEMON}(?:\.service)? +(?:stop|restart|failover)\b|{_DAEMON}[^;&\n]*\bxargs +(?:-\S+ +)*kill\b"
+    r"|\b(?:ip +l\w* +set|ifconfig) [^;&|\n]* down\b|\bifdown |(?<![\w-])(?:reboot|poweroff)(?= -| *(?:[;\n]|$))"
+)
+"""Commands with which a script causes a failover by itself, whatever its status is."""
 SUCCEEDS: Final = r"(?s).*(?:\|\||;|\n)\s*(true|:|exit +0|(?:echo|printf)\b[^;&|]*)\s*;?\s*"
 FILTERED: Final = r"(?s).*\|\s*((?:wc|cat|head|tail|sort|uniq|cut|tr|tee|sed|nl)\b[^|;&)`\n]*)"
 """A pipeline whose last command always succeeds."""
@@ -35,8 +46,8 @@ def why_it_succeeds(command: str, *, in_shell: bool = False) -> tuple[str, str] 
 
 
 def why_it_ends_well(script: str) -> tuple[str, str] | None:
-    """Why the last command of a shell script always succeeds, and the fix. None if the script can fail."""
+    """Why the last command of a shell script always succeeds, and the fix. None if the script can cause a failover."""
     last = re.fullmatch(SUCCEEDS, script) or re.fullmatch(FILTERED, script)
-    if last is None or re.search(FAILS, script) is not None:
+    if last is None or re.search(FAILS, script) or re.search(GIVES_UP_VIPS, script):
         return None
     return f"its status is that of `{last[1].strip()}`", "end it with a status other than 0 if the check fails"

@@ -17,7 +17,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.master_actions import MasterActions, Start, master_actions
 from pyvrrp.observe.others import ClosedPort
-from pyvrrp.observe.ports import Origin, Port, find_ports, owners_of, virtual_server_ports
+from pyvrrp.observe.ports import DHCP_PORTS, Origin, Port, find_ports, owners_of, virtual_server_ports
 from pyvrrp.observe.program_settings import DNSMASQ, Binding, binding
 from pyvrrp.observe.script_texts import Read
 
@@ -138,6 +138,8 @@ class Comparison:
         for instance in self._config.vrrp_instances:
             for vip in dict.fromkeys(vip.address for vip in instance.addresses):
                 for port in theirs.get(str(vip), ()):
+                    if port.program and not port.is_bound and (port.protocol, port.number) in DHCP_PORTS:
+                        continue  # earlier releases report these
                     if not (self._is_open(vip, port) or self._opens_later(vip, port, self._actions[instance.name])):
                         yield ClosedPort(
                             instance=instance.name,

@@ -26,6 +26,8 @@ from pyvrrp.observe.tracked_programs import Target, TrackedPrograms
 
 EPHEMERAL: Final = 32768
 """From this port on, the kernel has probably chosen the number."""
+DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))
+"""DHCP clients send broadcasts, so a wildcard socket serves no VIP. Often only one of two DNS servers has it."""
 _DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.daemon\."
 """The name and the command line of a process of this daemon."""
 
@@ -75,6 +77,10 @@ class ServiceSockets:
         """Returns what the trackers of the instance look for."""
         return tuple(self._programs.targets(instance))
 
+    def trackers(self, target: Target) -> list[tuple[str, str]]:
+        """Returns the keywords and names of the trackers that look for one of the `targets`."""
+        return self._programs.trackers(target)
+
     def tracked(self, targets: Iterable[Target]) -> list[Listener]:
         """Returns the sockets of tracked programs, on any address."""
         found: list[Listener] = []
@@ -112,7 +118,8 @@ def find_ports(
 
     @cache
     def wildcards(targets: tuple[Target, ...]) -> list[Listener]:
-        return [listener for listener in sockets.tracked(targets) if listener.address.is_unspecified]
+        found = (listener for listener in sockets.tracked(targets) if listener.address.is_unspecified)
+        return [listener for listener in found if (listener.protocol, listener.port) not in DHCP_PORTS]
 
     def ports_of(instance: VrrpInstance, vip: VirtualAddress, targets: tuple[Target, ...]) -> Iterator[Port]:
         yield from balanced.get(vip.address, ())

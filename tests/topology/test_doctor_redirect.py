@@ -1,4 +1,4 @@
-"""A real server accepts the VIP by a rule of nftables. A route of the client replaces the director."""
+"""A real server accepts or hides the VIP by firewall rules. A route of the client replaces the director."""
 
 from __future__ import annotations
 
@@ -49,3 +49,26 @@ def test_doctor_agrees_with_the_client(lab: Lab, family: str) -> None:
         repair(server, found)
         until(is_served, "the client is served")
         assert doctor(server, "--real-server", service) == []
+
+
+ARP_RULES = {
+    "arptables": "arptables -A INPUT -d VIP -j DROP && arptables -A OUTPUT -s VIP -j mangle --mangle-ip-s 192.0.2.1",
+    "nft": """nft 'add table arp t; add set arp t vips { type ipv4_addr; elements = { VIP }; }
+add chain arp t in { type filter hook input priority 0; }; add rule arp t in arp daddr ip @vips drop
+add chain arp t out { type filter hook output priority 0; }
+add rule arp t out arp saddr ip @vips arp saddr ip set 192.0.2.1'""",
+}
+
+
+@pytest.mark.parametrize("program", ARP_RULES)
+def test_arp_rules_replace_the_sysctls(lab: Lab, program: str) -> None:
+    server, vip = lab.hosts["d1"], "192.0.2.10"
+    server.run_ip("route replace default via 192.0.2.2", f"address add {vip}/32 dev eth0")
+    server.run("sh", "-c", ARP_RULES[program].replace("VIP", vip))
+    with inside(server.namespace):
+        listener = socket.create_server(("", 80))
+    with listener:
+        (found,) = doctor(server, "--real-server", f"{vip}:80")
+    assert (found["check"], found["severity"]) == ("arp-rules", "notice")
+    command = found["command"].replace("INTERFACE", "eth0")
+    assert "Received 0 response" in lab.hosts["d2"].run("sh", "-c", f"{command} || true")

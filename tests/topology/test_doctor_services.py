@@ -1,4 +1,4 @@
-"""`pyvrrp doctor` beside the real HAProxy: the command that it prints lets clients in."""
+"""`pyvrrp doctor` beside the real HAProxy, and beside a daemon that runs a check script."""
 
 from __future__ import annotations
 
@@ -9,6 +9,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.topology.daemons import OURS
 from tests.topology.findings import conf, doctor, of, repair
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside
@@ -39,3 +40,11 @@ def test_a_closed_port_and_a_wrong_address(lab: Lab, tmp_path: Path) -> None:
     assert not is_served()
     repair(host, of(found, "firewall"))
     assert is_served()
+
+
+def test_the_shell_error_of_a_check_that_succeeds(lab: Lab) -> None:
+    script = """vrrp_script chk {\nscript "/bin/sh -c 'no-such-command; test -e /'"\n}\n"""
+    lab.start("d1", OURS, script + instance().replace("virtual_ipaddress", "track_script {\nchk\n}\nvirtual_ipaddress"))
+    lab.until_master("d1")
+    (found,) = of(doctor(lab.hosts["d1"], "--listen", "0"), "script-error")
+    assert "no-such-command" in found["message"]

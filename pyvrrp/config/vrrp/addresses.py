@@ -82,9 +82,15 @@ class _Reader:
 
     def read(self) -> VirtualAddress:
         words, problems, line = self.words, self.words.problems, self.words.statement.line
+        in_comment = False
         while words.more:
             word, at = words.word(), words.at - 1
-            if word not in self.table or word == "<first word>":
+            if word.startswith(("//", "/*")) and not in_comment:
+                in_comment, fix = True, "a comment begins with `#` or `!`"
+                problems.error(line, f"`{word}` is not an option of an address", word=at, suggestion=fix)
+            elif word not in self.table or word == "<first word>":
+                if in_comment:  # but as in keepalived, an option in it has its effect
+                    continue
                 advice = "write each address on a line of its own" if correct_address(word) else None
                 if re.fullmatch(DEVICE, word):
                     advice = f"write `dev {word}`"

@@ -10,7 +10,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import State, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair, difference
-from pyvrrp.tools.diagnosis.failover import GIVES_UP, deciding_sessions, tracked_weights
+from pyvrrp.tools.diagnosis.failover import GIVES_UP, always_wins, deciding_sessions, priority_range
 from pyvrrp.tools.diagnosis.machine import own_addresses
 
 _NOT_REACHED: Final = "one director gets no advertisements from the other, and both become master (split brain)"
@@ -39,24 +39,13 @@ def _preferences(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterato
     if left.state is State.MASTER and right.state is State.MASTER:
         effect = "the priority decides which director is master, not the state"
         yield differs(Severity.NOTICE, "both have state MASTER", effect, "state")
-    first, second = (left, right) if _range(left)[1] > _range(right)[1] else (right, left)
-    best, worst = _range(first), _range(second)
-    # With equal priorities, the master stays.
-    if best[0] != best[1] > worst[1] <= best[0]:
+    first, second = (left, right) if priority_range(left)[1] > priority_range(right)[1] else (right, left)
+    best, worst = priority_range(first), priority_range(second)
+    if always_wins(best, worst[1]):
         where = "here" if first is left else "there"
         message = f"the weights {where} lower the priority from {best[1]} to {best[0]}, not below {worst[1]}"
         effect = "the weights are too small: a failed tracker cannot cause a failover"
         yield differs(Severity.WARNING, message, effect, "track_interface", "track_script")
-
-
-def _range(instance: VrrpInstance) -> tuple[int, int]:
-    """The lowest and the highest priority that the weights allow."""
-    weights = [weight for _, weight in tracked_weights(instance)]
-    if instance.is_owner:
-        return 255, 255
-    low = instance.priority + sum(weight for weight in weights if weight < 0)
-    high = instance.priority + sum(weight for weight in weights if weight > 0)
-    return max(1, low), min(254, high)
 
 
 def _senders(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:

@@ -32,11 +32,12 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
-| IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports` |
+| IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports`, `arp_rules` |
+| the size of the hash table of IPVS | `ipvs_buckets` |
 | missing firewall marks; stateful firewalls and source NAT; FTP | `pool_marks`, `pool_nat`, `pool_ftp` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |
-| the status of the running daemon | `running` |
+| the status of the running daemon; weights that are too small | `running`, `weights` |
 | other masters, and other machines that have our addresses | `network` |
 | where advertisements were last seen; unicast addresses of another interface (also for check) | `lost_adverts` |
 | connecting to the VIPs; connecting to the real servers | `asking`, `answers` |

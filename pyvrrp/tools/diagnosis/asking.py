@@ -209,8 +209,7 @@ def _unreachable(answer: VipAnswer, what: str, master: str, *, is_sure: bool) ->
     hint += " (OpenStack: allowed address pairs; Proxmox: ipfilter; with use_vmac, the virtual MAC address too)"
     if not is_sure:
         hint = "this is right if a router or a cloud delivers the VIP to the master. Test it from a client"
-    severity = Severity.WARNING if is_sure else Severity.NOTICE
-    return finding("vip-unreachable", message, effect, "pyvrrp doctor", severity, hint, machine=master)
+    return finding("vip-unreachable", message, effect, "pyvrrp doctor", hint=hint, is_guess=not is_sure, machine=master)
 
 
 def _neighbor_protocol(answer: VipAnswer) -> str:
@@ -294,7 +293,7 @@ def _firewall_drops_own_request(case: Case, answer: VipAnswer, port: Port) -> bo
 def describe(seen: Seen) -> Iterator[str]:
     """Sentences about each VIP, the worst first. VIPs with the same results share one."""
     if not seen.answers:
-        yield f"Nothing was tested: {seen.why_not}."
+        yield f"No VIP was tested: {seen.why_not}."
         return
     groups: dict[str, list[Address]] = {}
     for answer in sorted(seen.answers, key=lambda answer: (not _has_failed(answer), not answer.ports)):

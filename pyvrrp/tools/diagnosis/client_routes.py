@@ -7,7 +7,7 @@ from itertools import chain
 from shlex import quote
 from typing import Final
 
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address, Interface, Network
 from pyvrrp.tools.diagnosis.case import Case
@@ -81,9 +81,10 @@ def _diverted(network: Network, device: str, client: Address, route: Route, *, i
     if route.table != MAIN_TABLE:
         message += f" (table {route.table})"
         hint, command = "this gives the local network precedence", f"{ip} rule add to {network} table main pref 1"
-    severity = Severity.WARNING if is_sure else Severity.NOTICE
     effect = "while this director is master, they get no answers"
-    return finding("neighbor-route", f"{message}, not through {device}", effect, command, severity, hint)
+    return finding(
+        "neighbor-route", f"{message}, not through {device}", effect, command, hint=hint, is_guess=not is_sure
+    )
 
 
 def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigProblem]:
@@ -105,18 +106,19 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
                 is_sure = False
             command = f"{_IP[version]} route replace default via GATEWAY dev {quote(vip.dev)}"
             hint = "write the router of this network for GATEWAY"
-            severity = Severity.WARNING if is_sure else Severity.NOTICE
-            yield finding(CLIENT_ROUTE, message, "they get no answers from it", command, severity, hint)
+            yield finding(
+                CLIENT_ROUTE, message, "they get no answers from it", command, hint=hint, is_guess=not is_sure
+            )
         elif route is None or route.device == vip.dev:
             continue
         elif version == 4 and host.effective("rp_filter", vip.dev) == 1:
             message = f"rp_filter drops clients of {vip.address} from other networks"
             effect = f"they arrive on {vip.dev}, but the default route uses {route.device}"
             command = set_sysctls((f"net/ipv4/conf/{vip.dev}/rp_filter", 2))
-            yield finding(CLIENT_ROUTE, message, effect, command, Severity.NOTICE)
+            yield finding(CLIENT_ROUTE, message, effect, command, is_guess=True)
         elif route.table != MAIN_TABLE and (host.route_from(vip.address, outside) or route).device == route.device:
             message = f"answers to clients in other networks leave through {route.device} (table {route.table})"
             effect = "if that is a VPN, they get no answers"
             hint = "this lets answers from the VIP use the usual routes"
             command = f"{_IP[version]} rule add from {vip.address} table main pref 1"
-            yield finding("neighbor-route", message, effect, command, Severity.NOTICE, hint)
+            yield finding("neighbor-route", message, effect, command, hint=hint, is_guess=True)

@@ -15,6 +15,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis import machine
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.evidence import advertisements_arrive
 from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, KUBE_PROXY, Device, Host
 from pyvrrp.tools.diagnosis.finding import edit, finding, missing_module, set_sysctls, with_command
 from pyvrrp.tools.diagnosis.internet import find
@@ -158,7 +159,9 @@ def return_paths(case: Case) -> Iterator[ConfigProblem]:
             if route is not None and route.device not in (name, "lo"):
                 message = f"rp_filter drops advertisements on {name}, because the route to {source} uses {route.device}"
                 command = set_sysctls((f"net/ipv4/conf/{name}/rp_filter", 2))
-                yield finding("rp-filter", message, "both directors become master (split brain)", command)
+                effect = "both directors become master (split brain)"
+                works = None if instance.unicast_peer[1:] else advertisements_arrive(instance.name)
+                yield finding("rp-filter", message, effect, command, contradicted_by=works)
                 break
 
 

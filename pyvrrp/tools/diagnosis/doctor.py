@@ -52,6 +52,7 @@ from pyvrrp.tools.diagnosis.director import (
     own_devices,
     return_paths,
 )
+from pyvrrp.tools.diagnosis.evidence import Finding
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
 from pyvrrp.tools.diagnosis.expiry_sysctls import tcp_expiry
 from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
@@ -402,9 +403,10 @@ def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool)
     if is_silent:
         return "No problem was found here, but a VIP did not answer: test it from a client."
     if counts[UNCHECKED]:
-        return "No problem was found, but not everything was checked."
-    if any(found.check == "tracker" for found in findings):
-        return "No problem was found, but a tracker fails."
+        return "It is not known whether this machine is ready: some checks could not run."
+    if trackers := [found for found in findings if found.check == "tracker"]:
+        is_guess = all(isinstance(found, Finding) and found.is_guess for found in trackers)
+        return f"No problem was found, but a tracker {'may fail' if is_guess else 'fails'}."
     return f"This machine is ready for {goal}." if goal else "No problem was found."
 
 

@@ -41,3 +41,33 @@ def clients_get_answers(servers: Iterable[Address]) -> Observation:
 
     wanted = set(servers)
     return lambda case: bool(wanted) and served_by(case, wanted) == wanted
+
+
+def advertisements_arrive(instance: str) -> Observation:
+    """The daemon is BACKUP of this instance, and receives the advertisements of its master."""
+    from pyvrrp.observe.others import master_timeout
+
+    return lambda case: (
+        case.status is not None
+        and any(
+            case.status.taken - backup.last_advert <= master_timeout(backup.master_advert_int)
+            for backup in case.snapshots
+            if (backup.name, backup.state) == (instance, "BACKUP") and backup.last_advert is not None
+        )
+    )
+
+
+def trackers_succeed(trackers: Iterable[tuple[str, str]], *, on_backup: str | None = None) -> Observation:
+    """The daemon's last results of these trackers are successes. Each is a keyword and a name.
+
+    `on_backup`: only the results of this instance count, and only while it is BACKUP.
+    A success does not show that a tracker can fail.
+    """
+    wanted = set(trackers)
+
+    def observe(case: Case) -> bool:
+        instances = (i for i in case.snapshots if on_backup is None or (i.name, i.state) == (on_backup, "BACKUP"))
+        good = {(tracker.kind, tracker.name) for i in instances for tracker in i.trackers if tracker.is_up}
+        return bool(wanted) and wanted <= good
+
+    return observe

@@ -62,6 +62,7 @@ def _scripts(case: Case) -> Iterator[ConfigProblem]:
         yield from scripts.private_interpreters(case)
         yield from scripts.ambiguous_escapes(case)
         yield from scripts.useless_scripts(case)
+        yield from scripts.long_sleeps(case)
 
 
 EXAMINATIONS: Final[tuple[Examination, ...]] = (

@@ -56,6 +56,8 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
             yield from lost_at_boot(case, GONE, f"after a reboot, {effect}", is_sure=False)
     elif _helps(case, pools):
         hint = "with this setting, IPVS sends their repeated SYN to another server"
+        if case.host.sysctls.get("net/ipv4/vs/conn_reuse_mode") == 0:
+            hint += ". Some versions of Linux 4 and 5 do not do that while conn_reuse_mode is 0, as it is here"
         yield finding(_CHECK, "expire_nodest_conn is off", effect, _enable_command(case, GONE), Severity.NOTICE, hint)
 
 

@@ -241,6 +241,8 @@ class Host:
     """Returns the prefix length and the metric of the route that `route_from` finds."""
     confined_programs: Mapping[str, str] = field(default_factory=dict)
     """The programs of the service that an enforcing SELinux confines, with their types."""
+    arp_rules: Callable[[], str] = str
+    """Returns the rules of arptables and nftables for ARP, as these programs list them."""
     large_routing_tables: frozenset[int] = frozenset()
     """IP versions with too many routes to list, as on a BGP router. `default_routes` may then lack other tables."""
     ipvs_clients: Callable[[], ClientTable] | None = None

@@ -12,10 +12,11 @@ from pyvrrp.model.clouds import PROVIDERS
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker, program_name, unit_name
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
-from pyvrrp.net import Address, Network
+from pyvrrp.net import OWNER_PRIORITY, Address, Network
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.units import SECOND, format_seconds
 
 GIVES_UP: Final = "if that director fails, this one changes to FAULT, and no director has the addresses"
@@ -62,6 +63,22 @@ def tracked_weights(instance: VrrpInstance) -> list[tuple[str, int]]:
         for kind, tracked in instance.tracked
         if kind is not Tracker.FILE
     ]
+
+
+def priority_range(instance: VrrpInstance) -> tuple[int, int]:
+    """The lowest and the highest priority that the weights allow."""
+    weights = [weight for _, weight in tracked_weights(instance)]
+    if instance.is_owner:
+        return OWNER_PRIORITY, OWNER_PRIORITY
+    low = instance.priority + sum(weight for weight in weights if weight < 0)
+    high = instance.priority + sum(weight for weight in weights if weight > 0)
+    return max(1, low), min(PRIORITY_MAX, high)
+
+
+def always_wins(priorities: tuple[int, int], other: int) -> bool:
+    """Whether a director has weights, but stays master if all its trackers fail. It also stays at equal priorities."""
+    low, high = priorities
+    return other <= low < high
 
 
 def useless_weights(case: Case) -> Iterator[ConfigProblem]:
@@ -113,22 +130,63 @@ def _follows(instance: VrrpInstance, interface: str) -> bool:
     return any(tracked.name == interface for tracked in instance.track_interface)
 
 
+def _follow_each_other(first: VrrpInstance, second: VrrpInstance) -> bool:
+    return _follows(first, second.interface) and _follows(second, first.interface)
+
+
+def _can_separate(first: VrrpInstance, second: VrrpInstance) -> str:
+    return f"{first.name} on {first.interface} and {second.name} on {second.interface} can have different masters"
+
+
 def gateways(case: Case) -> Iterator[ConfigProblem]:
     """Two instances on different sides of a gateway that can have different masters."""
+    yield from list(_sides_of_nat_pools(case)) or _sides_of_a_router(case)
+
+
+def _sides_of_nat_pools(case: Case) -> Iterator[ConfigProblem]:
+    if not case.config.virtual_servers:  # otherwise the classes for LVS are not loaded
+        return
+    from pyvrrp.observe.nat_sides import separate_sides
+
+    instances = {instance.name: instance for instance in case.instances}
+    separate = separate_sides(case.config, case.subnets)
+    translated: set[Address] = set()
+    perhaps_translated: set[Address] = set()
+    if separate and case.host.firewall is not None:  # only doctor reads the firewall
+        from pyvrrp.tools.diagnosis.pool_nat import servers_without_gateway
+
+        translated = servers_without_gateway(case)
+        perhaps_translated = servers_without_gateway(case, perhaps=True)
+    for sides, servers in separate.items():
+        outer, inner = instances[sides.outer], instances[sides.inner]
+        if servers <= translated or _follow_each_other(outer, inner):
+            continue
+        names = listing(sorted(servers - translated, key=int), short=True)
+        effect = f"with NAT, the answers of {names} then go to the wrong director, and clients are not served"
+        yield finding(
+            "configuration",
+            _can_separate(outer, inner),
+            effect,
+            hint=f"put {outer.name} and {inner.name} into a vrrp_sync_group, on both directors",
+            place=case.place(inner),
+            is_guess=case.host.firewall is None or servers <= perhaps_translated,
+        )
+
+
+def _sides_of_a_router(case: Case) -> Iterator[ConfigProblem]:
     group_of = {name: group.name for group in case.config.vrrp_sync_groups for name in group.members}
     seen: dict[int, list[VrrpInstance]] = {4: [], 6: []}
     for second in case.instances:
         others = seen[second.family]
         for first in others:
             together = first.name in group_of and group_of[first.name] == group_of.get(second.name)
-            together = together or (_follows(first, second.interface) and _follows(second, first.interface))
+            together = together or _follow_each_other(first, second)
             if (
                 first.interface != second.interface
                 and not together
                 and case.host.sysctls.get(_FORWARDING[second.family])
             ):
-                both = " and ".join(f"{instance.name} on {instance.interface}" for instance in (first, second))
-                message = f"{both} can have different masters"
+                message = _can_separate(first, second)
                 effect = "this machine forwards packets: if one of the cables fails, no director can do so"
                 fix = f"put {first.name} and {second.name} into a vrrp_sync_group"
                 yield case.problem(case.line(second), message, effect, fix, Severity.NOTICE)

@@ -104,7 +104,7 @@ def inside(problem: ConfigProblem, namespace: str | None) -> ConfigProblem:
     if problem.machine or not problem.command:
         return problem
     enter = f"ip netns exec {quote(namespace)} " if namespace else ""
-    parts = (part.removesuffix(_KEEP) for part in _steps(problem.command))
+    parts = (part.removesuffix(_KEEP).replace('"$(ip', f'"$({enter}ip') for part in _steps(problem.command))
     command = " && ".join(
         f"{enter}{part}" if part.split()[0].partition("-")[0] in _OF_NAMESPACES else part for part in parts
     )

@@ -121,6 +121,7 @@ def gather() -> Host:
         ipvs_clients=cache(read_client_table),
         modules=Asked(_module),
         firewall=read(FIREWALL, _firewall),
+        arp_rules=cache(_arp_rules),
         routing_daemon=find_routing_daemon(own_namespace()) is not None,
         synchronised=read("the clock", _is_clock_synchronized),
         processes=tuple(_processes()),
@@ -214,6 +215,17 @@ def _firewall() -> Firewall:
         sets_marks=re.search(_SETS_MARKS, every) is not None,
         assigns_helpers=re.search(_HELPERS, every) is not None,
     )
+
+
+def _arp_rules() -> str:
+    commands = [("nft", "list", "ruleset", "arp"), ("arptables-save",)]
+    if os.path.exists("/proc/net/arp_tables_names"):
+        commands.append(("arptables-legacy-save",))
+    text = ""
+    for command in commands:
+        with suppress(PermissionError, UnreadableError):  # without root, `_firewall` reports that
+            text += _run(*command) or ""
+    return text
 
 
 def _has_legacy_tables(program: str) -> bool:

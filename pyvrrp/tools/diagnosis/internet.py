@@ -78,8 +78,7 @@ def _clients(device: Device, host: Host) -> Iterator[ConfigProblem]:
             message = f"{client.name} (pid {client.pid}) {'uses' if client.devices else 'may use'} {name}"
             place = this_distribution().network_settings
             hint = f"remove {name} from its settings{place and f', such as {place}'}{f'; {end}' if end else ''}"
-            severity = Severity.WARNING if client.devices else Severity.NOTICE
-            yield finding("dhcp-address", message, effect, f"kill {client.pid}", severity, hint)
+            yield finding("dhcp-address", message, effect, f"kill {client.pid}", hint=hint, is_guess=not client.devices)
     if any(managed.device == name for managed in host.networkd):
         drop_in = write_file(
             "/etc/systemd/network/00-pyvrrp.network", "[Match]", f"Name={name}", "[Link]", "Unmanaged=yes"

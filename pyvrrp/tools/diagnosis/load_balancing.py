@@ -64,7 +64,7 @@ def announcements(case: Case) -> Iterator[ConfigProblem]:
     if not case.host.routing_daemon and any(virtual.announce for virtual in case.loaded.config.virtual_servers):
         message = "neither BIRD nor FRR runs"
         effect = "routers learn the addresses of `announce` only if another program announces them"
-        yield finding("routing-daemon", message, effect, "systemctl status bird frr", Severity.NOTICE)
+        yield finding("routing-daemon", message, effect, "systemctl status bird frr", is_guess=True)
 
 
 def modules(config: Config) -> list[str]:
@@ -100,7 +100,7 @@ def kube_proxy(case: Case) -> Iterator[ConfigProblem]:
         effect = "it removes the virtual servers every few seconds"
         command = "kubectl -n kube-system edit configmap kube-proxy"
         hint = "write the virtual addresses into excludeCIDRs, below ipvs, and restart kube-proxy"
-        yield finding("kube-proxy", message, effect, command, Severity.WARNING if is_sure else Severity.NOTICE, hint)
+        yield finding("kube-proxy", message, effect, command, hint=hint, is_guess=not is_sure)
 
 
 def connection_sync(case: Case) -> Iterator[ConfigProblem]:

@@ -30,6 +30,7 @@ from pyvrrp.observe.tracked_programs import Target
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
+from pyvrrp.tools.diagnosis.evidence import Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
 from pyvrrp.tools.diagnosis.service_firewall import ADMIN_PORTS, closed_ports, first_packet, is_for_clients
@@ -107,7 +108,8 @@ def stopped_services(case: Case) -> Iterator[ConfigProblem]:
             if cannot_bind := list(_cannot_bind(case, service, takeover)):
                 yield from cannot_bind
             elif not is_running(target) and own.isdisjoint(vip.address for vip in service.vips):
-                yield from takeover.unless_started(_not_running(case, service))
+                works = trackers_succeed(sockets.trackers(target))
+                yield from takeover.unless_started(_not_running(case, service, target, works))
 
 
 def find_services(case: Case) -> Iterator[LocalService]:
@@ -192,8 +194,8 @@ def _lacks_nonlocal_bind(case: Case, service: LocalService, version: int) -> Ite
     if bound := [socket.address for socket in service.sockets if socket.address in vips and not socket.free_bind]:
         message = f"{name} binds the VIP {bound[0]}, but ip_nonlocal_bind is off"
         effect = "it cannot start or reload while this director is a backup, as after a reboot"
-        severity = Severity.WARNING if service.is_tracked else Severity.NOTICE
-        yield finding("service-bind", message, effect, command, severity, "run this on both directors")
+        hint = "run this on both directors"
+        yield finding("service-bind", message, effect, command, hint=hint, is_guess=not service.is_tracked)
         return
     present = {*host.own_addresses, *(socket.address for socket in host.listeners)}
     for vip in _unserved(service.sockets, [vip for vip in vips if vip not in present]):
@@ -205,13 +207,13 @@ def _lacks_nonlocal_bind(case: Case, service: LocalService, version: int) -> Ite
                 return
 
 
-def _not_running(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
+def _not_running(case: Case, service: LocalService, target: Target, works: Observation) -> Iterator[ConfigProblem]:
     """A tracked program is missing on a backup, or before the first start. A master has the daemon's finding."""
     host, name, vips = case.host, service.name, [vip.address for vip in service.vips]
     if not vips:
         return
     # A script can also look for a process that only the primary of a database has.
-    is_installed = bool(host.settings.get(name))
+    is_installed = bool(host.settings.get(name)) and not target.is_container
     setting = f"net/ipv{vips[0].version}/ip_nonlocal_bind"
     unit = quote(f"{name}.service")
     hint, command = None, f"systemctl status {unit}" if unit in host.unit_files else f"pgrep -a {quote(name)}"
@@ -219,10 +221,11 @@ def _not_running(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
         hint = f"start it. If it binds the VIP {vips[0]}, a backup needs this first, on both directors"
         command = set_sysctls((setting, 1))
     if is_installed:
-        yield finding("service-down", f"{name} does not run", "this director cannot serve clients", command, hint=hint)
+        message, effect = f"{name} does not run", "this director cannot serve clients"
+        yield finding("service-down", message, effect, command, hint=hint, contradicted_by=works)
     elif hint or case.status is None:
-        message, effect = f"{name} does not run", f"a tracker of {service.instances[0].name} fails"
-        yield finding("tracker", message, effect, command, Severity.NOTICE, hint)
+        message, effect = f"no process of {name} was found", f"a tracker of {service.instances[0].name} may fail"
+        yield finding("tracker", message, effect, command, hint=hint, is_guess=True, contradicted_by=works)
 
 
 def _unusable_sockets(case: Case, service: LocalService) -> Iterator[ConfigProblem]:
@@ -294,27 +297,27 @@ def _partly_served(
     """The service accepts clients of a VIP, but not on all its ports, or not for all VIPs."""
     lacking = [socket for socket in _lacking(case, service.sockets, vips) if _is_public(socket)]
     if usual := [socket for socket in lacking if is_for_clients(socket)]:
-        yield _not_on_vip(service.name, usual, vips[0], Severity.WARNING)
+        yield _not_on_vip(service.name, usual, vips[0])
     elif lacking and not any(map(is_for_clients, serving)):
-        yield _not_on_vip(service.name, lacking, vips[0], Severity.NOTICE)
+        yield _not_on_vip(service.name, lacking, vips[0], is_guess=True)
     elif unused := _unserved(case.host.listeners, vips):
         message = f"{service.name} listens on {listing(serving, short=True)}, but not on the VIP {unused[0]}"
         hint = f"if clients use this VIP, add it to the configuration of {service.name}"
-        yield finding("service-address", message, "its clients are refused", "ss -lntup", Severity.NOTICE, hint)
+        yield finding("service-address", message, "its clients are refused", "ss -lntup", hint=hint, is_guess=True)
 
 
 def _not_served(case: Case, service: LocalService, vips: list[Address]) -> Iterator[ConfigProblem]:
     """The service accepts no clients of the VIPs."""
     lacking = _lacking(case, service.sockets, vips)
     if usual := [socket for socket in lacking if _is_public(socket) and is_for_clients(socket)]:
-        yield _not_on_vip(service.name, usual, vips[0], Severity.WARNING)
+        yield _not_on_vip(service.name, usual, vips[0])
     elif lacking:
         may_be_a_helper = (
             any(map(is_for_clients, _accepting(case.host.listeners, vips)))
             or (_is_router(case, vips[0].version) and not any(map(is_for_clients, lacking)))
             or ADMIN_PORTS.issuperset(socket.port for socket in lacking)
         )
-        yield _not_on_vip(service.name, lacking, vips[0], Severity.NOTICE if may_be_a_helper else Severity.WARNING)
+        yield _not_on_vip(service.name, lacking, vips[0], is_guess=may_be_a_helper)
 
 
 def _on_own_addresses(
@@ -338,20 +341,20 @@ def _on_own_addresses(
             is_gateway = _is_router(case, vips[0].version) and name != "docker-proxy"  # Docker switches forwarding on
             binds_later = is_backup and (takeover.binds_dynamically or takeover.start is Start.YES)
             if not (is_gateway or binds_later):
-                yield _not_on_vip(name, owned, vips[0], Severity.NOTICE)
+                yield _not_on_vip(name, owned, vips[0], is_guess=True)
 
 
-def _not_on_vip(name: str, sockets: list[Listener], vip: Address, severity: Severity) -> ConfigProblem:
+def _not_on_vip(name: str, sockets: list[Listener], vip: Address, *, is_guess: bool = False) -> ConfigProblem:
     message, port = f"{name} listens on {listing(sockets, short=True)} only, not on the VIP {vip}", sockets[0].port
     places = f"the VIP with ip_nonlocal_bind, or on {'0.0.0.0' if vip.version == 4 else '[::]'}:{port}"
     if any(socket.protocol == "udp" for socket in sockets):  # with all addresses, answers may have another source
         places = "the VIP, with ip_nonlocal_bind"
     # PostgreSQL, MySQL and dnsmasq do not open other sockets at a reload.
     hint = f"let {name} listen on {places}, and restart it"
-    if severity is Severity.NOTICE:
+    if is_guess:
         hint = f"if clients need it, {hint}"
     command = f"ss -lntup 'sport = :{port}'"
-    return finding("service-address", message, "clients of the VIP are refused", command, severity, hint)
+    return finding("service-address", message, "clients of the VIP are refused", command, hint=hint, is_guess=is_guess)
 
 
 def _is_router(case: Case, version: int) -> bool:
@@ -376,8 +379,7 @@ def _after_a_failure_or_reboot(case: Case, service: LocalService) -> Iterator[Co
     for unit in sorted({owner.unit for owner in _owners(service)} & host.unit_files):
         if unit.replace(".service", ".socket") not in host.boot_units and host.is_disabled(unit):
             message, effect = f"{unit} does not start at the next boot", "this director then cannot take over"
-            severity = Severity.WARNING if host.is_enabled else Severity.NOTICE
-            yield finding("service", message, effect, f"systemctl enable {quote(unit)}", severity)
+            yield finding("service", message, effect, f"systemctl enable {quote(unit)}", is_guess=not host.is_enabled)
 
 
 def _cannot_bind_after_a_reboot(case: Case, service: LocalService) -> Iterator[ConfigProblem]:

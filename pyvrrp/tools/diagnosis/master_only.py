@@ -13,6 +13,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.script_texts import texts_of, without_comments
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.failover import GIVES_UP
 
 ReadText: TypeAlias = Callable[[str], str | None]
@@ -52,6 +53,7 @@ def master_only(case: Case) -> Iterator[ConfigProblem]:
             effect = f"a director that is not MASTER is in FAULT, so nobody can become MASTER of {instance.name}"
             if tracked.weight:
                 effect = f"each backup has a priority that is lower by {abs(tracked.weight)}, and may not take over"
+            works: Observation | None = None
             own = [vip.address for vip in instance.addresses]
             if use is not None and (address := _needed_address(text, own)) is not None:
                 reason = f"looks for {address}, which only the MASTER of {instance.name} has"
@@ -63,6 +65,8 @@ def master_only(case: Case) -> Iterator[ConfigProblem]:
                     if tracked.weight:
                         continue  # notify_backup may start it again
                     effect = f"after a fault, this director stays in FAULT until somebody starts `{name}`"
+                else:
+                    works = trackers_succeed([(kind, tracked.name)], on_backup=instance.name)
             elif use and not tracked.weight and (address := _needed_address(text, instance.unicast_peer)) is not None:
                 reason, effect = f"needs {address}, another director", GIVES_UP
                 fix = "test a router instead: a backup notices without it that the master fails"
@@ -70,7 +74,8 @@ def master_only(case: Case) -> Iterator[ConfigProblem]:
                 continue
             keyword = TRACKER_KINDS[kind].defined_by
             place = case.span(case.block(keyword, tracked.name).line, 1) if use is None else use.span
-            yield ConfigProblem(place, Severity.WARNING, f"{keyword} {tracked.name} {reason}", effect, fix)
+            message = f"{keyword} {tracked.name} {reason}"
+            yield Finding(place, Severity.WARNING, message, effect, fix, contradicted_by=works)
 
 
 def _everything(words: tuple[str, ...], read: ReadText) -> Iterator[str]:

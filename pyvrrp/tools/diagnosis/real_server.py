@@ -9,18 +9,19 @@ from shlex import quote
 from typing import Final
 
 from pyvrrp.core.vrrp.own_addresses import removal
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis.arp_rules import hidden_from
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import KUBE_DEVICE, Device, Host, Module, Service
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
-from pyvrrp.tools.diagnosis.real_server_ports import Target, examine_target, find_redirects
+from pyvrrp.tools.diagnosis.real_server_ports import Target, examine_target, find_redirects, may_redirect
 
 SILENT: Final = frozenset({1, 2, 8})
 """Values of arp_ignore with which a device does not answer for addresses of the loopback device."""
@@ -53,12 +54,13 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         yield from _tunnel_state(service, host, tunnel)
     is_local = bool(_holders(host, service.address)) or _has_local_route(host, service.address)
     redirected = find_redirects(service, host, tunnel, is_local=is_local)
+    is_missing = not (is_local or redirected)
+    is_guess = is_missing and may_redirect(service, host)
     # The ARP settings come first: without them, adding the address takes it away from the director.
     if is_local or not redirected:
-        yield from _hides_address(service.address, host, tunnel)
-    is_missing = not (is_local or redirected)
+        yield from _hides_address(service.address, host, tunnel, is_guess=is_guess)
     if is_missing:
-        yield _missing_address(service, tunnel)
+        yield _missing_address(service, tunnel, is_guess=is_guess)
     yield from _holds(service, host, tunnel)
     if tunnel is not None:
         yield from _reverse_path(service.address, host, tunnel, gets_address=is_missing)
@@ -68,7 +70,8 @@ def real_server(case: Case) -> Iterator[ConfigProblem]:
         message = f"there is no default route for IPv{service.address.version}"
         hint = "write the router of this network for GATEWAY, not a director"
         command = f"ip {family}route add default via GATEWAY"
-        yield finding("default-route", message, "clients in other networks get no answers", command, hint=hint)
+        effect, is_guess = "clients in other networks get no answers", service.address.version in host.gateways
+        yield finding("default-route", message, effect, command, hint=hint, is_guess=is_guess)
     for target in redirected or [Target((service.address,), service.port)]:
         yield from examine_target(service, host, target, tunnel)
 
@@ -83,25 +86,27 @@ def _add_address(address: Address, device: str) -> str:
     return f"ip addr add {address}/{address.max_prefixlen} dev {quote(device)}"
 
 
-def _missing_address(service: Service, tunnel: Device | None) -> ConfigProblem:
+def _missing_address(service: Service, tunnel: Device | None, *, is_guess: bool) -> ConfigProblem:
     """An IPv4 tunnel gets the VIP itself, because rp_filter drops all packets of a device without an address."""
     address = service.address
     command = _add_address(address, tunnel.name if tunnel is not None and address.version == 4 else "lo")
     message, hint = f"this machine does not have {address}", None
     if service.forwarding is None:
         hint = "only DR and TUN need it. With NAT or source NAT, run pyvrrp doctor on the master instead"
-    return finding("address-missing", message, "it drops the packets of clients", command, hint=hint)
+    if is_guess:
+        hint = "a NAT rule redirects some requests. Run this unless that rule applies to all your clients"
+    return finding("address-missing", message, "it drops the packets of clients", command, hint=hint, is_guess=is_guess)
 
 
-def _hides_address(address: Address, host: Host, tunnel: Device | None) -> Iterator[ConfigProblem]:
+def _hides_address(address: Address, host: Host, tunnel: Device | None, *, is_guess: bool) -> Iterator[ConfigProblem]:
     """Behind a tunnel, the VIP is often in another network. Then no neighbor asks for it."""
     if not isinstance(address, IPv4Address):
         return
     networks = (held.network for device in host.devices.values() if device.is_asked for held in device.addresses)
     is_needed = tunnel is None or any(address in network for network in networks)
-    for found in arp_settings(host, address):
+    for found in arp_settings(host, address, is_guess=is_guess or not is_needed):
         effect = "this matters if the VIP is used in the same network segment"
-        yield found if is_needed else replace(found, severity=Severity.NOTICE, effect=effect)
+        yield found if is_needed else replace(found, effect=effect)
 
 
 def _holders(host: Host, address: Address) -> list[tuple[Device, int]]:
@@ -133,6 +138,8 @@ def _holds(service: Service, host: Host, tunnel: Device | None) -> Iterator[Conf
             message = f"{address} is this machine's own address on {device.name}"
             effect = "a virtual address must be free, so that the directors can have it"
             yield finding("own-address", message, effect)
+        elif device.is_asked and isinstance(address, IPv4Address) and _drops_replies(host, address, device.name):
+            yield _hidden_by_rules(address)
         elif device.is_asked:
             message = f"{address} is on {device.name}, where this machine answers for it"
             command = f"{remove} && {add}" if len(holders) == 1 else remove
@@ -153,20 +160,42 @@ def _holds(service: Service, host: Host, tunnel: Device | None) -> Iterator[Conf
             )
 
 
-def arp_settings(host: Host, address: IPv4Address) -> Iterator[ConfigProblem]:
+def _drops_replies(host: Host, address: IPv4Address, device: str) -> bool:
+    return hidden_from(host.arp_rules(), address, device).replies
+
+
+def _hidden_by_rules(address: IPv4Address) -> ConfigProblem:
+    message = f"rules of arptables or nftables seem to hide {address}"
+    effect = "whether they work cannot be tested here"
+    hint = "write the interface for INTERFACE. Only the master may answer"
+    command, machine = f"arping -b -c 2 -I INTERFACE {address}", "another machine in this network"
+    return finding("arp-rules", message, effect, command, hint=hint, machine=machine, is_guess=True)
+
+
+def arp_settings(host: Host, address: IPv4Address, *, is_guess: bool = False) -> Iterator[ConfigProblem]:
     """Findings if devices answer ARP requests for an address of the loopback device, or reveal it."""
     asked = [device.name for device in host.devices.values() if device.up and device.is_asked]
     talking = [name for name in asked if host.effective("arp_ignore", name) not in SILENT]
     revealing = [name for name in asked if host.effective("arp_announce", name) < BEST_SOURCE]
+    hidden = {name: hidden_from(host.arp_rules(), address, name) for name in (*talking, *revealing)}
+    if any(map(any, hidden.values())):
+        yield _hidden_by_rules(address)
+        talking = [name for name in talking if not hidden[name].replies]
+        revealing = [name for name in revealing if not hidden[name].requests]
+        # Rules are often only for the interface in the network of the VIP.
+        near = {name for name in asked if any(address in held.network for held in host.devices[name].addresses)}
+        is_guess = is_guess or (bool(near) and near.isdisjoint((*talking, *revealing)))
     if talking:
         command = set_sysctls(*_for_all(host, "arp_ignore", talking, 1))
         message = f"this machine answers ARP requests for {address} on {listing(talking, short=True)} (arp_ignore)"
-        yield finding("arp-ignore", message, "clients bypass the director", command)
+        yield finding("arp-ignore", message, "clients bypass the director", command, is_guess=is_guess)
     if revealing:
         command = set_sysctls(*_for_all(host, "arp_announce", revealing, BEST_SOURCE))
         where = listing(revealing, short=True)
         message = f"this machine sends ARP requests that name {address} as their source on {where} (arp_announce)"
-        yield finding("arp-announce", message, "neighbors send packets for it to this machine", command)
+        yield finding(
+            "arp-announce", message, "neighbors send packets for it to this machine", command, is_guess=is_guess
+        )
 
 
 def _for_all(host: Host, name: str, devices: list[str], value: int) -> Iterator[tuple[str, int]]:
@@ -214,7 +243,7 @@ def _tunnel_state(service: Service, host: Host, tunnel: Device) -> Iterator[Conf
         message = f"{tunnel.name} is a tunnel of the type {tunnel.kind}"
         effect = "whether the directors use this type cannot be tested here"
         hint = f"run this if they have a plain `lb_kind TUN`, and an IPv{version} address for this real server"
-        yield finding("tunnel", message, effect, switch_on(usual), Severity.NOTICE, hint)
+        yield finding("tunnel", message, effect, switch_on(usual), hint=hint, is_guess=True)
 
 
 def _reverse_path(address: Address, host: Host, tunnel: Device, *, gets_address: bool) -> Iterator[ConfigProblem]:
@@ -245,12 +274,11 @@ def _tunnel_firewall(service: Service, host: Host, tunnel: Device) -> Iterator[C
     packet: dict[str, Value] = {"family": family, "protocol": protocol, "state": "new"}
     for chain in host.firewall.dropping("input", packet):
         message = f"the firewall drops the tunnel packets of the directors (IP protocol {protocol})"
-        effect, severity = "clients get no answers", Severity.WARNING
-        if host.modules.get("fou") is Module.LOADED and any(_may_be_gue(socket) for socket in host.listeners):
-            effect, severity = f"{effect}, unless the directors use `type gue`", Severity.NOTICE
+        is_guess = host.modules.get("fou") is Module.LOADED and any(map(_may_be_gue, host.listeners))
+        effect = f"clients get no answers{', unless the directors use `type gue`' if is_guess else ''}"
         command = accept(chain, packet, host.firewall)
         hints = ("a tunnel accepts any sender, so limit this rule to the directors' addresses", zone(command))
-        yield finding("firewall", message, effect, command, severity, "; ".join(filter(None, hints)))
+        yield finding("firewall", message, effect, command, hint="; ".join(filter(None, hints)), is_guess=is_guess)
 
 
 def _may_be_gue(socket: Listener) -> bool:
@@ -275,7 +303,7 @@ def arp(case: Case) -> Iterator[ConfigProblem]:
             continue
         for found in arp_settings(case.host, address):
             fix = "strictARP: true in the configuration of kube-proxy does the same" if KUBE_DEVICE in hidden else None
-            yield replace(found, suggestion=fix)
+            yield replace(found, suggestion=found.suggestion or fix)
 
 
 def _drained(case: Case) -> set[Address]:

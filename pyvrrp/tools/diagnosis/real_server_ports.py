@@ -15,6 +15,7 @@ from pyvrrp.tools.diagnosis.facts import SOCKETS, Device, Host, Service
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Rule, Value
 from pyvrrp.tools.diagnosis.firewall_commands import accept, zone
+from pyvrrp.tools.diagnosis.pool_packets import remote_client
 
 _TRANSPORTS: Final = ("tcp", "udp")
 
@@ -41,16 +42,23 @@ def _request(service: Service, protocol: str, tunnel: Device | None) -> dict[str
 
 
 def find_redirects(service: Service, host: Host, tunnel: Device | None, *, is_local: bool) -> list[Target]:
-    """Return where NAT rules send the requests. `is_local`: the machine has the VIP, as Docker's rules demand."""
+    """Return where NAT rules send the requests of all clients.
+
+    `is_local`: the machine has the VIP, as Docker's rules demand.
+    """
     if host.firewall is None:
         return []
     devices = [tunnel] if tunnel else [device for device in host.devices.values() if device.up and device.is_asked]
     found: dict[tuple[tuple[Address, ...], int | None], dict[str, None]] = {}
+    near = [device for device in devices if any(service.address in held.network for held in device.addresses)]
+    any_client = remote_client(service.address)
     for device in devices:
         for protocol in _TRANSPORTS:
             packet = _request(service, protocol, device) | {"addrtype": "local" if is_local else "unicast"}
-            # An earlier rule is an exception for some senders. The last one is for the others.
-            for rule in host.firewall.dnat_rules(packet)[-1:]:
+            rules = [rule for rule in host.firewall.dnat_rules(packet | {"saddr": any_client}) if _is_for_all(rule)]
+            if near and device not in near:  # such as the rule of a proxy for another network
+                rules = [rule for rule in rules if _names_destination(rule)]
+            for rule in rules[-1:]:
                 if rule.to_address:
                     addresses = tuple(own for own in host.own_addresses if str(own) == rule.to_address)
                 elif not (addresses := _redirect_addresses(device, service.address.version)):
@@ -62,6 +70,26 @@ def find_redirects(service: Service, host: Host, tunnel: Device | None, *, is_lo
     for (addresses, port), protocols in found.items():
         merged.setdefault((port, tuple(protocols)), []).extend(addresses)
     return [Target(tuple(addresses), *key, is_translated=True) for key, addresses in merged.items()]
+
+
+def may_redirect(service: Service, host: Host) -> bool:
+    """Whether a NAT rule for the VIP applies to some senders. They may be the only clients."""
+    requests = (_request(service, protocol, None) | {"addrtype": "unicast"} for protocol in _TRANSPORTS)
+    rules = (rule for request in requests for rule in (host.firewall or Firewall()).dnat_rules(request))
+    return any(_names_destination(rule) and (_has(rule, "saddr") or not _is_for_all(rule)) for rule in rules)
+
+
+def _has(rule: Rule, *keys: str | None) -> bool:
+    return any(condition.key in keys and not condition.negated for condition in rule.conditions)
+
+
+def _names_destination(rule: Rule) -> bool:
+    return _has(rule, "daddr")
+
+
+def _is_for_all(rule: Rule) -> bool:
+    """A rule for a set of senders, or with a condition that is not understood, may be for a few clients only."""
+    return not _has(rule, "sender", None)
 
 
 def _redirect_addresses(device: Device, version: int) -> tuple[Address, ...]:
@@ -130,8 +158,9 @@ def _firewall(host: Host, request: dict[str, Value], target: Target, address: Ad
         if chain.hook == "input":
             what = f"{protocol} packets to port {target.port} of {address}"
             message, effect = f"the firewall accepts {what} only from single addresses", "other clients get no answers"
-            hint = "with DR and TUN, requests have the client's address. Run this if the service is for all clients"
-            yield finding("firewall", message, effect, accept(chain, delivered, rules), Severity.NOTICE, hint)
+            hint = "with DR and TUN, requests have the client's address"
+            hint += ". If the service is for all clients, open the port"
+            yield finding("firewall", message, effect, hint=hint, is_guess=True)
 
 
 def _without_single_senders(rules: Firewall) -> Firewall:

@@ -10,10 +10,12 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.status import Status
-from pyvrrp.observe.summary import summarize
+from pyvrrp.observe.summary import SEE_DOCTOR, summarize
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
+from pyvrrp.tools.diagnosis.scripts import shell_errors
+from pyvrrp.tools.diagnosis.weights import small_weights
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination
@@ -31,10 +33,10 @@ def not_loaded(case: Case) -> Iterator[ConfigProblem]:
 
 
 def given_up(case: Case) -> Iterator[ConfigProblem]:
-    """After a planned failover, any other director takes over."""
+    """After a planned failover, this director is master only if no other one is."""
     for instance in case.snapshots:
         if instance.failover == "on":
-            name, effect = instance.sync_group or instance.name, "any other director takes over from this one"
+            name, effect = instance.sync_group or instance.name, "this director is master only as a last resort"
             message = f"pyvrrp failover is in effect for {name}"
             yield finding("failover", message, effect, f"pyvrrp resume {quote(name)}", Severity.NOTICE)
 
@@ -86,9 +88,8 @@ def unexplained(status: Status) -> Iterator[ConfigProblem]:
     """Yields the problems in the first lines of `pyvrrp show` whose cause no examination knows."""
     for sentence in summarize(status):
         if sentence.style is Style.BAD and not sentence.command:
-            yield finding(
-                sentence.check, sentence.text.removesuffix("."), "", "pyvrrp show", hint="this has the details"
-            )
+            message = sentence.text.removesuffix(SEE_DOCTOR).removesuffix(".")
+            yield finding(sentence.check, message, "", "pyvrrp show", hint="this has the details")
 
 
 def successor(status: Status | None) -> Successor | None:
@@ -106,5 +107,7 @@ DAEMON: Final[tuple[Examination, ...]] = (
     given_up,
     unconnected_masters,
     differing_directors,
+    small_weights,
+    shell_errors,
 )
 """The examinations that need the status of the daemon."""

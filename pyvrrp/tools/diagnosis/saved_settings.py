@@ -7,7 +7,7 @@ from fnmatch import fnmatchcase
 from shlex import quote
 from typing import Final
 
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import SYSCTL_FILE, edit, finding
@@ -26,14 +26,18 @@ def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Ite
         return
     names, name = (setting, _OTHER_NAMES.get(setting, setting)), setting.replace("/", ".")
     saved = [entry for entry in host.saved_sysctls() if any(fnmatchcase(path, entry.pattern) for path in names)]
-    severity = Severity.WARNING if is_sure and host.is_enabled else Severity.NOTICE
+    is_guess = not (is_sure and host.is_enabled)
     if not saved:
         command = f"echo {quote(f'{name}=1')} >> {SYSCTL_FILE}"
         message = f"{name} is 1 now, but no file sets it at boot"
-        yield finding("sysctl-not-saved", message, effect, command, severity, "run this on both directors")
+        yield finding(
+            "sysctl-not-saved", message, effect, command, hint="run this on both directors", is_guess=is_guess
+        )
     elif saved[-1].value == "0":
         message = f"{name} is 1 now, but {saved[-1].file} sets it to 0 at boot"
-        yield finding("sysctl-not-saved", message, effect, edit(saved[-1].file), severity, "write 1 there")
+        yield finding(
+            "sysctl-not-saved", message, effect, edit(saved[-1].file), hint="write 1 there", is_guess=is_guess
+        )
 
 
 def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:

@@ -5,18 +5,23 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from functools import cache
-from shlex import join
+from shlex import join, quote
 from typing import Final
 
-from pyvrrp.config.language.commands import words_in_newer_keepalived
+from pyvrrp.config.language.commands import split_command, words_in_newer_keepalived
 from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.observe.script_texts import SHELLS, texts_of, without_comments
+from pyvrrp.model.scripts import VrrpScript
+from pyvrrp.model.tracked import Tracker
+from pyvrrp.observe.script_texts import SHELLS, command_text, texts_of, without_comments
 from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, why_it_says_nothing
+from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed
+from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, sleep_before_giving_up, why_it_says_nothing
+from pyvrrp.units import format_seconds, seconds
 
 _NAME: Final = r"(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
 _BY_NAME: Final = {
@@ -42,6 +47,10 @@ _BY_ENV: Final = r"#! *\S*/env +(?:-S *)?(\w[\w.+-]*)(?!\S)"
 _SERVICE_PATH: Final = ("/usr/local/sbin", "/usr/local/bin", "/usr/sbin", "/usr/bin", "/sbin", "/bin")
 _OTHER_CHECKS: Final = r"\b(?:curl|wget|nc|ncat|dig|is-active|pidof|ps +-C|mysqladmin|pg_isready|redis-cli)\b|/dev/tcp/"
 """Commands that can notice a dead service although a search for its process cannot."""
+_CALLS_A_SCRIPT: Final = r"(?:\bthen|\belse|\|\|)\s+(?:\S*sh +)?\S+\.(?:sh|py|pl)\b"
+"""After a failure, the check runs another script, which may cause the failover."""
+_SHELL_ERROR: Final = r"\S+: (?:line )?\d+: .+|\S*sh: .+|.+: command not found"
+"""The forms of the messages of dash, bash and BusyBox."""
 _NOTHING: Final = "(?!)"
 """A pattern that matches no text."""
 
@@ -82,13 +91,21 @@ def private_interpreters(case: Case) -> Iterator[ConfigProblem]:
         if not any(find(f"{directory}/{name}") for directory in _SERVICE_PATH):
             message = f"{use.user}: {name}, which its first line names, is only in the PATH of this shell"
             effect = "the script always fails if systemd starts pyvrrpd"
-            yield ConfigProblem(use.span, Severity.WARNING, message, effect, f"write `#!{path}` in its first line")
+            works = _succeeds(case, use) if any(daemon.unit for daemon in case.host.daemons) else None
+            yield Finding(
+                use.span,
+                Severity.WARNING,
+                message,
+                effect,
+                f"write `#!{path}` in its first line",
+                contradicted_by=works,
+            )
 
 
 def ambiguous_escapes(case: Case) -> Iterator[ConfigProblem]:
     """Commands with backslashes whose arguments depend on the version of keepalived that they were written for."""
     for use in (use for use in case.loaded.scripts if "\\" in use.line):
-        if words_in_newer_keepalived(use.line) != list(use.command.words):
+        if words_in_newer_keepalived(use.line) != split_command(use.written):
             message = f"{use.user}: keepalived 2.3.2 and later read the backslashes in this command differently"
             effect = printable(f"pyvrrpd runs `{join(use.command.words)}`, as keepalived 2.2.7 does")
             fix = "if that is wrong, put the command into a script"
@@ -120,7 +137,8 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
         if never_ends(text) or never_ends(content):
             message = f"{use.user}: `ping` without `-c` never ends"
             effect = "it is killed at its timeout, and counts as failed"
-            yield ConfigProblem(use.span, Severity.WARNING, message, effect, "write `ping -c 1 -W 1 ADDRESS`")
+            fix = "write `ping -c 1 -W 1 ADDRESS`"
+            yield Finding(use.span, Severity.WARNING, message, effect, fix, contradicted_by=_succeeds(case, use))
         always = why_it_succeeds(text, in_shell=in_shell) or why_it_ends_well(content)
         found = always or why_it_says_nothing(text) or why_it_says_nothing(content)
         if found is not None:
@@ -130,9 +148,69 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
             effect = "the check succeeds even if the service is down"
             if is_minor:
                 effect = "the check notices a service that is down, but not one that answers with errors"
-            yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
+            is_guess = bool(always) and _may_report_elsewhere(case, f"{text}\n{content}")
+            yield Finding(use.span, Severity.WARNING, message, effect, fix, minor=is_minor, is_guess=is_guess)
         elif (problem := _finds_own_file(use, case.programs.read)) is not None:
             yield problem
+
+
+def _succeeds(case: Case, use: ScriptUse) -> Observation:
+    scripts = (case.written or case.config).vrrp_scripts
+    return trackers_succeed((Tracker.SCRIPT, s.name) for s in scripts if s.script.words == use.command.words)
+
+
+def _may_report_elsewhere(case: Case, script: str) -> bool:
+    """Whether a check may cause a failover through a tracked file or another script, and not by its status."""
+    return any(file.file in script for file in case.config.track_files) or bool(re.search(_CALLS_A_SCRIPT, script))
+
+
+def _giving_up(case: Case) -> Iterator[tuple[VrrpScript, float, bool]]:
+    """Yields the scripts that stop the daemon, how long they sleep before, and whether their timeout allows that."""
+    for script in (case.written or case.config).vrrp_scripts:
+        texts = texts_of(script.script.words, case.programs.read)
+        commands = with_values("\n".join(without_comments(text) for _, text in texts), script.script.words[1:])
+        if (sleep := sleep_before_giving_up(commands)) is not None:
+            yield script, sleep, sleep < seconds(script.timeout or script.interval)
+
+
+def scripts_that_give_up(case: Case) -> set[str]:
+    """Returns the names of the scripts that cause a failover by themselves, whatever their weight is."""
+    return {script.name for script, _, is_in_time in _giving_up(case) if is_in_time}
+
+
+def long_sleeps(case: Case) -> Iterator[ConfigProblem]:
+    """Scripts that time out before they stop the daemon. The timeout is a failure, which may still move the VIPs."""
+    for script, sleep, is_in_time in _giving_up(case):
+        if not is_in_time:
+            limit = (
+                f"{format_seconds(script.timeout or script.interval)} s{'' if script.timeout else ' (its interval)'}"
+            )
+            message = f"vrrp_script {script.name} sleeps for {sleep:g} s, but its timeout is {limit}"
+            effect = "it is killed before its command that gives up the VIPs, and only counts as failed"
+            line = case.block("vrrp_script", script.name).line
+            yield case.problem(
+                line, message, effect, f"write `timeout {sleep + 5:.0f}` in this block", word=1, minor=True
+            )
+
+
+def shell_errors(case: Case) -> Iterator[ConfigProblem]:
+    """Scripts that the daemon runs with success, although their shell prints an error."""
+    if case.status is None or case.status.vrrp is None:
+        return
+    errors = {tracker.name: tracker.stderr for tracker in case.status.vrrp.trackers if tracker.stderr}
+    for script in case.config.vrrp_scripts:
+        error = errors.get(script.name, "")
+        if not (re.fullmatch(_SHELL_ERROR, error) and trackers_succeed([(Tracker.SCRIPT, script.name)])(case)):
+            continue
+        # Such a condition is never true. Another error may be in a command that decides nothing.
+        needs_bash = "[[: not found" in error or (
+            "unexpected operator" in error and " == " in command_text(script.script, case.programs.read)
+        )
+        message = f"vrrp_script {script.name} succeeds, but prints the error `{error}`"
+        effect = "it may also succeed when the service is down"
+        fix = "the script needs bash: write `#!/bin/bash` in its first line" if needs_bash else "correct the script"
+        command, hint = f"pyvrrp show {quote(script.name)}", f"{fix}. This shows its last result"
+        yield finding("script-error", message, effect, command, hint=hint, is_guess=not needs_bash)
 
 
 def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> ConfigProblem | None:
@@ -162,6 +240,7 @@ def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> Config
 @cache
 def _shell_script(text: str) -> str:
     """The commands of a shell script. Empty if it is for another interpreter."""
+    text = re.sub(r"\A(#!.*) (-[a-z]+) *\n", r"\1\nset \2\n", text)  # as in `#!/bin/sh -e`
     return without_comments(text) if re.match(_SHELL_SCRIPT, text) else ""
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from pyvrrp.config.language.problems import IGNORED
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
 
 _MINOR_KEYWORDS: Final = (
@@ -27,6 +28,17 @@ _MINOR_KEYWORDS: Final = (
 """The daemon works with the default of these keywords, too."""
 
 
+def _is_ignored_comment(problem: ConfigProblem) -> bool:
+    """Whether the problem is only about a comment in the style of C, and the daemon ignores that comment."""
+    text = problem.span.text
+    start = re.search(r"(?<!\S)/[/*][^{}]*$", text)
+    if start is None or problem.span.column <= start.start():
+        return False
+    before = re.split("[{}]", text[: start.start()])[-1].split()
+    # After a route or a tracker, the comment makes the daemon ignore the whole line.
+    return not before or before[0] in ("script", "misc_path", "weight") or problem.effect == IGNORED
+
+
 def is_minor(problem: ConfigProblem) -> bool:
     """Whether clients are served and failover works despite this problem of the configuration."""
     if problem.severity is Severity.FATAL:
@@ -35,6 +47,8 @@ def is_minor(problem: ConfigProblem) -> bool:
         return True
     if problem.kind is ProblemClass.SECURITY:
         return problem.severity is Severity.WARNING
+    if _is_ignored_comment(problem):
+        return True
     keyword = "".join(problem.span.text.split()[:1])
     if problem.kind is ProblemClass.UNEXPECTED_EOB:  # lines that it has pushed out of their block have their own errors
         return keyword == "}"

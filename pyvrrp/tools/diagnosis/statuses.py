@@ -8,6 +8,9 @@ from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
 
+from pyvrrp.config.process_searches import GREPS, operands_of
+from pyvrrp.config.useless_checks import GIVES_UP_VIPS
+
 _CONTAINERS: Final = r"(?:docker|podman|nerdctl|crictl)"
 _IP: Final = r"ip (?:-\S+ )*(?:a|addr|address|(?:r|route)(?! get)|(?:l|link)(?: show| list)?(?! \S))"
 """`ip route get` and `ip link show NAME` can fail."""
@@ -57,14 +60,22 @@ _KEYWORDS: Final = frozenset(
 )
 _NEUTRAL: Final = r"(?:exit|return|true|:|echo|printf|sleep|logger|set|export|cd|exec|\w+=.*)(?: .*)?"
 """Commands that decide nothing themselves."""
+_SLEEP: Final = r"""\bsleep +["']?(?P<number>\d*\.?\d+)(?P<unit>[smh]?)\b"""
+_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3600}
+_BRANCH: Final = r"(?:^|(?<=[;\n]))[ \t]*(?P<keyword>then|elif|else|fi|case|esac|exit)\b|(?P<next_case>;;)"
+_BACKGROUND: Final = r"(?m)(?:\([^()]*\)|\{[^{}]*\}|\bsleep +[\w.]+|^.*)[^;&|\n]{0,99}(?:2>&1 *)?(?<!&)&[ \t]*$"
 _SEPARATORS: Final = frozenset({";", "&&", "||", "|", "&", "(", ")", ";;", "|&"})
 
 
 class _Command(NamedTuple):
-    text: str
-    """Its words, without the path of the program and without quotes."""
+    words: tuple[str, ...]
+    """Without the path of the program and without quotes."""
     is_read: bool
     """Another command reads its output."""
+
+    @property
+    def text(self) -> str:
+        return " ".join(self.words)
 
 
 @cache
@@ -77,9 +88,8 @@ def why_it_says_nothing(script: str) -> tuple[str, str] | None:
         commands = list(_commands(script))
     except ValueError:  # a quoted string over several lines
         return None
-    for command in commands:
-        if (opposite := _finds_the_opposite(command.text)) is not None:
-            return opposite
+    if (opposite := _finds_the_opposite(commands)) is not None:
+        return opposite
     deciding = [command for command in commands if not command.is_read and re.fullmatch(_NEUTRAL, command.text) is None]
     reasons = [_reason(command.text) for command in deciding]
     return reasons[0] if reasons and None not in reasons else None
@@ -103,6 +113,31 @@ def never_ends(script: str) -> bool:
         return False
 
 
+@cache
+def sleep_before_giving_up(script: str) -> float | None:
+    """Returns how many seconds a shell script sleeps before it stops the daemon; None if it never does that.
+
+    A loop counts once.
+    """
+    if re.search(GIVES_UP_VIPS, script) is None:
+        return None
+    longest, branches = 0.0, [0.0]  # the sleeps of the script, and of each open branch
+    for found in re.finditer(f"{_SLEEP}|{_BRANCH}|{GIVES_UP_VIPS}", re.sub(_BACKGROUND, "", script)):
+        keyword = found["keyword"] or found["next_case"]
+        if found["number"]:
+            branches[-1] += float(found["number"]) * _SECONDS[found["unit"]]
+        elif keyword is None:
+            longest = max(longest, sum(branches))
+        elif keyword in ("then", "case"):
+            branches.append(0.0)
+        elif keyword in ("else", ";;", "exit"):
+            branches[-1] = 0.0
+        elif len(branches) > 1:
+            slept = branches.pop()
+            branches[-1] += slept if keyword == "fi" else 0.0
+    return longest
+
+
 def _reason(command: str) -> tuple[str, str] | None:
     for pattern, reason, fix in _SILENT:
         if (found := re.match(rf"(?:{pattern})(?= |$)", command)) is not None:
@@ -110,13 +145,17 @@ def _reason(command: str) -> tuple[str, str] | None:
     return None
 
 
-def _finds_the_opposite(command: str) -> tuple[str, str] | None:
-    program, *words = command.split(" ")
-    options = "".join(word for word in words if word.startswith("-"))
-    pattern = next((word for word in words if not word.startswith("-")), "")
-    if program not in ("grep", "egrep", "fgrep") or pattern not in _OPPOSITES or re.search("[wxv]", options):
-        return None
-    return f"`grep {pattern}` succeeds for `{_OPPOSITES[pattern]}`, too", f"write `grep -qw {pattern}`"
+def _finds_the_opposite(commands: list[_Command]) -> tuple[str, str] | None:
+    searches = [command for command in commands if command.words[0] in GREPS]
+    searched = " ".join(search.text for search in searches)
+    for search in searches:
+        pattern = "".join(operands_of(search.words)[:1])
+        if pattern not in _OPPOSITES or re.search(r" -\S*[wxv]", search.text):
+            continue
+        # A further search can tell the two apart.
+        if _OPPOSITES[pattern] not in searched and not (pattern == "active" and "running" in searched):
+            return f"`grep {pattern}` succeeds for `{_OPPOSITES[pattern]}`, too", f"write `grep -qw {pattern}`"
+    return None
 
 
 def _commands(script: str) -> Iterator[_Command]:
@@ -130,5 +169,5 @@ def _commands(script: str) -> Iterator[_Command]:
                 words += [word] if words or word not in _KEYWORDS else []
             elif words:
                 program = words[0].rpartition("/")[2] if "=" not in words[0] else words[0]
-                yield _Command(" ".join([program, *words[1:]]), is_read=word in ("|", "|&"))
+                yield _Command((program, *words[1:]), is_read=word in ("|", "|&"))
                 words = []

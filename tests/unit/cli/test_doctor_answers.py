@@ -71,7 +71,7 @@ def test_the_first_lines() -> None:
         "sender": "192.0.2.1",
     }
     nothing = Seen(why_not="no director is known to have a VIP")
-    assert render([], seen=nothing).splitlines()[1] == "# Nothing was tested: no director is known to have a VIP."
+    assert render([], seen=nothing).splitlines()[1] == "# No VIP was tested: no director is known to have a VIP."
     assert json.loads(to_json([], 0, nothing))["not_asked"] == nothing.why_not
 
 

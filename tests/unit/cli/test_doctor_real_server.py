@@ -153,6 +153,54 @@ def test_the_firewall_sees_the_redirected_request(opening: str, commands: list[s
     assert fixes(server(firewall=rules, listeners=listening(port=8080))) == commands
 
 
+@pytest.mark.parametrize(
+    "senders", ["-s 10.8.0.0/24", "-m set --match-set vpn src", "-m mac --mac-source 02:00:00:00:00:01", "-i eth1"]
+)
+def test_a_redirect_for_some_senders_is_not_for_all_clients(senders: str) -> None:
+    rules = allowing("-p tcp", nat=f"-A PREROUTING {senders} -p tcp --dport 80 -j REDIRECT --to-ports 3129")
+    assert examine(server(with_vips(LO), firewall=rules)) == []
+    assert fixes(server(firewall=rules)) == [ADD_TO_LO]
+
+
+@pytest.mark.parametrize("senders", ["! -s 192.0.2.2/32", "-m mac ! --mac-source 02:00:00:00:00:01", "-i eth1"])
+def test_a_redirect_of_the_vip_can_have_exceptions(senders: str) -> None:
+    assert fixes(server(sysctls={}, firewall=allowing("-p tcp", nat=REDIRECT.replace("-d ", f"{senders} -d ")))) == []
+
+
+def test_a_redirect_of_the_vip_for_one_network_may_be_enough() -> None:
+    (found,) = examine(server(firewall=allowing("-p tcp", nat=REDIRECT.replace("-d ", "-s 10.0.0.0/8 -d "))))
+    assert (found.command, found.severity) == (ADD_TO_LO, Severity.NOTICE)
+
+
+def test_other_routes_may_replace_the_default_route() -> None:
+    (found,) = examine(server(with_vips(LO), default_routes=frozenset(), gateways=frozenset({4})))
+    assert found.severity is Severity.NOTICE
+
+
+MANGLE = f"-A OUTPUT -j mangle -s {VIP} --mangle-ip-s 192.0.2.1"
+NOT_HIDDEN = ["arp-ignore", "arp-announce", "address-device"]
+
+
+@pytest.mark.parametrize(
+    ("rules", "problems"),
+    [
+        (f"-A INPUT -j DROP -d {VIP}\n{MANGLE}", []),
+        (f"-A INPUT -j DROP -i eth0 -d {VIP}\n{MANGLE} -o eth0", []),
+        ("-A INPUT -j DROP -d 192.0.2.8/29", ["arp-announce"]),
+        (f"type filter hook output\n arp operation reply arp saddr ip {VIP} drop", ["arp-announce"]),
+        ("type filter hook output\n arp saddr ip 192.0.2.9-192.0.2.12 arp saddr ip set 192.0.2.1", []),
+        (f"-A INPUT -j DROP -d {VIP}0", NOT_HIDDEN),
+        (f"-A INPUT -j DROP ! -d {VIP}", NOT_HIDDEN),
+        (f"-A INPUT -j DROP -s {VIP}", NOT_HIDDEN),
+        (f"-A INPUT -j DROP -i eth1 -d {VIP}", NOT_HIDDEN),
+        (f"-A INPUT -j ACCEPT -d {VIP}", NOT_HIDDEN),
+    ],
+)
+def test_arp_rules_can_hide_the_vip(rules: str, problems: list[str]) -> None:
+    host = server(replace(ETH0, addresses=(*ETH0.addresses, ip_interface(VIP))), sysctls={}, arp_rules=lambda: rules)
+    assert [found.check for found in examine(host) if found.severity is not Severity.NOTICE] == problems
+
+
 def test_redirect_fails_on_a_tunnel_without_an_address() -> None:
     assert fixes(server(TUNL0, firewall=allowing("-p tcp", "-p 4", nat=REDIRECT)), kind="TUN") == [ADD_TO_TUNNEL]
 
@@ -182,5 +230,6 @@ def test_a_server_behind_nat_is_referred_to_the_master() -> None:
 def test_a_port_that_is_open_only_for_health_checks(nat: str, address: str) -> None:
     (found,) = examine(server(with_vips(LO), firewall=allowing("-s 192.0.2.2/32 -p tcp --dport 80", nat=nat)))
     assert found.severity is Severity.NOTICE
-    assert found.command == f"iptables -I INPUT -p tcp -d {address} --dport 80 -j ACCEPT"
+    assert f"port 80 of {address} only from" in found.message
+    assert not found.command, "it would admit the clients that the rule excludes"
     assert examine(server(with_vips(LO), firewall=allowing("-s 10.0.0.0/8 -p tcp --dport 80", nat=nat))) == []
