@@ -31,6 +31,7 @@
 | the IPVS table; its messages | `ipvs`, `ipvs_messages` |
 | listing IPVS connections within limits; clients that wait for an answer | `ipvs_listing`, `ipvs_clients` |
 | copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
+| changes of IPVS connections, from the kernel's sync daemon | `ipvs_stream` |
 | **Processes** | |
 | running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |
 | running our own functions and programs in a child, with a timeout | `child` |

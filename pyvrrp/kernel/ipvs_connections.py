@@ -1,4 +1,4 @@
-"""The connections that IPVS balances: read them, and add those of another machine.
+"""The connections that IPVS balances: count them, and add those of another machine.
 
 The kernel adds connections only if its synchronisation daemon receives them by multicast. Here this daemon listens on
 the loopback device, so that it receives nothing from the network, and a filter keeps other users out. If another daemon
@@ -11,21 +11,22 @@ import errno
 import os
 import socket
 import time
-from collections.abc import Sequence
+from collections.abc import Generator, Iterable, Sequence
 from contextlib import closing, suppress
 from ipaddress import IPv4Address
+from itertools import islice
 from struct import Struct
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.ipvs_listing import Listing, read_connections
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
 from pyvrrp.model.globals import SyncDaemon
-from pyvrrp.wire.ipvs_connections import Services, message, uncertain, with_configured_time
+from pyvrrp.wire.ipvs_connections import Services, encode, message, taken_over, uncertain
 
-_TABLE: Final = "/proc/net/ip_vs_conn"
 _GROUP: Final = IPv4Address("224.0.0.81")
 _PORT: Final = 8848
 _DAEMON: Final = SyncDaemon(interface="lo")
@@ -37,15 +38,44 @@ _SEND_INTERVAL_SECONDS: Final = 0.001
 """Seconds after each datagram, so that the kernel reads it before its buffer is full."""
 _MREQN: Final = Struct("=4s4si")
 """struct ip_mreqn: group, address, device."""
+_STEP_RECORDS: Final = 1000
 
 
-def read() -> list[bytes]:
-    """The lines of all connections; none without IPVS."""
-    try:
-        with open(_TABLE, "rb") as file:
-            return file.readlines()[1:]  # without the titles
-    except FileNotFoundError:
-        return []
+class Counters(NamedTuple):
+    """The sums of the counters of all real servers."""
+
+    entries: int = 0
+    """All connections, including those that have ended."""
+    active: int = 0
+    """The established TCP and SCTP connections."""
+    udp: int = 0
+    timeout: int = 900
+    """The longest time for which IPVS keeps an idle connection or a template, in seconds."""
+
+
+def is_loaded() -> bool:
+    return os.path.exists("/proc/net/ip_vs")
+
+
+def is_empty() -> bool:
+    return not read_connections(max_rows=1, max_seconds=0.1).lines
+
+
+def _list() -> Listing:
+    return read_connections(max_rows=50_000, max_seconds=0.5)
+
+
+def counters() -> Counters:
+    """Raises KernelError."""
+    with closing(LinuxIpvs()) as ipvs:
+        pools, timeouts = ipvs.dump(ipvs.table()), ipvs.settings().timeouts
+    servers = [(key.protocol, server) for key, (_, pool) in pools.items() for server in pool.values()]
+    return Counters(
+        entries=sum(server.active_connections + server.inactive_connections for _, server in servers),
+        active=sum(server.active_connections for _, server in servers),
+        udp=sum(server.inactive_connections for protocol, server in servers if protocol == socket.IPPROTO_UDP),
+        timeout=max(timeouts.tcp, timeouts.udp, *(state.service.timeout for state, _ in pools.values())),
+    )
 
 
 def services() -> Services:
@@ -65,9 +95,26 @@ def services() -> Services:
     return Services({server.endpoint.address.packed: int(server.forwarding) for server in servers}, persistence)
 
 
+def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
+    """Update the copies in the kernel after a takeover (`taken_over`). It yields True after each short step.
+
+    It uses `copies` if the table is too large to be listed. Raises KernelError and OSError.
+    """
+    lines, is_complete = _list()
+    if not lines:
+        return
+    with closing(Receiver()) as receiver:
+        settings = services()
+        records = (encode(line.split(), settings.methods) for line in lines) if is_complete else copies
+        updates = filter(None, (taken_over(record, settings) for record in records if record))
+        while part := list(islice(updates, _STEP_RECORDS)):
+            receiver.add(part)
+            yield True
+
+
 def stop_daemon() -> None:
     """Stop the kernel's daemon that a former process has left, and remove its filter."""
-    if os.path.exists(_TABLE):
+    if is_loaded():
         with closing(LinuxIpvs()) as ipvs, suppress(KernelError):
             _stop(ipvs)
             remove_left_filter()
@@ -83,7 +130,7 @@ class Receiver:
     """Adds connections to the kernel. Its methods raise KernelError."""
 
     def __init__(self) -> None:
-        if not os.path.exists(_TABLE):
+        if not is_loaded():
             raise kernel_error(errno.ENOENT, "copy the connections of IPVS", "it is not loaded yet")
         self._ipvs = LinuxIpvs()
         self._filter: LoopbackFilter | None = None
@@ -133,14 +180,10 @@ class Receiver:
     def doubt(self) -> None:
         """Count all connections as inactive until their next packet.
 
-        Nobody knows which of them ended when another director was MASTER, or together with it.
+        Nobody knows which of them ended when another director was MASTER, or together with it. In a large table, it
+        reaches only a part. The first complete list of the master corrects the others.
         """
-        self.add(list(filter(None, (uncertain(line.split()) for line in read()))))
-
-    def reset_persistence(self) -> None:
-        """Give persistent clients the configured time. IPVS would keep renewing the longer time of their copy."""
-        settings = services()
-        self.add(list(filter(None, (with_configured_time(line.split(), settings) for line in read()))))
+        self.add(list(filter(None, (uncertain(line.split()) for line in _list().lines))))
 
     def close(self) -> None:
         self._socket.close()

@@ -34,6 +34,8 @@ TABLES: Final = "-tables"
 """The same for tables of nftables, after the role of the worker."""
 UPLINK: Final = ".uplink"
 """The same for the interface of `dhcp_address`."""
+SYNC: Final = ".sync"
+"""The same for the sysctls of the IPVS sync daemon, by the helper of `keep_connections`."""
 DRAIN: Final = ".drain"
 """The same for the changes of `pyvrrp failover --drain`, by supervisors."""
 _SO_NETNS_COOKIE: Final = 71

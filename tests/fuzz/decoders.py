@@ -202,6 +202,7 @@ DECODERS = {
         ),
         (WireError,),
     ),
+    "ipvs_reports": Decoder(ipvs_connections.read_reports, (ipvs_connections.message([BALANCED] * 3),), (WireError,)),
     "dhcp": Decoder(
         _dhcp,
         (

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.kernel import ipvs_connections
+from pyvrrp.kernel.ipvs_listing import read_connections
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.traffic_bed import CLIENT, VIP, VIP6, TrafficBed, pool, virtual
 from tests.topology.net import inside
@@ -95,7 +95,7 @@ def test_a_short_persistence_is_short_after_a_takeover(tmp_path: Path) -> None:
 def lines(bed: TrafficBed, client_port: int) -> list[list[str]]:
     """The connections of d2 from this port; 0: those that say which real server a client gets."""
     with inside(bed.directors["d2"].namespace):
-        found = [line.decode().split() for line in ipvs_connections.read()]
+        found = [line.decode().split() for line in read_connections(max_rows=10_000, max_seconds=60).lines]
     return [line for line in found if int(line[2], 16) == client_port]
 
 

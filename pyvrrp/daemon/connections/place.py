@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pyvrrp.daemon.takeover_time import acts_as_master
 from pyvrrp.model.auth_hmac import HmacMode
 from pyvrrp.model.dhcp import DhcpAddress
+from pyvrrp.net import family
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
@@ -54,6 +55,8 @@ class DirectorPlace:
     """What the other directors should know: topics and texts."""
     devices: tuple[str, ...] = ()
     """See `vrrp_devices`."""
+    has_mixed_families: bool = False
+    """See the function with this name."""
 
 
 def find_place(
@@ -115,3 +118,15 @@ def vrrp_devices(config: Config) -> tuple[str, ...]:
     for instance in config.vrrp_instances:
         names.update((vip.dev for vip in instance.addresses), (vmac.parent for vmac in instance.vmacs))
     return tuple(sorted(names))
+
+
+def has_mixed_families(config: Config) -> bool:
+    """Whether a real server or a sorry server has another IP version than its virtual server, as a tunnel allows."""
+    for virtual in config.virtual_servers:
+        endpoints = [endpoint for endpoint, _ in virtual.real_servers.places()]
+        if virtual.sorry_server is not None:
+            endpoints.append(virtual.sorry_server.endpoint)
+        families = {virtual.key.family} if virtual.group is None else virtual.group.families
+        if len(families | {family(endpoint.address) for endpoint in endpoints}) > 1:
+            return True
+    return False

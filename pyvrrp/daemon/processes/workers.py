@@ -35,7 +35,7 @@ from pyvrrp.daemon.role import ROLES, config_for, is_needed, stop_limit
 from pyvrrp.daemon.takeover_time import instances_in, without_masters
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import reap
-from pyvrrp.kernel.saved_settings import UPLINK, SavedSettings, remove_empty
+from pyvrrp.kernel.saved_settings import SYNC, UPLINK, SavedSettings, remove_empty
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -351,6 +351,7 @@ class Workers:
     def _helper_ended(self, worker: Succession) -> None:
         """Have another one remove what it has left, if it was killed."""
         remove_empty(UPLINK)
+        remove_empty(SYNC)
         left = worker.state.configs
         if undo := next((task.undo for task in left if task.undo is not None), None):
             self._left[worker.role] = Task(undo)

@@ -16,6 +16,8 @@ class Task:
     dhcp_address: str | None = None
     messages: tuple = ()
     instance: str = "web"
+    is_balancer: bool = False
+    has_mixed_families: bool = False
 
 
 @pytest.fixture
@@ -43,7 +45,15 @@ def play(monkeypatch):
 
     for name in ("Master", "Backup"):
         monkeypatch.setattr(program, name, type(name, (Role,), {}))
-    for name in ("SupervisorReports", "Messages", "Conntrack", "stop_daemon", "become_nobody"):
+    for name in (
+        "SupervisorReports",
+        "Messages",
+        "Conntrack",
+        "stop_daemon",
+        "stop_stream",
+        "IpvsTracker",
+        "become_nobody",
+    ):
         monkeypatch.setattr(program, name, Mock())
     monkeypatch.setattr(program, "SavedSettings", lambda suffix: Mock(entries={}, adopt=dict))
     monkeypatch.setattr("pyvrrp.daemon.connections.dhcp.Internet", uplink)
@@ -87,3 +97,8 @@ async def test_an_edited_uplink_replaces_the_old_one(play) -> None:
 async def test_only_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> None:
     await play(Task(False, uplink), Task(True, uplink))
     program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", *more)
+
+
+async def test_a_master_keeps_its_ipvs_connections_across_a_reload(play) -> None:
+    await play(Task(True, is_balancer=True), Task(True, instance="renamed", is_balancer=True))
+    assert (program.IpvsTracker.call_count, program.IpvsTracker.return_value.close.call_count) == (1, 1)

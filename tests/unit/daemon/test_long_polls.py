@@ -24,7 +24,7 @@ async def test_other_tasks_run_during_a_poll(kind: str, monkeypatch: pytest.Monk
     if kind == "known":
         await role._poll()
     backup = Mock(unread=0)
-    role._directors.add(backup)
+    role._directors[backup] = master.Feed(backup, [], role._balanced)
     poll, turns = asyncio.create_task(role._poll()), 0
     while not poll.done():
         await asyncio.sleep(0)

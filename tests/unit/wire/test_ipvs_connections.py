@@ -7,7 +7,18 @@ import struct
 import pytest
 
 from pyvrrp.wire import connections
-from pyvrrp.wire.ipvs_connections import Services, encode, ended, key, message, uncertain, virtual_address
+from pyvrrp.wire.ipvs_connections import (
+    Services,
+    encode,
+    ended,
+    key,
+    message,
+    read_reports,
+    taken_over,
+    timeout,
+    uncertain,
+    virtual_address,
+)
 
 REAL = bytes((10, 9, 9, 8))
 TCP = b"TCP 0A010101 04D3 0A000002 0050 0A090908 1F90 ESTABLISHED     898"
@@ -80,3 +91,26 @@ def test_the_mark_of_an_ipv6_service() -> None:
     record = encode(line.encode().split(), {})
     assert struct.unpack("!BBHIHHHHII", message([record], 5)[8:32])[8] == 7
     assert message([record], 5)[1] == 5
+
+
+def test_reports_have_the_records_of_the_table() -> None:
+    records = [encode(line.split(), {REAL: 3}) for line in (TCP, IPV6, TEMPLATE)]
+    assert read_reports(message(records)) == [(record, True, timeout(record)) for record in records]
+
+
+def test_the_options_of_a_report_are_skipped() -> None:
+    """The FTP helper adds 26 bytes of sequence numbers."""
+    record = encode(TCP.split(), {})
+    with_options = record[:3] + struct.pack("!HI", 36 + 26, 0x600) + record[9:] + bytes((1, 24)) + bytes(24 + 2)
+    assert read_reports(message([with_options, record])) == 2 * [(record, True, 898)]
+
+
+@pytest.mark.parametrize("line", [TEMPLATE + b" sip call-1", b"TCP 0A010101 0000 0A000002 FFFF 0A090908 FFFF NONE 9"])
+def test_templates_that_a_backup_cannot_use_are_not_copied(line: bytes) -> None:
+    assert encode(line.split(), {}) == b""
+
+
+def test_the_updates_after_a_takeover() -> None:
+    services = Services({}, {(0, b"\0\0\0\x07", 0): 12})
+    assert timeout(taken_over(encode(TEMPLATE.split(), {}), services)) == 12
+    assert taken_over(encode(TCP.split(), {}), services) == uncertain(TCP.split())

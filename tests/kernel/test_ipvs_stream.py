@@ -1,0 +1,196 @@
+"""With a large table, `keep_connections` gets the changes from the kernel's sync daemon."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import struct
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import ipvs_connections, ipvs_stream
+from pyvrrp.kernel.ipvs_listing import Listing, read_connections
+from pyvrrp.kernel.ipvs_stream import ForgedReportError, Stream
+from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
+from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.wire import ipvs_connections as wire
+from tests.kernel.test_keep_connections import INSIDE, configuration, copied
+from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, private, public
+from tests.releases import unpack
+from tests.topology import daemons
+from tests.topology.commands import install_program
+from tests.topology.net import Host, inside
+from tests.unit.daemon.simulated_ipvs import record
+
+pytestmark = [pytest.mark.uml, pytest.mark.root]
+COST = 60
+
+GROUP = "224.0.0.82"
+CUSTOM = {"threshold": "2\t10", "refresh_period": "0", "persist_mode": "1", "version": "0", "ports": "1"}
+"""Sysctls with which the stream would not work."""
+
+
+@pytest.fixture
+def bed(tmp_path: Path) -> Iterator[TrafficBed]:
+    with closing(TrafficBed(tmp_path, directors=2)) as made:
+        made.directors["d1"].run("ipvsadm", "-Ln")  # it loads the module
+        with inside(made.directors["d1"].namespace):
+            for name, value in CUSTOM.items():
+                LinuxSysctls().write(f"net/ipv4/vs/sync_{name}", value)
+        yield made
+
+
+def sysctls(host: Host) -> dict[str, str | None]:
+    with inside(host.namespace):
+        return {name: LinuxSysctls().read(f"net/ipv4/vs/sync_{name}") for name in CUSTOM}
+
+
+def sync_daemons(host: Host) -> str:
+    return host.run("ipvsadm", "-L", "--daemon").strip()
+
+
+def rows() -> list[list[bytes]]:
+    return [line.split() for line in read_connections(max_rows=10_000, max_seconds=60).lines]
+
+
+@pytest.mark.parametrize("method", ["NAT", "DR"])
+def test_the_kernel_reports_what_its_table_shows(bed: TrafficBed, method: str) -> None:
+    host, known = bed.directors["d1"], dict[bytes, bytes]()
+    bed.hold_vip()
+    bed.answer_through(method)
+    address, flag = (private, "-m") if method == "NAT" else (public, "-g")
+    for service, server in ((f"{VIP}:80", address("rs1")), (f"[{VIP6}]:80", f"[{address('rs1', 'inet6')}]")):
+        host.run("ipvsadm", "-A", "-t", service, "-s", "rr", "-p", "600")
+        host.run("ipvsadm", "-a", "-t", service, "-r", f"{server}:80", flag)
+
+    def count_open() -> int:
+        for datagram in stream.read(100):
+            for report, is_open, _ in wire.read_reports(datagram, 1000):
+                known[wire.flow(report)] = report if is_open else b""
+        return sum(map(bool, known.values()))
+
+    with inside(host.namespace), closing(Stream(SavedSettings(str(bed.directory)))) as stream:
+        with closing(bed.connect("inet")), closing(bed.connect("inet6")):
+            bed.until(lambda: count_open() == 4, what="two silent connections and their templates are reported")
+            methods = ipvs_connections.services().methods
+            assert set(known.values()) == {wire.encode(fields, methods, 1000) for fields in rows()}
+            assert ipvs_connections.counters() == (2, 2, 0, 900)
+        bed.until(lambda: count_open() == 2, what="only the templates are left")
+        assert not stream.is_full()
+    assert sysctls(host) == CUSTOM
+    assert sync_daemons(host) == ""
+
+
+def test_other_programs_can_neither_read_nor_send_reports(bed: TrafficBed) -> None:
+    def send(source_port: int, ttl: int) -> None:
+        with socket.socket(type=socket.SOCK_DGRAM) as user:
+            user.bind(("127.0.0.2", source_port))
+            user.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, ttl)
+            source = struct.pack("=i4s4x", 1, address.to_bytes(4, "big"))
+            datagram = wire.message([record(1)], stream._id)
+            user.sendmsg([datagram], [(socket.IPPROTO_IP, IP_PKTINFO, source)], 0, (GROUP, port))
+
+    with inside(bed.directors["d1"].namespace), closing(Stream(SavedSettings(str(bed.directory)))) as stream:
+        port = stream._socket.getsockname()[1]
+        address, kernel_port = ipvs_stream._find_sender(port)
+        with socket.socket(type=socket.SOCK_DGRAM) as listener:
+            listener.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            with pytest.raises(OSError, match="in use"):
+                listener.bind(("", port))
+        send(kernel_port + 1, stream._ttl)
+        assert stream.read(1) == []
+        send(kernel_port, stream._ttl % 255 + 1)
+        with pytest.raises(ForgedReportError):
+            bed.until(lambda: stream.read(1), what="the datagram arrives")
+
+
+def test_the_daemon_of_another_program_is_left_alone(bed: TrafficBed) -> None:
+    host, saved = bed.directors["d1"], SavedSettings(str(bed.directory))
+    for role, device in (("master", "eth1"), ("master", "lo"), ("backup", "eth1")):
+        host.run("ipvsadm", "--start-daemon", role, "--mcast-interface", device)
+        with inside(host.namespace):
+            with pytest.raises(KernelError, match="another program"):
+                Stream(saved)
+            ipvs_stream.stop_stream(saved)
+        assert role in sync_daemons(host)
+        assert sysctls(host) == CUSTOM
+        host.run("ipvsadm", "--stop-daemon", role)
+
+
+def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    copies = list(map(record, range(1, 4)))
+    monkeypatch.setattr(ipvs_connections, "_list", lambda: Listing([b"the first row"], is_complete=False))
+    with inside(bed.directors["d1"].namespace):
+        with closing(ipvs_connections.Receiver()) as receiver:
+            receiver.add(copies)
+            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"ESTABLISHED"], what="IPVS has the copies")
+        with closing(ipvs_connections.take_over(copies)) as steps:
+            next(steps)
+            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"NONE"], what="they are inactive")
+
+
+def fill(bed: TrafficBed) -> None:
+    """Give d1 a large table of ended connections."""
+    ended = [copy[:10] + b"\x04" + copy[11:] for copy in map(record, range(1, 1200))]
+    with inside(bed.directors["d1"].namespace), closing(ipvs_connections.Receiver()) as receiver:
+        bed.until(lambda: receiver.add(ended) or len(rows()) == len(ended), what="IPVS has the entries")
+
+
+def test_the_sync_daemon_and_its_sysctls_are_cleaned_up(bed: TrafficBed) -> None:
+    host, conf = bed.directors["d1"], configuration(150)
+
+    def wait_for_stream(other_than: str = "") -> None:
+        bed.until(lambda: GROUP in (found := sync_daemons(host)) and found != other_than, what="the stream runs")
+
+    fill(bed)
+    daemon = bed.start(conf)
+    wait_for_stream()
+    first = sync_daemons(host)
+    with inside(host.namespace):
+        (file,) = saved_files(suffix=SYNC)
+    os.kill(int(file.split(".")[-2].partition("-")[0]), signal.SIGKILL)  # the name has the helper's process ID
+    wait_for_stream(other_than=first)
+    bed.reload("global_defs {\n lvs_sync_daemon eth1 VI\n}\n" + conf)
+    bed.until(lambda: sysctls(host) == CUSTOM, what="lvs_sync_daemon has the original sysctls")
+    assert "master sync daemon (mcast=eth1" in sync_daemons(host)
+    bed.reload(conf)
+    wait_for_stream()
+    daemon.kill()
+    daemon = bed.start(conf.replace("keep_connections", ""))
+    bed.until(lambda: sysctls(host) == CUSTOM, what="the next start restores the sysctls")
+    assert sync_daemons(host) == ""
+    bed.reload(conf)
+    wait_for_stream()
+    daemon.stop()
+    assert sysctls(host) == CUSTOM
+    assert sync_daemons(host) == ""
+    with inside(host.namespace):
+        assert saved_files(suffix=SYNC) == []
+
+
+def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    bed.answer_through("DR")
+    for server in bed.servers.values():
+        server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
+    fill(bed)
+    bed.start(configuration(150), "d1")
+    bed.until(lambda: GROUP in sync_daemons(bed.directors["d1"]), what="the stream runs")
+    bed.until(lambda: len(bed.table("d1")) == 12, what="d1 balances")
+    install_program(bed.directory / "pyvrrpd", unpack("091dcf3c", bed.directory / "old"))
+    monkeypatch.setitem(daemons.PROGRAMS, daemons.OURS, str(bed.directory / "pyvrrpd"))
+    with ExitStack() as stack:
+        opened = []
+        for master, backup, priority in (("d1", "d2", 50), ("d2", "d1", 150)):
+            opened.extend(stack.enter_context(closing(bed.connect(family))) for family in ("inet", "inet6"))
+            answers = [connection.ask() for connection in opened]
+            if backup not in bed.daemons:
+                bed.start(configuration(100, adverts=30), backup)
+            bed.until(lambda name=backup: copied(bed, name) == len(opened), what=f"{backup} has the connections")
+            bed.reload(configuration(priority, adverts=30), "d1")
+            bed.until(lambda name=master: copied(bed, name) == len(opened), what="the roles have changed")
+            assert [connection.ask() for connection in opened] == answers, bed.describe()

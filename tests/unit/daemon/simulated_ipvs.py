@@ -1,0 +1,120 @@
+"""A simulated IPVS for `IpvsTracker`: its table, its sync daemon, the clock and the CPU time."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+from unittest.mock import Mock
+
+import pytest
+
+from pyvrrp.daemon.connections import ipvs_tracker
+from pyvrrp.kernel.ipvs_connections import Counters
+from pyvrrp.wire import ipvs_connections as ipvs
+
+PAGE_ROWS = 50
+IPV4, IPV6 = "", "fd00:0000:0000:0000:0000:0000:"
+
+
+def row(client: int, state: str = "ESTABLISHED", *, server: int = 21, port: int = 1024, prefix: str = IPV4) -> bytes:
+    """A row of /proc/net/ip_vs_conn. With port 0, it is a persistence template."""
+    protocol = "UDP" if state == "UDP" else "TCP"
+    addresses = f"{prefix}{client:08X} {port:04X} {prefix}C000020A 0050 {prefix}C00002{server:02X} 0050"
+    return f"{protocol} {addresses} {state} 900".encode()
+
+
+def record(client: int, state: str = "ESTABLISHED", **options) -> bytes:
+    return ipvs.read_row(row(client, state, **options).split(), {})[0]
+
+
+class Kernel:
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.now = self.cpu = 0.0
+        self.page_seconds = 0.001
+        self.rows: dict[int, bytes] = {}
+        self.active: set[int] = set()
+        self.skipped: set[int] = set()
+        """The next listing misses these clients."""
+        self.churns = False
+        """Whether entries expire all the time."""
+        self.servers: dict[bytes, int] = {}
+        self.expire_nodest = "0"
+        self.stream: Mock | None = None
+        self.stream_error: Exception | None = None
+        self.is_silent = False
+        self._datagrams: list[bytes] = []
+        self.copies: set[bytes] = set()
+        """What a backup has, after it has applied all changes."""
+        self.longest_step = 0.0
+        table = SimpleNamespace(
+            counters=self._count, services=lambda: ipvs.Services(self.servers), take_over=lambda _: iter(())
+        )
+        for name, value in {
+            "monotonic": lambda: self.now,
+            "process_time": lambda: self.cpu,
+            "ipvs_connections": table,
+            "ConnectionReader": lambda **_: _Reader(self),
+            "Stream": self._start_stream,
+            "LinuxSysctls": lambda: SimpleNamespace(read=lambda _: self.expire_nodest),
+        }.items():
+            monkeypatch.setattr(ipvs_tracker, name, value)
+        monkeypatch.setattr(ipvs_tracker, "_LARGE_ROWS", 100)
+        self.tracker = ipvs_tracker.IpvsTracker(Mock())
+
+    def set(self, client: int, state: str = "ESTABLISHED", *, is_reported: bool = True, **options) -> None:
+        self.rows[client] = row(client, state, **options)
+        (self.active.add if state == "ESTABLISHED" else self.active.discard)(client)
+        if is_reported and self.stream is not None and not self.is_silent:
+            report = bytearray(record(client, state, **options))
+            report[10] = {"ESTABLISHED": 1, "FIN_WAIT": 4}.get(state, 0)
+            self._datagrams.append(ipvs.message([bytes(report)]))
+
+    def fill(self, *, is_slow: bool = False) -> None:
+        """Make the table large. A slow one takes 4 s of CPU time to list."""
+        for client in range(1000, 3000 if is_slow else 1200):
+            self.set(client, "FIN_WAIT", is_reported=False)
+        self.page_seconds = 0.1 if is_slow else 0.001
+
+    def run(self, seconds: float) -> None:
+        end = self.now + seconds
+        while self.now < end:
+            began = self.now
+            pause = self.tracker.step()
+            self.longest_step = max(self.longest_step, self.now - began)
+            self.now += pause + 0.0001
+            self.apply_changes()
+
+    def apply_changes(self) -> None:
+        ended, present = self.tracker.connections.take_changes()
+        keys = set(map(ipvs.key, ended))
+        self.copies = {copy for copy in self.copies if ipvs.key(copy) not in keys} | set(present)
+
+    def _count(self) -> Counters:
+        return Counters(entries=len(self.rows) - self.churns * (int(self.now) % 2), active=len(self.active))
+
+    def _start_stream(self, _saved: object) -> Mock:
+        if self.stream_error is not None:
+            raise self.stream_error
+        self.stream = Mock(read=self._read, is_full=bool, check_owner=bool, close=lambda: setattr(self, "stream", None))
+        return self.stream
+
+    def _read(self, limit: int) -> list[bytes]:
+        first, self._datagrams = self._datagrams[:limit], self._datagrams[limit:]
+        return first
+
+
+class _Reader:
+    def __init__(self, kernel: Kernel) -> None:
+        self._kernel = kernel
+        self._clients = [client for client in kernel.rows if client not in kernel.skipped]
+        self.has_ended, kernel.skipped = False, set()
+
+    def read(self, _seconds: float) -> list[bytes]:
+        kernel = self._kernel
+        kernel.now += kernel.page_seconds
+        kernel.cpu += kernel.page_seconds
+        page, self._clients = self._clients[:PAGE_ROWS], self._clients[PAGE_ROWS:]
+        self.has_ended = not self._clients
+        return [kernel.rows[client] for client in page if client in kernel.rows]
+
+    def close(self) -> None:
+        self.has_ended = True

@@ -1,0 +1,151 @@
+"""Long and incomplete lists of IPVS connections, on their way from a master to a backup. The clock is simulated."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from itertools import pairwise
+from unittest.mock import AsyncMock, Mock
+
+import pytest
+
+from pyvrrp.config import load
+from pyvrrp.daemon.connections import backup, feed
+from pyvrrp.daemon.connections.director_link import RefusedError
+from pyvrrp.daemon.connections.feed import Feed
+from pyvrrp.daemon.connections.moving import COPY_TIMEOUT_SECONDS
+from pyvrrp.daemon.connections.open_connections import OpenConnections
+from pyvrrp.daemon.connections.place import has_mixed_families
+from pyvrrp.wire import ipvs_connections as ipvs
+from pyvrrp.wire.connections import Kind, encode, frames, key, records
+from tests.unit.config.files import source
+from tests.unit.daemon.simulated_ipvs import record
+from tests.unit.daemon.test_connections import PLACE, connection
+
+PARTIAL, COMPLETE = bytes((Kind.PARTIAL,)), bytes((Kind.COMPLETE,))
+
+
+class Link:
+    is_newer = True
+
+    def __init__(self, *, is_old: bool = False) -> None:
+        self.takes_large_lists = not is_old
+        self.copies: set[bytes] = set()
+
+    def send(self, frame: bytes) -> None:
+        self.last, found = records(frame)
+        self.copies = self.copies - set(found) if self.last is Kind.ENDED else self.copies | set(found)
+
+
+def table(count: int) -> OpenConnections:
+    connections = OpenConnections()
+    for client in range(count):
+        connections.add(record(client), 0, 900)
+    connections.take_changes()
+    return connections
+
+
+def test_changes_overtake_a_long_first_list(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feed, "_BATCH", 2)
+    link, connections = Link(), table(4)
+    sender = Feed(link, [], connections)
+    sender.send_backlog()
+    sender.send_heartbeat(is_complete=True, has_polled=True)
+    assert link.last is Kind.PARTIAL
+    connections.end(record(3))
+    connections.add(record(9), 0, 900)
+    sender.send(*connections.take_changes())
+    assert record(9) in link.copies
+    sender.send_backlog()
+    sender.send_heartbeat(is_complete=True, has_polled=True)
+    assert link.last is Kind.COMPLETE
+    assert link.copies == set(map(record, (0, 1, 2, 9)))
+
+
+def test_an_older_backup_has_one_limit_for_all_copies(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feed, "MAX_CONNECTIONS", 3)
+    link, tracked = Link(is_old=True), encode(connection(1))
+    sender = Feed(link, [tracked], table(4))
+    sender.send_backlog()
+    assert link.copies == {tracked, record(0), record(1)}
+    sender.send([record(0), record(3)], [])
+    assert link.copies == {tracked, record(1), record(2)}
+    assert not sender.withheld
+
+
+def test_an_older_backup_waits_for_the_list_until_it_must_renew(monkeypatch: pytest.MonkeyPatch) -> None:
+    clock, link = Mock(return_value=0), Link(is_old=True)
+    monkeypatch.setattr(feed, "monotonic", clock)
+    sender = Feed(link, [], table(0))
+    for now, kind in ((100, Kind.PRESENT), (160, Kind.COMPLETE)):
+        clock.return_value = now
+        sender.send_heartbeat(is_complete=False, has_polled=False)
+        assert link.last is kind
+
+
+class Follower:
+    """A backup that receives one frame in each second."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch, copies: Iterable[bytes]) -> None:
+        self.now = 0
+        self.written: dict[bytes, list[int]] = {}
+        """When IPVS has got each record."""
+        self.states = []
+        self._link = Mock(unread=0, peer="127.0.0.1", introduce=AsyncMock(), receive=self._receive)
+        monkeypatch.setattr(backup, "monotonic", lambda: self.now)
+        monkeypatch.setattr(backup, "start_task", lambda work: work.close())
+        monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
+        monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: Mock(add=self._write), is_empty=bool))
+        place = replace(PLACE, is_master=False, is_balancer=True)
+        conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
+        self.copies = {key(copy): copy for copy in copies}
+        self._role = backup.Backup(place, conntrack, self.copies, Mock(state=self.states.append))
+
+    async def follow(self, *sent: bytes) -> None:
+        self._frames: Iterator[bytes] = iter(sent)
+        with pytest.raises(EOFError):
+            await self._role._follow("127.0.0.1")
+
+    async def _receive(self) -> bytes:
+        self.now += 1
+        for frame in self._frames:
+            return frame
+        raise EOFError
+
+    def _write(self, found: list[bytes]) -> None:
+        for copy in found:
+            self.written.setdefault(copy, []).append(self.now)
+
+
+async def test_copies_are_renewed_for_as_long_as_the_list_is_partial(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(backup, "_RENEWALS_PER_HEARTBEAT", 1)
+    old = list(map(record, range(80)))  # as many steps as the largest list needs
+    follower = Follower(monkeypatch, [*old, encode(connection(1))])
+    await follower.follow(*[PARTIAL] * 3 * COPY_TIMEOUT_SECONDS)
+    assert list(follower.copies.values()) == old
+    gaps = [end - start for copy in old for start, end in pairwise([0, *follower.written[copy], follower.now])]
+    assert max(gaps) < COPY_TIMEOUT_SECONDS / 2
+    assert len(follower.states) == 3 * COPY_TIMEOUT_SECONDS
+    assert follower.states[-1].at is None
+    assert follower.states[-1].text == "80 copied from 127.0.0.1; the master has not sent all IPVS connections yet"
+
+
+async def test_a_complete_list_ends_the_other_copies(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower = Follower(monkeypatch, [record(1), record(2)])
+    await follower.follow(PARTIAL, *frames(Kind.WHOLE, [record(1)]), COMPLETE)
+    assert follower.states[-1].text == "1 copied from 127.0.0.1"
+    assert ipvs.ended(record(2)) in follower.written
+
+
+async def test_unconfirmed_copies_give_way_before_a_master_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(backup, "MAX_IPVS_CONNECTIONS", 1)
+    follower, new = Follower(monkeypatch, [record(1), record(2)]), [record(3), record(4)]
+    with pytest.raises(RefusedError, match="more than 1 IPVS"):
+        await follower.follow(*frames(Kind.WHOLE, new), *frames(Kind.WHOLE, [record(5)]))
+    assert list(follower.copies.values()) == new
+
+
+@pytest.mark.parametrize(("server", "is_mixed"), [("192.0.2.21", False), ("fd00::21", True)])
+def test_a_tunnel_to_another_ip_version_is_found(server: str, is_mixed: bool) -> None:
+    text = f"virtual_server 192.0.2.10 80 {{\nlb_algo rr\nlb_kind TUN\nreal_server {server} 80 {{\n}}\n}}\n"
+    assert has_mixed_families(load(source(text)).config) is is_mixed
