@@ -40,8 +40,10 @@ class Target(NamedTuple):
     name: str
     """The name of the program; empty if only its port is known."""
     finds: Callable[[Process], bool]
-    is_container: bool = False
-    """`name` is that of a container, whose processes may have other names."""
+
+
+class Container(Target):
+    """A container, whose processes may have other names than itself."""
 
 
 class TrackedPrograms:
@@ -108,7 +110,7 @@ def _by_commands(text: str) -> Iterator[Target]:
     yield from (_by_name(pid_file or script) for pid_file, script in re.findall(_BY_FILE, text))
     for first, *filters in pipelines(text, _PROBES):
         program, operands, options = first[0], operands_of(first), options_of(first)
-        is_container = program in ("docker", "podman")
+        kind = Container if program in ("docker", "podman") else Target
         if program == "pgrep" or (program == "pkill" and "0" in options):
             yield from (_by_pattern(pattern, options, is_full="f" in options) for pattern in operands[-1:])
         elif program == "pidof" or (program == "killall" and "0" in (*options, *operands)):
@@ -117,13 +119,13 @@ def _by_commands(text: str) -> Iterator[Target]:
             yield from map(_by_name, first[first.index("-C") + 1].split(","))
         elif not _QUERIES.isdisjoint(operands):
             names = (word for word in operands if word not in _QUERIES and re.fullmatch(r"[\w@.-]+", word))
-            yield from (_by_name(name)._replace(is_container=is_container) for name in names)
+            yield from (kind(*_by_name(name)) for name in names)
         elif program in ("ps", "ss", "netstat", "lsof", "docker", "podman"):
             greps = [words for words in filters if words[0] in GREPS and "v" not in options_of(words)]
             found = [(word, options_of(words)) for words in greps for word in operands_of(words)[:1]]
             # Further searches only narrow the list: `grep nginx | grep master`.
             for word, letters in [(word, letters) for word, letters in found if re.search("[a-z]", word)][:1]:
-                yield _by_pattern(word, letters, is_full=True)._replace(is_container=is_container)
+                yield kind(*_by_pattern(word, letters, is_full=True))
 
 
 def _local_ports(text: str, own: Iterable[str]) -> set[int]:

@@ -26,7 +26,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe.master_actions import MasterActions, Start, master_actions
 from pyvrrp.observe.ports import EPHEMERAL, ServiceSockets, owners_of, program_of
 from pyvrrp.observe.program_settings import DNSMASQ, Binding, binding
-from pyvrrp.observe.tracked_programs import Target
+from pyvrrp.observe.tracked_programs import Container, Target
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
@@ -213,7 +213,7 @@ def _not_running(case: Case, service: LocalService, target: Target, works: Obser
     if not vips:
         return
     # A script can also look for a process that only the primary of a database has.
-    is_installed = bool(host.settings.get(name)) and not target.is_container
+    is_installed = bool(host.settings.get(name)) and not isinstance(target, Container)
     setting = f"net/ipv{vips[0].version}/ip_nonlocal_bind"
     unit = quote(f"{name}.service")
     hint, command = None, f"systemctl status {unit}" if unit in host.unit_files else f"pgrep -a {quote(name)}"
