@@ -55,7 +55,7 @@ from pyvrrp.tools.diagnosis.internet import DHCP_CLIENTS
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
-from pyvrrp.tools.diagnosis.own_network import Asked, read_network
+from pyvrrp.tools.diagnosis.own_network import LazyMapping, read_network
 from pyvrrp.tools.distribution import this_distribution
 from pyvrrp.tools.install import (
     KEEPALIVED,
@@ -119,7 +119,7 @@ def gather() -> Host:
         advertised_defaults=frozenset(name for index, name in if_nameindex() if index in routes[6].advertised_devices),
         ipvs=os.path.exists("/proc/net/ip_vs"),
         ipvs_clients=cache(read_client_table),
-        modules=Asked(_module),
+        modules=LazyMapping(_module),
         firewall=read(FIREWALL, _firewall),
         arp_rules=cache(_arp_rules),
         routing_daemon=find_routing_daemon(own_namespace()) is not None,
@@ -129,7 +129,7 @@ def gather() -> Host:
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
         daemons=daemons,
         programs=programs,
-        settings=Asked(lambda program: _settings(program, listeners)),
+        settings=LazyMapping(lambda program: _settings(program, listeners)),
         is_disabled=lambda unit: _boot_state(unit) == "disabled" and not _is_wanted_at_boot(unit),
         unit_order=_unit_order,
         was_killed=any(map(os.path.exists, _PID_FILES)),

@@ -8,12 +8,12 @@ from __future__ import annotations
 import os
 import re
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
 from functools import cached_property
 from ipaddress import ip_interface
 from socket import if_indextoname
-from typing import Any, Final, TypeVar
+from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import rtnetlink as rt
@@ -29,27 +29,27 @@ K = TypeVar("K")
 V = TypeVar("V")
 
 
-class Asked(dict[K, V]):
-    """Values that are read on demand, because the examinations do not declare which ones they need."""
+class LazyMapping(Mapping[K, V]):
+    """Reads each value at its first use. Its length and its iterator cover only the values that have been read."""
 
-    def __init__(self, ask: Callable[[K], V | None]) -> None:
-        super().__init__()
-        self._ask = ask
+    def __init__(self, read: Callable[[K], V]) -> None:
+        """`read` raises KeyError if there is no such value."""
+        self._read = read
+        self._values: dict[K, V] = {}
 
-    def __missing__(self, key: K) -> V | None:
-        value = self._ask(key)
-        self[key] = value  # type: ignore[assignment]
-        return value
+    def __getitem__(self, key: K) -> V:
+        if key not in self._values:
+            self._values[key] = self._read(key)
+        return self._values[key]
 
-    def __contains__(self, key: object) -> bool:
-        return True
+    def __iter__(self) -> Iterator[K]:
+        return iter(self._values)
 
-    def get(self, key: K, default: Any = None) -> Any:
-        value = self[key]
-        return default if value is None else value
+    def __len__(self) -> int:
+        return len(self._values)
 
 
-class _Routes(Asked[Address, Route]):
+class _Routes(LazyMapping[Address, Route | None]):
     """The route to each address. Of thousands, only one is looked up for each set of routes and rules that match."""
 
     def __init__(self) -> None:
@@ -109,7 +109,7 @@ def read_network() -> Host:
     }
     return Host(
         devices=devices,
-        sysctls=Asked(_sysctl),
+        sysctls=LazyMapping(_sysctl),
         routes=_Routes(),
         route_from=lambda source, address: find_route(address, source),
         route_precedence=_route_precedence,
@@ -148,13 +148,13 @@ def find_mac(device: str) -> str | None:
     return found.mac if found is not None and not found.loopback and re.fullmatch("..(:..){5}", found.mac) else None
 
 
-def _sysctl(path: str) -> int | None:
-    """A sysctl by its path below /proc/sys; of several numbers, the last one. None if it has none."""
+def _sysctl(path: str) -> int:
+    """A sysctl by its path below /proc/sys; of several numbers, the last one. Raises KeyError if it has none."""
     try:
         with open(f"/proc/sys/{path}", encoding="ascii") as file:
             return int(file.read().split()[-1])
     except (OSError, ValueError, IndexError):  # for example without IPVS
-        return None
+        raise KeyError(path) from None
 
 
 def _added_addresses(devices: dict[str, Device]) -> frozenset[tuple[str, Address]]:

@@ -23,7 +23,7 @@ from pyvrrp.tools.diagnosis.firewall import Chain, Value
 from pyvrrp.tools.diagnosis.firewall_commands import insert_rule, joined
 from pyvrrp.tools.diagnosis.frontends import network_of
 from pyvrrp.tools.diagnosis.openings import chain_name
-from pyvrrp.tools.diagnosis.own_network import Asked
+from pyvrrp.tools.diagnosis.own_network import LazyMapping
 from pyvrrp.tools.diagnosis.pool_packets import (
     CONNTRACK,
     FTP_PORT,
@@ -61,8 +61,7 @@ def conntrack(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _with_tracking(case: Case, value: int) -> Case:
-    sysctls = Asked[str, int](case.host.sysctls.get)
-    sysctls[CONNTRACK] = value
+    sysctls = LazyMapping[str, int](lambda name: value if name == CONNTRACK else case.host.sysctls[name])
     return replace(case, host=replace(case.host, sysctls=sysctls))
 
 

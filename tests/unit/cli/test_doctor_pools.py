@@ -36,7 +36,7 @@ from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.facts import Device, Module, Route
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
-from pyvrrp.tools.diagnosis.own_network import Asked
+from pyvrrp.tools.diagnosis.own_network import LazyMapping
 from pyvrrp.tools.diagnosis.pool_packets import CONNTRACK
 from tests.linear import Life, assert_linear
 from tests.unit.cli.examined import case_of
@@ -97,7 +97,7 @@ def director(conf: str, rules: str | Firewall, tracks: int = 0, version: int = 4
         for name, both in held.items()
     }
     inside = devices["eth1"].addresses[0].network
-    found = Asked(lambda address: Route(device="eth1" if address in inside else "eth0"))
+    found = LazyMapping(lambda address: Route(device="eth1" if address in inside else "eth0"))
     host = replace(HOST, devices=devices, routes=found, firewall=rules, sysctls={CONNTRACK: tracks})
     return case_of(in_version(conf, version), host)
 
