@@ -57,6 +57,14 @@ def test_keepalived_takes_over_until_resume(lab: Lab, run: Run) -> None:
     lab.start("d2", KEEPALIVED, instance(priority=100, interval=CALM))
     lab.until_master("d2")
 
+    # With nopreempt, the operator must repeat the command, as `show` says.
+    lab.stop("d2")
+    lab.until_master("d1")
+    lab.start("d2", KEEPALIVED, instance(priority=100, interval=CALM, more="nopreempt"))
+    lab.until_backup("d2")
+    assert run(failover, "web", force=False)[0] == 0
+    lab.until_master("d2")
+
     assert run(resume, "web") == (0, "web takes part in elections again\n", "")
     lab.until_master("d1")
 

@@ -38,8 +38,8 @@ as the sender of a request. It still answers for all other addresses. IPv6 needs
 With arp_ignore, it does not answer for the ranges of `ip route add local` either. A machine with such a range gets an
 nftables filter instead. The setting is better elsewhere: it follows the VIP at once, and survives `nft flush ruleset`.
 """
-_VMAC_FILTER_SECONDS: Final = 3
-"""The lifetime of the `VmacFilter`. It is short, because this director may take over while its supervisor hangs."""
+_EXPIRY_DELAY_SECONDS: Final = 2
+"""The kernel can remove an expired address this late."""
 
 
 class KernelChanges:
@@ -121,19 +121,23 @@ class KernelChanges:
                 raise
         return path
 
-    def filter_vmacs(self, addresses: frozenset[VmacAddress], *, renew: bool) -> None:
-        """Ignore the frames for these VIPs that a switch floods. After an error, it tries again at the next change."""
+    def filter_vmacs(self, addresses: frozenset[VmacAddress], seconds: int, *, renew: bool) -> None:
+        """Ignore the frames for these VIPs that a switch floods. After an error, it tries again at the next change.
+
+        `seconds`: the lifetime of the VIPs on lo. After a crash, the filter must not expire before they do.
+        """
+        seconds += _EXPIRY_DELAY_SECONDS
         before = self._vmac_filter
         table = self._vmac_filter = VmacFilter(before.name, addresses)
         if table == before:
             if not (renew and self._has_vmac_filter):
                 return
             with suppress(KernelError):  # another program has removed the table
-                self.run(table.renewal(_VMAC_FILTER_SECONDS))
+                self.run(table.renewal(seconds))
                 return
         self._has_vmac_filter = False
         if addresses:
-            self._create(table.name, table.creation() + table.renewal(_VMAC_FILTER_SECONDS))
+            self._create(table.name, table.creation() + table.renewal(seconds))
             self._has_vmac_filter = True
         elif f"{_TABLE}{table.name}" in self._saved.entries:
             self._remove(table.name)

@@ -209,7 +209,7 @@ class Records:
             return
         self._filtered = addresses
         try:
-            self._kernel.filter_vmacs(addresses, renew=renew)
+            self._kernel.filter_vmacs(addresses, max((record.lifetime for record in self), default=0), renew=renew)
         except KernelError as error:
             effect = "new connections fail if the switch sends frames for the virtual MAC address to both directors"
             self._log(Level.WARNING, f"drain: {effect}: {error}")

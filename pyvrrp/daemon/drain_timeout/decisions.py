@@ -14,6 +14,7 @@ from pyvrrp.units import SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.drain_timeout.groups import Group
+    from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
 
 States: TypeAlias = Mapping[str, InstanceSnapshot]
@@ -86,12 +87,23 @@ def is_time_over(group: Group, elapsed: Micros) -> bool:
     return elapsed >= group.timeout + _SLACK
 
 
+def may_recover_as_master(config: Config) -> set[str]:
+    """Return the instances whose trackers may fail only on a backup. The directors usually have the same keywords.
+
+    A notify script or a unit may start the service, and a tracked script may need the VIP.
+    """
+    from pyvrrp.observe.master_actions import master_actions  # a stop without a drain must be quick
+
+    actions = master_actions(config, lambda path: None)  # a stop must not wait for the disk
+    return {i.name for i in config.vrrp_instances if i.track_script or actions[i.name].may_start}
+
+
 def find_outage(
     groups: Iterable[Group], states: States, others: Iterable[OtherDirector], *, impaired: Collection[str], now: Micros
 ) -> tuple[Group, str] | None:
     """Find a group whose new clients no other director serves, and say why. Then the daemon must stop at once.
 
-    `impaired`: the instances for which something failed on the backup before the handover.
+    `impaired`: the instances for which something failed on the backup before the handover, and may recover.
     """
     backups = {name: state for name, state in states.items() if state.state == "BACKUP"}
     own = {name: own_addresses(state) for name, state in backups.items()}

@@ -20,6 +20,7 @@ from pyvrrp.daemon.drain_timeout.decisions import (
     find_outage,
     is_time_over,
     longest_preparation,
+    may_recover_as_master,
     preparation_timeout,
     stop_obstacle,
 )
@@ -68,6 +69,8 @@ class StopDrain:
             self._log(group, f"draining for {limit} before the stop; a second SIGTERM stops at once")
         # A director that has just connected has not reported its trackers yet.
         impaired = {name for name, takeover in self._takeovers().items() if takeover.outlook is not Outlook.SERVED}
+        if impaired:
+            impaired &= may_recover_as_master(self._running.config)
         try:
             async with asyncio.timeout(seconds(_HANDOVER)):
                 await self._running.reapply()

@@ -16,7 +16,7 @@ import pytest
 from pyvrrp.core.drain.accounting import Forwarding
 from pyvrrp.core.drain.messages import Segment, Service
 from pyvrrp.core.drain.ports import Flow
-from pyvrrp.core.drain.rules import sample_table
+from pyvrrp.core.drain.rules import VmacAddress, sample_table
 from pyvrrp.daemon.drain import changes, clients, replies
 from pyvrrp.daemon.drain.network import Device, Link, Network
 from pyvrrp.kernel import conntrack, tcp_sockets
@@ -143,3 +143,11 @@ def test_only_the_changes_of_the_drain_are_undone(
     assert list(sysctls.values()) == [arp_ignore if has_ranges or on_loopback else "3", "2"]
     kernel.keep_addresses({}, 0)
     assert (present, sysctls, list(tmp_path.iterdir())) == (on_loopback, before, [])
+
+
+def test_the_filter_for_a_virtual_mac_outlasts_the_vip_on_lo(monkeypatch: pytest.MonkeyPatch) -> None:
+    firewall = MagicMock()
+    monkeypatch.setattr(changes, "SavedSettings", MagicMock())
+    monkeypatch.setattr(changes, "LinuxFirewall", lambda: firewall)
+    changes.KernelChanges().filter_vmacs(frozenset({VmacAddress(VIP, "eth0", MAC, has_master=True)}), 10, renew=False)
+    assert f"{VIP} timeout 12s" in firewall.apply.call_args.args[0]

@@ -318,3 +318,18 @@ async def test_the_vrrp_worker_knows_the_progress(
     (instance,) = sent[-1].vrrp_instances
     assert instance.awaits_drain is waits
     assert instance.is_drain_progressing is is_extended
+
+
+@pytest.mark.parametrize(("more", "ends_at"), [("", 0), ("run_unit haproxy.service", 5)])
+async def test_a_new_master_gets_time_only_if_it_may_start_its_service(more: str, ends_at: int) -> None:
+    daemon = SlowDaemon(MASTER, 60, 99, 0)
+    running, link = daemon.mock.running, daemon.mock.services.link
+    text = f"interface eth0\nvirtual_router_id 1\ndrain_timeout 60\n{more}\nvirtual_ipaddress {{\n192.0.2.10\n}}"
+    running.config = load(source(f"vrrp_instance a {{\n{text}\n}}\n")).config
+    running.workers.read_instances.return_value = (replace(BACKUP, last_advert=99 * SECOND),)
+    failing = replace(READY, state="MASTER", priority=40, failed_trackers=FAILED)
+    link.other_directors, link.drain_snapshots = [replace(OTHER, instances=(failing,))], (DRAIN,)
+    drain = stop.StopDrain(daemon.mock)
+    await daemon.run(drain.run(await daemon.run(drain.prepare(), 0)), 99)
+    assert daemon.second == ends_at
+    assert daemon.mock.log.call_args.args[1].endswith("192.0.2.2 is master, but track_script web fails there")

@@ -14,9 +14,11 @@ from pyvrrp.daemon.commands.overrides import apply_failover
 from pyvrrp.daemon.drain_timeout.groups import all_groups
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.observe.summary import summarize
 from pyvrrp.units import SECOND
 from tests.unit.drain.test_drain_timeout import BACKUP, DRAIN, FAILED, MASTER, SlowDaemon, config, states
 from tests.unit.observe.example_status import OTHER, READY
+from tests.unit.observe.samples import of
 
 PEER = Backup(OTHER.address, 0)
 
@@ -108,3 +110,8 @@ async def test_the_steps_of_the_handover(case: str, expected: list[object], monk
     link.drains.snapshots = [replace(DRAIN, began=None)] if case == "drain requested" else []
     await daemon.run(LastResort(daemon.mock, link, lambda: case == "restart").run(), 20)
     assert steps == expected
+
+
+def test_show_names_the_command_without_keep_connections() -> None:
+    sentences = summarize(of(replace(MASTER, failover="on", sync_group="both"), connections=None))
+    assert sentences[1].text.endswith("is back and does not take over, run: pyvrrp failover both.")
