@@ -24,6 +24,7 @@ class Finding(ConfigProblem):
     contradicted_by: Observation | None = field(default=None, compare=False)
 
     def __post_init__(self) -> None:
+        ConfigProblem.__post_init__(self)  # super() does not work in a dataclass with slots
         if self.is_guess:
             object.__setattr__(self, "severity", Severity.NOTICE)
 

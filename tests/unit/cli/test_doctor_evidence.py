@@ -172,6 +172,11 @@ def test_weights_and_the_other_priority(priority: int, weight: int, other: int, 
     assert verdicts(running(case, other=other), small_weights) == expected
 
 
+def test_a_finding_hides_the_password_in_a_url() -> None:
+    (found,) = shell_errors(running(tracking("true"), stderr="/check: 2: http://u:SECRET@localhost/: not found"))
+    assert "SECRET" not in found.message
+
+
 def test_the_advised_weight_is_large_enough() -> None:
     (found,) = small_weights(running(tracking("pidof web", "weight 2", "priority 150"), other=102))
     assert "`weight -51`" in str(found.suggestion)
