@@ -307,6 +307,8 @@ class OldMaster(Drain):
         self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
         self._backups, self.peer, self.since = frozenset(backups), successor or "", at
         self._heard_at = at
+        if not backups:
+            self.end(at, Result.ABORTED, "the other director is no longer connected")
 
     def limit_time(self, *, is_limited: bool) -> None:
         """The duration has no effect during a failover test, which is going to take the VIPs back."""

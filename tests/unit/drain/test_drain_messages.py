@@ -30,7 +30,9 @@ OFFER = Message(id="0" * 16, role=Role.OLD, phase=Phase.OFFERED, services=(SERVI
 class Backup:
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         vips = [SimpleNamespace(ip=VIP, present=False)]
-        states = [SimpleNamespace(name="web", state="BACKUP", master_address=MASTER, master_priority=150, addresses=vips)]
+        states = [
+            SimpleNamespace(name="web", state="BACKUP", master_address=MASTER, master_priority=150, addresses=vips)
+        ]
         self.kernel, self.published = MagicMock(), {}
         network = Network(
             links={ip_address(VIP): Link(device="eth0")}, devices={"eth0": Device(mac="02:00:00:00:00:02")}

@@ -11,7 +11,7 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from pyvrrp.core.drain.machines import NewMaster, OldMaster, Terms
-from pyvrrp.core.drain.messages import Result
+from pyvrrp.core.drain.messages import Result, Service
 from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.drain import records
 from pyvrrp.kernel.errors import kernel_error
@@ -64,3 +64,10 @@ async def test_a_child_ends_with_its_drain() -> None:
     asyncio.get_running_loop().call_soon(drain.end, 0, Result.ABORTED, "the daemon stops")
     with pytest.raises(BadRequestError, match="the daemon stops"):
         await records.read_in_child(drain, signal.pause)
+
+
+def test_the_backup_disconnects_before_the_offer() -> None:
+    drain, service = OldMaster(0, TERMS), Service(address="192.0.2.10", mac="02:00:00:00:00:01", ports=(80,))
+    drain.offer(0, [service], (), senders=(), backups=(), successor=None)
+    drain.update(0, is_master=True)
+    assert drain.reason == "the other director is no longer connected"

@@ -16,7 +16,7 @@ from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import SECOND
-from tests.unit.drain.test_drain_timeout import BACKUP, DRAIN, FAILED, MASTER, SlowDaemon, config, states
+from tests.unit.drain.supervisor import BACKUP, DRAIN, FAILED, MASTER, SlowDaemon, config, states
 from tests.unit.observe.example_status import OTHER, READY
 from tests.unit.observe.samples import of
 
