@@ -15,7 +15,7 @@ from tests.chaos.pools.steps import commands, generate
 
 SEEDS = (104, 107, 109)
 """NAT, source NAT and DR. A setup takes about 12 s of CPU time."""
-FOUND = ("method=tun rp_filter=1 without=server:rp-filter",)
+FOUND = ("method=tun firewall=stateful rp_filter=1 rules=ban without=server:rp-filter",)
 """Setups in which doctor was once wrong."""
 SETUPS = [generate(seed) for seed in range(100, 300)]
 

@@ -72,15 +72,20 @@ class _Trial:
         examiner = faulty if faulty in machines else MASTER
         failed = self._clients()
         findings = self._doctor(examiner)
-        self._site.fail_over()
-        failed += self._clients()
-        if not failed:
+        if faulty:
             self._site.fail_over()
+            failed += self._clients()
+        if not failed:
+            if faulty:
+                self._site.fail_over()
             reports = {name: findings if name == examiner else self._doctor(name) for name in machines}
             if any(map(_problems, reports.values())):
                 return Verdict.FALSE_ALARM
             if self._run_commands(MASTER, self._firewall_notices(reports[MASTER])):
                 assert not self._clients(), "the command of a notice has harmed the clients"
+            if not faulty:  # this order saves a failover
+                self._site.fail_over()
+                assert not self._clients(), "the backup does not serve clients, although no step was left out"
             return Verdict.SERVED
         assert faulty, "clients are not served, although no step was left out"
         if problems := _problems(findings):
