@@ -12,9 +12,9 @@ from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.tools.diagnosis import gather, openings
 from tests.topology.lab import VIP, Lab
 from tests.topology.net import inside
-from tests.topology.test_doctor_ufw import run
+from tests.topology.ufw import run
 from tests.unit.cli.hosts import pool, web
-from tests.unit.cli.test_doctor_pools import director
+from tests.unit.cli.pool_directors import director
 
 pytestmark = pytest.mark.root
 
@@ -46,6 +46,7 @@ FIREWALLS = {
     "nft policy": nft(f"policy drop; ct state invalid drop; {NFT_BAN}"),
     "nft last rule": nft(f"{NFT_BAN}; drop"),
     "nft zone": nft("iifname vmap { eth0 : jump lan, * : drop }", f"{NFT_BAN}; tcp dport 22 accept; drop;"),
+    "nft goto": nft("policy drop; iifname eth0 goto lan", f"{NFT_BAN};"),
     "ufw": f"ufw deny from {BANNED}; ufw deny 80/tcp; ufw --force enable",
 }
 

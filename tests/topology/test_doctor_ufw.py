@@ -13,23 +13,12 @@ import pytest
 from tests.topology.findings import conf, doctor, of
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.listeners import Listeners
-from tests.topology.net import Host, inside
+from tests.topology.net import inside
+from tests.topology.ufw import run
 
 GROUP = "224.0.0.18"
 UFW = shutil.which("ufw", path="/usr/sbin")
 pytestmark = [pytest.mark.root, pytest.mark.skipif(UFW is None, reason="needs ufw")]
-
-
-def run(host: Host, directory: Path, commands: str) -> None:
-    """Run them with a copy of the files of ufw."""
-    own = directory / "etc"
-    if not own.exists():
-        shutil.copytree("/etc/default", own / "default")
-        shutil.copytree("/usr/share/ufw/iptables", own / "ufw")
-        (own / "ufw/applications.d").mkdir()
-        (own / "ufw/ufw.conf").write_text("ENABLED=no\nLOGLEVEL=off\n")
-    mounts = f"mount --bind {own}/ufw /etc/ufw; mount --bind {own}/default /etc/default; mount -t tmpfs tmpfs /run"
-    host.run("sh", "-ec", f"{mounts}; mkdir /run/lock; {commands}")
 
 
 def test_rules_that_come_after_a_deny(lab: Lab, tmp_path: Path) -> None:

@@ -15,6 +15,7 @@ from pyvrrp.tools.diagnosis.firewall import (
     Condition,
     Firewall,
     Match,
+    Rule,
     Step,
     Value,
     is_single,
@@ -70,8 +71,22 @@ class Blocker:
 
     @cached_property
     def step(self) -> Step:
-        """The rule before which a new one belongs."""
+        """The rule that decides to drop the packet."""
         return self._decision(self.match).path[0]
+
+    @property
+    def position(self) -> tuple[Chain, Rule | None]:
+        """The chain for a new rule, and the rule that must follow it. None stands for the end of the chain."""
+        if not self.match.is_policy:
+            return self.step
+        last = self._base
+        for chain, rule in (match.path[-1] for match in self._rules.trace(self._base, self._likely)):
+            if chain is last and rule.matches(self._likely):  # goto and return skip the end of the base chain
+                if rule.verdict == "return":
+                    return chain, rule
+                if rule.verdict == "goto":
+                    last = self._rules.find(chain, rule.target) or chain
+        return last, None
 
     def _decision(self, match: Match) -> Match:
         """Returns the end of the path, from the rule that decides. That can be a jump to a chain such as LOGDROP."""
@@ -131,7 +146,9 @@ class Blocker:
     @property
     def extent(self) -> Extent:
         """The extent of a drop that is not certain."""
-        if self.selects_clients or self.names_service or self._unknown(self.match.conditions, ["state"]):
+        reached = self._rules.trace(self._base, self._known)
+        is_opened = any(match.rule.verdict == "accept" and self._names_service(match) for match in reached)
+        if is_opened or self.selects_clients or self.names_service or self._unknown(self.match.conditions, ["state"]):
             return Extent.SOME
         is_unclear = any(match.rule.is_unreadable for match in self._rules.trace(self._base, self._likely))
         return Extent.UNKNOWN if is_unclear else Extent.BY_DEFAULT

@@ -103,10 +103,13 @@ def _command(rules: Firewall, chain: Chain, opening: Opening, blocker: Blocker) 
             return command
     if may_be_first or all(match.rule.verdict == "accept" for match in earlier):
         return insert_rule(chain, packet, "accept")
-    if blocker.match.is_policy:
-        return insert_rule(chain, packet, "accept", at_end=True)
-    place, rule = blocker.step
-    return insert_rule(place, packet, "accept", before=rule.handle) if rule.handle else ""
+    place, rule = blocker.position
+    if rule is None:
+        return insert_rule(place, packet, "accept", at_end=True)
+    # One rule with a verdict map can hold both a ban and the blocker.
+    is_safe = rule.handle and all(step.rule.handle != rule.handle for ban in bans for step in ban.path)
+    is_safe = is_safe and not (rule.verdict == "return" and rule.conditions)
+    return insert_rule(place, packet, "accept", before=rule.handle) if is_safe else ""
 
 
 def insert_rule(

@@ -16,8 +16,8 @@ from pyvrrp.tools.diagnosis.firewall import Condition, Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
 from pyvrrp.tools.diagnosis.service_firewall import closed_ports
 from tests.unit.cli.hosts import pool, web
-from tests.unit.cli.test_doctor_firewall import ACCEPT, DROP, HTTP, VRRP, match, meta, payload, ruleset
-from tests.unit.cli.test_doctor_pools import (
+from tests.unit.cli.nft_json import ACCEPT, DROP, HTTP, VRRP, match, meta, payload, ruleset
+from tests.unit.cli.pool_directors import (
     DR,
     ESTABLISHED,
     EXAMINATIONS,
@@ -28,11 +28,11 @@ from tests.unit.cli.test_doctor_pools import (
     NAT,
     STATEFUL,
     VIPS,
-    _without_traffic,  # noqa: F401
     assert_repaired,
     director,
     in_version,
     names,
+    without_traffic,  # noqa: F401
 )
 from tests.unit.observe.listeners import listener
 
@@ -72,6 +72,12 @@ def test_pools_and_services_get_the_same_verdict(rules: str, expected: str, vers
     found = diagnose(director(DR, rules, 0, version), EXAMINATIONS)
     assert [(names([one]), bool(one.command)) for one in found] == [(expected, has_command)]
     assert service(director(VIPS, rules, 0, version)) == [(expected, has_command)]
+
+
+def test_a_chain_for_the_office_before_the_rule_for_the_port() -> None:
+    lines = "INPUT -j office", f"INPUT {PORT} -j ACCEPT", "office -i eth2 -j RETURN", "office -j DROP"
+    text = "*filter\n:INPUT DROP\n:office -\n" + "".join(f"-A {line}\n" for line in lines)
+    assert service(director(VIPS, Firewall(tuple(read_iptables(text, "ip"))))) == [("(firewall)", False)]
 
 
 def test_a_side_port_that_a_rule_closes_gets_no_command() -> None:

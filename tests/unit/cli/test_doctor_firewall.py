@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import pickle
 import shlex
 import shutil
@@ -28,44 +27,9 @@ from pyvrrp.tools.diagnosis.openings import blocked_director, openings
 from pyvrrp.tools.diagnosis.openings import firewall as judge
 from tests.unit.cli.examined import case_of, examine
 from tests.unit.cli.hosts import HOST, pool, web
+from tests.unit.cli.nft_json import ACCEPT, DROP, HTTP, VRRP, match, meta, payload, ruleset
 from tests.unit.config.files import source
 
-VRRP: dict[str, Value] = {
-    "family": "ipv4",
-    "protocol": 112,
-    "daddr": ip_address("224.0.0.18"),
-    "iifname": "eth0",
-    "state": "new",
-}
-HTTP: dict[str, Value] = {"family": "ipv4", "protocol": 6, "dport": 80, "iifname": "eth0", "state": "new"}
-
-
-def ruleset(*rules: list[Any], policy: str = "drop", more: tuple[dict[str, Any], ...] = ()) -> Firewall:
-    place = {"family": "inet", "table": "filter"}
-    objects = [
-        {"metainfo": {"version": "1.0.6"}},
-        {"table": {"family": "inet", "name": "filter"}},
-        {"chain": {**place, "name": "input", "type": "filter", "hook": "input", "prio": 0, "policy": policy}},
-        *more,
-        *({"rule": {**place, "chain": "input", "expr": expressions}} for expressions in rules),
-    ]
-    return Firewall(tuple(read_nft(json.dumps({"nftables": objects}))))
-
-
-def match(left: dict[str, Any], right: Any, operator: str = "==") -> dict[str, Any]:
-    return {"match": {"op": operator, "left": left, "right": right}}
-
-
-def meta(key: str) -> dict[str, Any]:
-    return {"meta": {"key": key}}
-
-
-def payload(protocol: str, field: str) -> dict[str, Any]:
-    return {"payload": {"protocol": protocol, "field": field}}
-
-
-ACCEPT = {"accept": None}
-DROP = {"drop": None}
 X = {"chain": {"family": "inet", "table": "filter", "name": "x"}}
 NETS = {
     "set": {
