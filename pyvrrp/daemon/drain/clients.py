@@ -130,7 +130,7 @@ class Tables:
         """A busy director can need minutes for all lines, so it reads only a sample if that is enough."""
         with translated(_LISTING), closing(ConnectionReader(max_rows=_MAX_ROWS, max_seconds=_MAX_SECONDS)) as reader:
             lines = reader.read(_SAMPLE_SECONDS if self._offer is None else _UPDATE_SECONDS)
-            if reader.is_complete or self._offer is not None or not self._needs_all_lines():
+            if reader.has_ended or self._offer is not None or not self._needs_all_lines():
                 return Listing(lines, reader.is_complete)
             lines += reader.read()
         if not reader.is_complete:
