@@ -29,6 +29,8 @@ BEGIN, END = "<!-- results of tests/bench/run -->\n", "<!-- end -->"
 SHOWN = (
     "start",
     "memory",
+    "service-memory",
+    "server-memory",
     "slow-advert",
     "slow-garp",
     "moves-1000-vip",
@@ -62,15 +64,19 @@ def modules() -> dict[str, Sequence[Row]]:
     return found
 
 
+def cpu_model() -> str:
+    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return model[1] if model else platform.machine()
+
+
 def conditions(runs: int) -> str:
     """One sentence about the versions, this machine and the method."""
-    model = re.search(r"^model name\s*: (.*)", Path("/proc/cpuinfo").read_text(), re.MULTILINE)
     kernel = ".".join(platform.release().split(".")[:2])
     python = ".".join(platform.python_version_tuple()[:2])
     keepalived = ".".join(map(str, keepalived_version()))
     return (
         f"pyvrrp {__version__} and keepalived {keepalived}, medians of {runs} runs on {os.cpu_count()} cores of "
-        f"{model[1] if model else platform.machine()}, Linux {kernel}, Python {python}."
+        f"{cpu_model()}, Linux {kernel}, Python {python}."
     )
 
 

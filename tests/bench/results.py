@@ -12,6 +12,7 @@ of the row. `tests/bench/run` finds each module that imports `main`.
 from __future__ import annotations
 
 import argparse
+import compileall
 import dataclasses
 import json
 import os
@@ -112,6 +113,12 @@ def measured(rows: Iterable[Row], measure: Measure, runs: int, programs: Sequenc
     return [result(row, values[row.name]) for row in rows]
 
 
+def compile_modules() -> None:
+    """Store the bytecode, as an installed package has it. A daemon that compiles modules needs more time and memory."""
+    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
+    compileall.compile_dir(ROOT / "pyvrrp", quiet=1)
+
+
 def main(
     description: str | None,
     rows: Sequence[Row],
@@ -136,12 +143,13 @@ def main(
         parser.error(f"no such row: {' '.join(sorted(unknown))}")
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
+    if not os.environ.get("UML"):
+        compile_modules()
     if ipvs and not Path("/proc/net/ip_vs").exists():
         if os.environ.get("UML"):
             sys.exit("the kernel of the guest has no IPVS")
         guest = [str(ROOT / "tests/uml/run"), "--mem", "2G", "--timeout", str(options.runs * GUEST_SECONDS)]
         sys.exit(subprocess.run([*guest, "--", sys.executable, *sys.orig_argv[1:]], cwd=ROOT, check=False).returncode)
-    os.environ.pop("PYTHONDONTWRITEBYTECODE", None)  # as an installed package, whose modules are compiled
     wanted = [row for row in rows if not options.names or row.name in options.names]
     for found in measured(wanted, measure, options.runs, [options.only] if options.only else programs):
         if options.json:

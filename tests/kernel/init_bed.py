@@ -43,12 +43,16 @@ class WebServers(Answers):
 class InitBed(TrafficBed):
     answers: WebServers
 
-    def init(self, servers: tuple[str, ...] = NAMES) -> None:
-        """Start the web servers, and run `pyvrrp init` for a NAT pool. Sets `files` and the advised `sysctls`."""
+    def start_web_servers(self) -> None:
         self.answers.close()
         self.answers = WebServers()
         for host in self.servers.values():
             self.answers.serve(host, "inet")
+
+    def init(self, servers: tuple[str, ...] = NAMES) -> None:
+        """Start the web servers, and run `pyvrrp init` for a NAT pool. Sets `files` and the advised `sysctls`."""
+        self.start_web_servers()
+        for host in self.servers.values():
             host.run_ip(f"route replace {CLIENT}/32 via {GATEWAY}")
         paths = {name: self.directory / f"init-{name}.conf" for name in self.directors}
         options = ["--interface", "eth0", "--vip", f"{VIP}/24", "--gateway", f"{GATEWAY}/24"]

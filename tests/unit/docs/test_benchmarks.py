@@ -6,6 +6,7 @@ import re
 
 import pytest
 
+from tests.bench import traffic
 from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
 from tests.bench.results import Result, Row, measured
 from tests.topology.daemons import OURS
@@ -55,6 +56,15 @@ def test_the_page_has_one_table_that_names_its_version() -> None:
     assert re.search(rf"{BEGIN}pyvrrp [\d.]+ and keepalived", page)
     rows = [text.split("|")[1].strip() for text in page.splitlines() if text.startswith("|")]
     assert rows == ["what", "---", *(found[name].what for name in SHOWN)]
+
+
+def test_the_pair_under_traffic_replaces_only_its_table() -> None:
+    page = traffic.PAGE.read_text()
+    table = traffic.table({"theirs": {"peak": 12345.6}, "ours": {"peak": 2000, "show": 0.52}})
+    assert "| forwarded connections a second at full load | 12,346 | 2,000 |\n" in table
+    assert "| time of `pyvrrp show` |  | 0.5 s |\n" in table
+    before, after = page.partition(traffic.BEGIN)[0], page.partition(traffic.END)[2]
+    assert traffic.rewritten(traffic.rewritten(page, "Old."), table) == before + traffic.BEGIN + table + END + after
 
 
 def test_each_module_has_rows_with_names_of_their_own() -> None:

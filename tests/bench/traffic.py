@@ -1,0 +1,215 @@
+"""A pair under traffic: pyvrrpd with keep_connections, beside keepalived with lvs_sync_daemon.
+
+    sudo .venv/bin/python -m tests.bench.traffic               replace the table in docs/busy-director.md
+    sudo .venv/bin/python -m tests.bench.traffic ENTRIES...    print the table for these sizes; the page stays as it is
+
+Use an idle machine. Each program and size gets a new guest with the installed user-mode-linux kernel. Debian 12 has
+Linux 6.1, which needs quadratic time to list the connections of IPVS; a newer kernel would hide that cost.
+"""
+
+from __future__ import annotations
+
+import argparse
+import json
+import platform
+import re
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+from pyvrrp import __version__
+from tests.bench.busy_pair import OPEN, BusyPair, count_working
+from tests.bench.clients import BATCH, FLAGS
+from tests.bench.page import cpu_model
+from tests.bench.results import GUEST_SECONDS, PROGRAMS, ROOT, compile_modules
+from tests.bench.usage import processor_time, resident
+from tests.topology.daemons import OURS, keepalived_version
+
+PAGE = ROOT / "docs/busy-director.md"
+BEGIN, END = "<!-- results of tests.bench.traffic -->\n", "<!-- end -->"
+SIZES = (25_000, 250_000)
+FIN_TIMEOUT = 120
+"""Seconds for which IPVS keeps an ended connection by default."""
+REAL = 20
+"""The number of real connections of each age."""
+SETTLE, IDLE, BUSY, BURST, NEWEST = 4, 6, 12, 4, 5
+"""Seconds: the pause before a measurement, the three measurements, and the age of the newest connections."""
+
+ROWS = {
+    "busy-rate": ("new connections a second", "{:,.0f}"),
+    "entries-d1": ("entries on the master", "{:,.0f}"),
+    "entries-d2": ("entries on the backup", "{:,.0f}"),
+    "idle-d1": ("CPU time of the master's daemon, without clients", "{:.1f} %"),
+    "busy-d1": ("CPU time of the master's daemon", "{:.1f} %"),
+    "busy-d2": ("CPU time of the backup's daemon", "{:.1f} %"),
+    "idle-machine": ("CPU time of the whole machine, without clients", "{:.1f} %"),
+    "busy-machine": ("CPU time of the whole machine", "{:.1f} %"),
+    "memory-d1": ("memory of the master's daemon (PSS)", "{:.0f} MiB"),
+    "memory-d2": ("memory of the backup's daemon (PSS)", "{:.0f} MiB"),
+    "memory-kernel": ("more kernel memory than without clients", "{:.0f} MiB"),
+    "peak": ("forwarded connections a second at full load", "{:,.0f}"),
+    "show": ("time of `pyvrrp show`", "{:.1f} s"),
+    "doctor": ("time of `pyvrrp doctor --listen 0`", "{:.1f} s"),
+    "old": ("power loss: old connections that continue", f"{{:.0f}} of {REAL}"),
+    "new": (f"power loss: {NEWEST} s old connections that continue", f"{{:.0f}} of {REAL}"),
+}
+"""The text and the format of each value."""
+
+# ---- in the guest
+
+
+def progress(step: str) -> None:
+    print(f"{time.monotonic():5.0f} s after the boot: {step}", file=sys.stderr, flush=True)
+
+
+def kernel_memory() -> float:
+    """MiB that the kernel has allocated for objects that it cannot reclaim, such as connections."""
+    return int(Path("/proc/meminfo").read_text().partition("SUnreclaim:")[2].split()[0]) / 1024
+
+
+def totals(pair: BusyPair) -> dict[str, float]:
+    """Counters that grow with the time. CPU times are in hundredths of a second, so that their rates are percent."""
+    uptime, idle = map(float, Path("/proc/uptime").read_text().split())  # the guest has one CPU
+    found = {"time": uptime, "machine": 100 * (uptime - idle), "rate": pair.packets_at_servers() / len(FLAGS)}
+    return found | {name: 100 * processor_time(host, ended=True) for name, host in pair.directors.items()}
+
+
+def rates(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, float]:
+    return {name: (after[name] - value) / (after["time"] - before["time"]) for name, value in before.items()}
+
+
+def watch(pair: BusyPair, phase: str, seconds: float) -> dict[str, float]:
+    time.sleep(SETTLE)
+    before = totals(pair)
+    time.sleep(seconds)
+    return {f"{phase}-{name}": value for name, value in rates(before, totals(pair)).items()}
+
+
+def fill(pair: BusyPair, entries: int) -> None:
+    """Make the table that two minutes of traffic would leave: its entries expire at the rate of the new ones."""
+    pair.clients.connect(OPEN, stay_open=True)
+    timeouts = range(FIN_TIMEOUT, 0, -10)
+    for timeout in timeouts:
+        pair.set_fin_timeout(timeout)
+        pair.clients.connect((entries - OPEN) // len(timeouts))
+    pair.set_fin_timeout(FIN_TIMEOUT)
+
+
+def peak_rate(pair: BusyPair) -> float:
+    """Send as fast as the master forwards. These entries expire after a second, so that the table grows little."""
+    pair.set_fin_timeout(1)
+    before, end = totals(pair), time.monotonic() + BURST
+    while time.monotonic() < end:
+        pair.clients.connect(BATCH)
+    rate = rates(before, totals(pair))["rate"]
+    pair.set_fin_timeout(FIN_TIMEOUT)
+    return rate
+
+
+def duration(pair: BusyPair, *arguments: str) -> float:
+    began = time.monotonic()
+    done = pair.run_pyvrrp(*arguments, within=60)
+    assert not done.stderr, done.stderr
+    return time.monotonic() - began
+
+
+def measure(pair: BusyPair, program: str, entries: int) -> dict[str, float]:
+    progress(f"starting {program}")
+    pair.start_both(program, interval=1)
+    if program == OURS:
+        for command in (["show"], ["doctor", "--listen", "0"]):  # the guest reads their modules into its cache
+            duration(pair, *command)
+    progress("no clients")
+    found = watch(pair, "idle", IDLE)
+    old, empty = pair.open_connections(REAL), kernel_memory()
+    progress(f"making {entries:,} entries")
+    fill(pair, entries)
+    progress("steady traffic")
+    rate = entries / FIN_TIMEOUT
+    with pair.clients.connecting(rate, at_most=2 * entries):
+        found |= watch(pair, "busy", BUSY)
+        found["memory-kernel"] = kernel_memory() - empty
+        for name, host in pair.directors.items():
+            found |= {f"entries-{name}": pair.entries(name), f"memory-{name}": resident(host)}
+        if program == OURS:
+            found |= {"show": duration(pair, "show"), "doctor": duration(pair, "doctor", "--listen", "0")}
+    progress("full load")
+    found["peak"] = peak_rate(pair)
+    with pair.clients.connecting(rate, at_most=2 * entries):
+        time.sleep(SETTLE)
+        new = pair.open_connections(REAL)
+        time.sleep(NEWEST)
+        assert "Entering MASTER" not in pair.daemons["d2"].log(), pair.describe()
+        progress("power loss")
+        pair.lose_power()
+        return found | {"old": count_working(old, within=5), "new": count_working(new, within=5)}
+
+
+def measure_here(program: str, entries: int) -> None:
+    with tempfile.TemporaryDirectory() as directory, closing(BusyPair(Path(directory))) as pair:
+        values = measure(pair, program, entries)
+        buckets = int(re.findall(r"size=(\d+)", pair.read_ipvs("ip_vs"))[0])
+        kernel = f"Linux {'.'.join(platform.release().split('.')[:2])} with {buckets:,} buckets"
+        print(json.dumps({"kernel": kernel, "values": values}))
+
+
+# ---- on the host
+
+
+def run_guest(program: str, size: int) -> dict[str, Any]:
+    guest = [str(ROOT / "tests/uml/run"), "--verbose", "--timeout", str(GUEST_SECONDS), "--"]
+    command = [sys.executable, "-m", "tests.bench.traffic", "--in-guest", "--only", program, str(size)]
+    return json.loads(subprocess.check_output([*guest, *command], cwd=ROOT))
+
+
+def table(columns: Mapping[str, Mapping[str, float]]) -> str:
+    lines = [["what", *columns], ["---"] * (1 + len(columns))]
+    for name, (what, form) in ROWS.items():
+        lines.append([what, *(form.format(values[name]) if name in values else "" for values in columns.values())])
+    return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
+
+
+def rewritten(page: str, results: str) -> str:
+    begin = page.index(BEGIN) + len(BEGIN)
+    return page[:begin] + results + page[page.index(END, begin) :]
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("sizes", nargs="*", type=int, metavar="ENTRIES", help="sizes of the connection table")
+    parser.add_argument("--only", choices=PROGRAMS, help="one program alone; the page stays as it is")
+    parser.add_argument("--jobs", type=int, default=1, help="guests at a time; each needs its own core (1)")
+    parser.add_argument("--in-guest", action="store_true", help=argparse.SUPPRESS)
+    options = parser.parse_args()
+    if options.in_guest:
+        measure_here(options.only, *options.sizes)
+        return
+    compile_modules()
+    cases = [
+        (program, size) for size in options.sizes or SIZES for program in PROGRAMS if options.only in (None, program)
+    ]
+    with ThreadPoolExecutor(options.jobs) as guests:
+        runs = {f"{program}, {size:,}": guests.submit(run_guest, program, size) for program, size in cases}
+    answers = {title: run.result() for title, run in runs.items() if run.exception() is None}
+    columns = {title: answer["values"] for title, answer in answers.items()}
+    if failures := [f"{title}: {run.exception()}" for title, run in runs.items() if title not in answers]:
+        sys.exit("\n".join([table(columns), *failures, f"{PAGE.name} is unchanged."]))
+    (kernel,) = {answer["kernel"] for answer in answers.values()}
+    shared = f" The machine ran {options.jobs} guests at a time." if options.jobs > 1 else ""
+    results = (
+        f"pyvrrp {__version__} and keepalived {'.'.join(map(str, keepalived_version()))}, one run each, in user-mode"
+        f" {kernel}, on one core of {cpu_model()}.{shared}\n\n{table(columns)}"
+    )
+    print(results, end="")
+    if not options.sizes and not options.only:
+        PAGE.write_text(rewritten(PAGE.read_text(), results))
+
+
+if __name__ == "__main__":
+    main()
