@@ -19,7 +19,7 @@ from pyvrrp.kernel.ipvs_stream import ForgedReportError, Stream
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.wire import ipvs_connections as wire
-from tests.kernel.test_keep_connections import INSIDE, configuration, copied
+from tests.kernel.copying_pair import INSIDE, configuration, copied
 from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, private, public
 from tests.releases import unpack
 from tests.topology import daemons
@@ -84,6 +84,18 @@ def test_the_kernel_reports_what_its_table_shows(bed: TrafficBed, method: str) -
         assert not stream.is_full()
     assert sysctls(host) == CUSTOM
     assert sync_daemons(host) == ""
+
+
+def test_a_director_needs_no_ipv4_address(bed: TrafficBed) -> None:
+    host, service = bed.directors["d1"], f"[{VIP6}]:80"
+    bed.hold_vip()
+    bed.answer_through("DR")
+    host.run("ip", "-4", "address", "flush", "scope", "global")
+    host.run("ipvsadm", "-A", "-t", service, "-s", "rr")
+    host.run("ipvsadm", "-a", "-t", service, "-r", f"[{public('rs1', 'inet6')}]:80")
+    with inside(host.namespace), closing(Stream(SavedSettings(str(bed.directory)))) as stream:
+        bed.connect("inet6").close()
+        bed.until(lambda: stream.read(1), what="the connection is reported")
 
 
 def test_other_programs_can_neither_read_nor_send_reports(bed: TrafficBed) -> None:

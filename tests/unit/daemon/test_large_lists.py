@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import replace
 from itertools import pairwise
 from unittest.mock import AsyncMock, Mock
 
@@ -17,11 +16,12 @@ from pyvrrp.daemon.connections.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.daemon.connections.open_connections import OpenConnections
 from pyvrrp.daemon.connections.place import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
-from pyvrrp.wire.connections import Kind, encode, frames, key, records
+from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
 from tests.unit.config.files import source
 from tests.unit.daemon.simulated_ipvs import record
-from tests.unit.daemon.test_connections import PLACE, connection
 
+WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
+TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
 PARTIAL, COMPLETE = bytes((Kind.PARTIAL,)), bytes((Kind.COMPLETE,))
 
 
@@ -64,12 +64,12 @@ def test_changes_overtake_a_long_first_list(monkeypatch: pytest.MonkeyPatch) -> 
 
 def test_an_older_backup_has_one_limit_for_all_copies(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(feed, "MAX_CONNECTIONS", 3)
-    link, tracked = Link(is_old=True), encode(connection(1))
-    sender = Feed(link, [tracked], table(4))
+    link = Link(is_old=True)
+    sender = Feed(link, [TRACKED], table(4))
     sender.send_backlog()
-    assert link.copies == {tracked, record(0), record(1)}
+    assert link.copies == {TRACKED, record(0), record(1)}
     sender.send([record(0), record(3)], [])
-    assert link.copies == {tracked, record(1), record(2)}
+    assert link.copies == {TRACKED, record(1), record(2)}
     assert not sender.withheld
 
 
@@ -96,7 +96,7 @@ class Follower:
         monkeypatch.setattr(backup, "start_task", lambda work: work.close())
         monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
         monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: Mock(add=self._write), is_empty=bool))
-        place = replace(PLACE, is_master=False, is_balancer=True)
+        place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=())
         conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
         self.copies = {key(copy): copy for copy in copies}
         self._role = backup.Backup(place, conntrack, self.copies, Mock(state=self.states.append))
@@ -120,7 +120,7 @@ class Follower:
 async def test_copies_are_renewed_for_as_long_as_the_list_is_partial(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(backup, "_RENEWALS_PER_HEARTBEAT", 1)
     old = list(map(record, range(80)))  # as many steps as the largest list needs
-    follower = Follower(monkeypatch, [*old, encode(connection(1))])
+    follower = Follower(monkeypatch, [*old, TRACKED])
     await follower.follow(*[PARTIAL] * 3 * COPY_TIMEOUT_SECONDS)
     assert list(follower.copies.values()) == old
     gaps = [end - start for copy in old for start, end in pairwise([0, *follower.written[copy], follower.now])]
