@@ -25,7 +25,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_connections import is_loaded
-from pyvrrp.kernel.saved_settings import SavedSettings
+from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, read_saved
 from pyvrrp.kernel.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
@@ -131,6 +131,14 @@ def stop_stream(saved: SavedSettings) -> None:
             _restore_sysctl(saved, path)
 
 
+def restore_sysctls() -> None:
+    """Restore the sysctls from another process, which is about to replace our sync daemon."""
+    with suppress(OSError, KernelError):  # the helper tries again
+        saved = read_saved(SYNC)
+        for path in _SYSCTLS.keys() & saved.keys():
+            _write_back(path, saved[path])
+
+
 def _change_sysctls(saved: SavedSettings) -> None:
     sysctls = LinuxSysctls()
     for path, value in _SYSCTLS.items():
@@ -140,12 +148,16 @@ def _change_sysctls(saved: SavedSettings) -> None:
 
 
 def _restore_sysctl(saved: SavedSettings, path: str) -> None:
-    """A value that somebody else has set meanwhile stays."""
     if path in saved.entries:
-        sysctls = LinuxSysctls()
-        if sysctls.read(path) == _SYSCTLS[path]:
-            sysctls.write(path, saved.entries[path])
+        _write_back(path, saved.entries[path])
         saved.forget(path)
+
+
+def _write_back(path: str, original: str) -> None:
+    """A value that somebody else has set meanwhile stays."""
+    sysctls = LinuxSysctls()
+    if sysctls.read(path) == _SYSCTLS[path]:
+        sysctls.write(path, original)
 
 
 def _find_sender(port: int) -> tuple[int, int]:

@@ -12,12 +12,15 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.daemon.vrrp.ipvs_sync import IpvsSync
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import ipvs_connections, ipvs_stream
+from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import Listing, read_connections
 from pyvrrp.kernel.ipvs_stream import ForgedReportError, Stream
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.copying_pair import INSIDE, configuration, copied
 from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, private, public
@@ -132,6 +135,17 @@ def test_the_daemon_of_another_program_is_left_alone(bed: TrafficBed) -> None:
         assert role in sync_daemons(host)
         assert sysctls(host) == CUSTOM
         host.run("ipvsadm", "--stop-daemon", role)
+
+
+def test_lvs_sync_daemon_does_not_wait_for_the_helper(bed: TrafficBed) -> None:
+    """The helper may be dead, and it learns of a reload after the workers."""
+    host = bed.directors["d1"]
+    with inside(host.namespace), closing(Stream(SavedSettings(suffix=SYNC))), closing(LinuxIpvs()) as ipvs:
+        sync = IpvsSync(ipvs, print)
+        sync.configure(SyncDaemon(interface="eth1", instance="VI"))
+        sync.state_changed("VI", "MASTER")
+        assert sysctls(host) == CUSTOM
+    assert "master sync daemon (mcast=eth1" in sync_daemons(host)
 
 
 def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:

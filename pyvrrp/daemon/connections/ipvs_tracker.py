@@ -35,17 +35,24 @@ poll after the start of the stream ends before rising traffic makes it slow."""
 _LINGER_SECONDS: Final = 60.0
 """The stream stops when the table has been small for this time."""
 _STEP_SECONDS: Final = 0.02
-_STEP_DATAGRAMS: Final = 400
+_STEP_DATAGRAMS: Final = 100
+_SPRINT_STEP_SECONDS: Final = 0.25
+_SPRINT_CPU_SECONDS: Final = 10.0
+"""The first poll after the start of the stream takes long steps without pauses, up to this CPU time. Otherwise rising
+traffic adds rows faster than the poll reads them."""
 _READ_INTERVAL_SECONDS: Final = 0.5
 """Connections that begin and end between two reads of the stream are not sent."""
 _POLL_MIN_SECONDS: Final = 1.0
 _POLL_MAX_SECONDS: Final = 20.0
-_CHEAP_CPU_SECONDS: Final = 1.5
-"""After this CPU time, an optional poll is abandoned, and a necessary one slows down."""
+_CHEAP_CPU_SECONDS: Final = 0.5
+_NEEDED_CPU_SECONDS: Final = 3.0
+"""After this CPU time, a poll is abandoned or slows down. The first limit applies if the stream has a complete list."""
 _QUICK_SECONDS: Final = 5.0
 """A longer poll is reliable only if no entry has expired meanwhile."""
 _ROUTINE_SHARE, _BACKGROUND_SHARE, _URGENT_SHARE = 0.02, 0.05, 0.5
 """Shares of one CPU: for repeated work, for a long poll, and for a long poll while connections are missing."""
+_SMALL_TABLE_SHARE: Final = 0.1
+"""The polls of a small table must notice soon that it grows."""
 _SILENCE_SECONDS: Final = 5.0
 """The stream has failed if it does not report a new connection in this time."""
 _RETRY_MAX_SECONDS: Final = 300.0
@@ -88,6 +95,8 @@ class IpvsTracker:
         """Whether a poll has reached the end of the table since connections were last missed."""
         self._saved = saved
         self._incomplete_since: float | None = now
+        self._is_continuous = False
+        """Whether the list was complete once. Then it has all the copies that a backup has kept from earlier."""
         self._error = ""
         self._poll: _Poll | None = None
         self._poll_at = self._count_at = self._expire_at = self._retry_at = now
@@ -166,7 +175,7 @@ class IpvsTracker:
     async def flush(self, changed: Callable[[], None]) -> None:
         """Find the newest connections before a handover. The stream holds its last reports back, so this also polls."""
         deadline = monotonic() + _LAST_POLL_SECONDS
-        if self._poll is None or self._poll.cpu_seconds <= _CHEAP_CPU_SECONDS:
+        if self._poll is None or self._poll.cpu_seconds <= _NEEDED_CPU_SECONDS:
             self._close_poll()
         else:  # it would not end in time
             deadline = 0.0
@@ -185,6 +194,7 @@ class IpvsTracker:
 
     def _start_over(self) -> None:
         """Connections may have been missed, so a new poll must find them."""
+        self._is_continuous |= self.is_complete
         self._incomplete_since, self._reliable_at, self.has_polled = monotonic(), None, False
         self._close_poll()
 
@@ -273,16 +283,18 @@ class IpvsTracker:
                 return
             self._poll = _Poll(ConnectionReader(max_rows=math.inf, max_seconds=math.inf), monotonic())
         poll = self._poll
-        cpu_seconds = self._read_rows(poll)
+        is_sprint = self._stream is not None and not self.has_polled and poll.cpu_seconds < _SPRINT_CPU_SECONDS
+        cpu_seconds = self._read_rows(poll, _SPRINT_STEP_SECONDS if is_sprint else _STEP_SECONDS)
         if poll.is_large:
             was_small, self._large_at = self._large_at is None, monotonic()
             if was_small:
                 self._count_at = 0.0  # the next step starts the stream
                 self._close_poll()
                 return
+        limit = _CHEAP_CPU_SECONDS if is_optional and self.is_complete else _NEEDED_CPU_SECONDS
         if poll.reader.has_ended:
             self._finish_poll(poll)
-        elif poll.cpu_seconds > _CHEAP_CPU_SECONDS:
+        elif poll.cpu_seconds > limit and not is_sprint:
             self._is_late = True
             if is_optional:
                 self._cheap_rows = max(poll.rows, _LARGE_ROWS)
@@ -292,10 +304,10 @@ class IpvsTracker:
                 share = _URGENT_SHARE if is_urgent else _BACKGROUND_SHARE
                 self._poll_at = monotonic() + cpu_seconds / share - cpu_seconds
 
-    def _read_rows(self, poll: _Poll) -> float:
+    def _read_rows(self, poll: _Poll, step_seconds: float) -> float:
         """Apply the next rows of the table. Returns the CPU time."""
         began = process_time()
-        lines = poll.reader.read(_STEP_SECONDS)
+        lines = poll.reader.read(step_seconds)
         poll.listing_seconds += process_time() - began
         if lines:
             services = poll.services = poll.services or ipvs_connections.services()
@@ -318,7 +330,7 @@ class IpvsTracker:
         pause = max(poll.cpu_seconds / _ROUTINE_SHARE, _POLL_MIN_SECONDS)
         self._is_late = pause > _QUICK_SECONDS
         if self._large_at is None:
-            pause = max(poll.cpu_seconds / _BACKGROUND_SHARE, _POLL_MIN_SECONDS)
+            pause = max(poll.cpu_seconds / _SMALL_TABLE_SHARE, _POLL_MIN_SECONDS)
         if self._stream is None:
             pause = min(pause, max(_POLL_MAX_SECONDS, poll.cpu_seconds / _URGENT_SHARE))
         else:
@@ -328,10 +340,10 @@ class IpvsTracker:
         elif now - poll.began_at <= _QUICK_SECONDS or not poll.has_shrunk:
             if self._reliable_at is not None:
                 self._end_unseen(self._reliable_at)
-            elif poll.cpu_seconds <= _CHEAP_CPU_SECONDS / 2:
-                pause = 0.0  # a second poll completes the list
-            elif not poll.has_shrunk:
+            elif not poll.has_shrunk and (self._is_continuous or poll.cpu_seconds > _NEEDED_CPU_SECONDS / 2):
                 self._incomplete_since = None
+            elif poll.cpu_seconds <= _NEEDED_CPU_SECONDS:
+                pause = 0.0  # a second poll completes the list
             self._reliable_at = poll.began_at
         if self._large_at is not None and now - self._large_at > _LINGER_SECONDS:
             self._large_at, self._cheap_rows = None, math.inf

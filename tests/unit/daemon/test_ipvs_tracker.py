@@ -130,8 +130,17 @@ def test_a_new_worker_finds_idle_connections_in_short_steps(kernel: Kernel) -> N
     assert kernel.longest_step < 0.2
 
 
+def test_the_first_poll_does_not_pause_while_traffic_rises(kernel: Kernel) -> None:
+    kernel.run(2)
+    kernel.fill(is_slow=True)
+    kernel.set(1)
+    kernel.run(5)
+    assert kernel.copies == {record(1)}
+
+
 def test_a_slow_poll_of_a_changing_table_proves_nothing(kernel: Kernel) -> None:
     kernel.fill(is_slow=True)
+    kernel.page_seconds = 0.5
     kernel.churns, kernel.copies = True, {record(1), record(2)}  # from before a restart
     kernel.run(900)
     assert kernel.tracker.is_catching_up
