@@ -201,14 +201,17 @@ def _parent(pid: int) -> int:
     return int(Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[1])
 
 
-def crash(worker: int) -> None:
-    """Kill a worker whose successor must start before another director takes over.
+def prioritize(supervisor: int) -> None:
+    """Let a daemon get the CPU before those of other tests, because it must start a process within a time limit.
 
-    A start needs half a second of CPU time, so the daemon gets priority over those of other tests. The kernel divides
-    the CPU among sessions (autogroups) first, and then by the nice value, which the successor inherits.
+    The kernel divides the CPU among sessions (autogroups) first, and then by the nice value, which children inherit.
     """
-    supervisor = _parent(worker)
     with contextlib.suppress(OSError):  # a kernel without autogroups, or a container without CAP_SYS_NICE
         os.setpriority(os.PRIO_PROCESS, supervisor, -15)
         Path(f"/proc/{supervisor}/autogroup").write_text("-15")
+
+
+def crash(worker: int) -> None:
+    """Kill a worker whose successor must start before another director takes over."""
+    prioritize(_parent(worker))
     os.kill(worker, signal.SIGKILL)

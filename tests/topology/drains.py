@@ -8,7 +8,7 @@ from contextlib import ExitStack, closing
 
 from pyvrrp.observe.control import DAEMON, read_status
 from pyvrrp.observe.status import DrainSnapshot
-from tests.topology.daemons import BIN, OURS
+from tests.topology.daemons import BIN, OURS, prioritize
 from tests.topology.echo import Echo
 from tests.topology.lab import CALM, VIP, Lab, instance
 from tests.topology.net import Host
@@ -27,6 +27,14 @@ class Pair:
         self.lab.start("d2", program, self.conf("d2"))
         self.until_connected("d1", "d2")
         return self.echo
+
+    def start_again(self, name: str) -> None:
+        """Start a director that has stopped. A preemption or a stop waits only seconds until it connects."""
+        self.lab.start(name, OURS, self.conf(name))
+        for daemon in self.lab.daemons.values():
+            if daemon.process.poll() is None:
+                prioritize(daemon.pid)
+        self.lab.until_started(name)
 
     def conf(self, name: str) -> str:
         more = f"keep_connections\n{self._more}"

@@ -78,8 +78,7 @@ def test_no_client_notices_a_stop_and_a_start(pair: Pair, lab: Lab, tmp_path: Pa
     assert traces(lab.hosts["d1"]) == before
 
     second = echo.connect("d2")
-    lab.start("d1", OURS, pair.conf("d1"))
-    lab.until_started("d1")
+    pair.start_again("d1")
     pair.until_forwarding("d1")
     assert lab.daemons["d1"].instance("web")["effective_priority"] == 150
 
@@ -102,8 +101,7 @@ def test_many_instances_share_their_drains(pair: Pair, lab: Lab) -> None:
     until_stopped(lab, "d1", "(i110 and 40 more) draining")
 
     connection = pair.echo.connect("d2")
-    lab.start("d1", OURS, pair.conf("d1"))
-    lab.until_started("d1")
+    pair.start_again("d1")
     pair.until_forwarding("d1")
     lab.until(lambda: set(lab.daemons["d1"].states().values()) == {"MASTER"}, what="all instances have preempted")
     assert works(connection)
@@ -130,8 +128,7 @@ def test_a_preemption_that_waits_for_health_checks_drains_too(pair: Pair, lab: L
     until_stopped(lab, "d1", "Stopping")
     lab.until(lambda: lab.holders() == ["d2"] and echo.server() == "d2", what="d2 serves")
     connection = echo.connect("d2")
-    lab.start("d1", OURS, pair.conf("d1"))
-    lab.until_started("d1")
+    pair.start_again("d1")
     pair.until_forwarding("d1")
     assert works(connection)
 
@@ -143,8 +140,7 @@ def test_a_director_in_maintenance_is_only_a_last_resort(pair: Pair, lab: Lab) -
     until_stopped(lab, "d2", "Stopping")
     lab.until(lambda: lab.holders() == ["d1"] and echo.server() == "d1", what="d1 serves")
     connection = echo.connect("d1")
-    lab.start("d2", OURS, pair.conf("d2"))
-    lab.until_started("d2")
+    pair.start_again("d2")
     pair.until_serving("d2")
     assert works(connection)
     assert lab.daemons["d1"].instance("web")["failover"] == "on"
