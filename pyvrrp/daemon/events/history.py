@@ -13,7 +13,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp import __version__
-from pyvrrp.core.notes import Kind, Level, Note
+from pyvrrp.core.notes import Kind, Level, Note, has_priority_risen
 from pyvrrp.daemon.events.files import KEPT, EventFiles
 from pyvrrp.daemon.events.limit import EventLimit
 from pyvrrp.daemon.log import ErrorLog, Log
@@ -270,9 +270,8 @@ class EventWriter:
         if note.kind is not Kind.STATE or cause.kind != Kind.PRIORITY:
             return True
         last = self._latest.get((note.kind.value, note.subject))
-        _, before, _, after = cause.text.split()  # "priority 100 to 80"
         is_new = last is None or last[0] <= at
-        return is_new and (int(before) < int(after)) is (note.state == State.MASTER.name)
+        return is_new and has_priority_risen(cause.text) is (note.state == State.MASTER.name)
 
 
 def _read_tests(directory: str) -> dict[str, FailoverTestSnapshot]:
