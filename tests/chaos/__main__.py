@@ -2,48 +2,56 @@
 
 sudo .venv/bin/python -m tests.chaos directors --minutes 60 --jobs 3      # random sequences, several at a time
 sudo .venv/bin/python -m tests.chaos directors start 'kill d1 vrrp' judge  # this one
+sudo .venv/bin/python -m tests.chaos maintenance --sequences 100 --jobs 5 --shorten 0
 """
 
 from __future__ import annotations
 
 import argparse
+import math
 import os
 import signal
 import sys
 import tempfile
 import time
-from concurrent.futures import ProcessPoolExecutor
+from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
+from importlib import import_module
 from pathlib import Path
 
 from typer import echo
 
-from tests.chaos.sequences import Failure, explore, replay, shorten
+from tests.chaos.sequences import explore, replay, shorten
+
+STAGGER = 2
+"""Seconds between the starts of two sequences, so that their daemons do not all start at once."""
 
 
-def search(system: str, seeds: range, end: float, directory: Path, patience: float) -> tuple[int, list[Failure]]:
-    """Play the sequences of these seeds until `end`. Failures are shortened, and written to the directory."""
-    steps, failures = 0, []
-    for seed in seeds:
-        if time.monotonic() > end:
-            break
-        count, failure = explore(system, seed, end)
-        steps += count
-        echo(f"seed {seed}: {count} steps, {'holds' if failure is None else failure}")
-        if failure is not None:
-            path = directory / f"{system}-{seed}.txt"
-            path.write_text(f"{failure}\n\n{failure.report}")
-            failures.append(shorten(failure, time.monotonic() + patience))
-            echo(f"\nThe shortest one of seed {seed}; more is in {path}\n{failures[-1]}\n")
-    return steps, failures
+def search(system: str, seed: int, end: float, directory: Path, patience: float) -> tuple[int, bool]:
+    """Play the sequence of a seed. Returns its number of steps, and whether it failed.
+
+    A failure is written to the directory, and then shortened for up to `patience` seconds.
+    """
+    summary: list[str] = []
+    count, failure = explore(system, seed, end, summary.append)
+    if failure is None:
+        echo(", ".join([f"seed {seed} holds: {count} steps", *filter(None, summary)]))
+        return count, False
+    path = directory / f"{system}-{seed}.txt"
+    path.write_text(f"{failure}\n\n{failure.report}")
+    echo(f"\nseed {seed} FAILS; more is in {path}\n{failure}\n")
+    if patience:
+        echo(f"\nThe shortest sequence of seed {seed}:\n{shorten(failure, time.monotonic() + patience)}\n")
+    return count, True
 
 
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.add_argument("system", help="a module of tests/chaos: directors, balancer")
+    parser.add_argument("system", help="a module of tests/chaos: directors, balancer, maintenance")
     parser.add_argument("steps", nargs="*", help="play these steps, not random ones")
     parser.add_argument("--seed", type=int, default=1, help="number of the first random sequence (%(default)s)")
     parser.add_argument("--minutes", type=float, default=2, help="for all random sequences (%(default)s)")
+    parser.add_argument("--sequences", type=int, help="play so many random sequences, without a limit of time")
     parser.add_argument("--jobs", type=int, default=2, help="sequences at the same time (%(default)s)")
     parser.add_argument("--shorten", type=float, default=10, metavar="MINUTES", help="for each failure (%(default)s)")
     options = parser.parse_args()
@@ -54,17 +62,19 @@ def main() -> int:
         failure = replay(options.system, options.steps)
         echo("It holds." if failure is None else f"{failure.report}\n{failure}")
         return 0 if failure is None else 1
-    end = time.monotonic() + 60 * options.minutes
+    end = math.inf if options.sequences else time.monotonic() + 60 * options.minutes
+    jobs: list[Future[tuple[int, bool]]] = []
+    import_module(f"tests.chaos.{options.system}")  # once for all jobs
     with ProcessPoolExecutor(options.jobs) as pool:
-        jobs = [
-            pool.submit(
-                search, options.system, range(first, 1 << 30, options.jobs), end, directory, 60 * options.shorten
-            )
-            for first in range(options.seed, options.seed + options.jobs)
-        ]
-        results = [job.result() for job in jobs]
-    failures = sum(len(found) for _, found in results)
-    echo(f"{sum(steps for steps, _ in results)} steps, {failures} failures")
+        for seed in range(options.seed, options.seed + (options.sequences or 1 << 30)):
+            if len(running := [job for job in jobs if not job.done()]) == options.jobs:
+                wait(running, return_when=FIRST_COMPLETED)
+            if time.monotonic() > end:
+                break
+            jobs.append(pool.submit(search, options.system, seed, end, directory, 60 * options.shorten))
+            time.sleep(STAGGER)
+    steps, failures = map(sum, zip(*(job.result() for job in jobs), strict=True))
+    echo(f"{len(jobs)} sequences, {steps} steps, {failures} failures")
     return 1 if failures else 0
 
 

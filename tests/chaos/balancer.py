@@ -25,6 +25,7 @@ from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import ControlError
 from tests.chaos.director import LIMIT, Director
 from tests.chaos.directors import CALM
+from tests.chaos.sequences import System
 from tests.topology.net import Net, inside
 from tests.waiting import stretched
 
@@ -162,7 +163,7 @@ class Machine(Director):
         )
 
 
-class Balancer:
+class Balancer(System):
     """The system: see `sequences.System`."""
 
     def __init__(self) -> None:

@@ -23,6 +23,7 @@ from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import find_events
 from tests.chaos.director import LIMIT, Director
 from tests.chaos.model import DIRECTORS, SEGMENTS, Model
+from tests.chaos.sequences import System
 from tests.topology.net import Host, Net
 from tests.topology.silent_disk import OPENING, silent
 from tests.waiting import stretched
@@ -82,7 +83,7 @@ def make() -> Cluster:
     return Cluster()
 
 
-class Cluster:
+class Cluster(System):
     """The system: see `sequences.System`."""
 
     def __init__(self) -> None:

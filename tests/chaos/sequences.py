@@ -18,14 +18,15 @@ from random import Random
 from typing import Protocol
 
 JUDGE = "judge"
-BURSTS = 6
-"""How often a system is judged before a new one begins."""
-PAUSES = 0, 0, 0.05, 0.2, 0.5, 1, 1.5, 2
-"""Seconds between two steps. With short ones, a step meets the effects of the last one half way."""
 
 
 class System(Protocol):
     """What the steps are played on. The function `make` of its module creates one."""
+
+    bursts: int = 6
+    """How often it is judged before a new one begins."""
+    pauses: tuple[str, ...] = "", "", "wait 0.05", "wait 0.2", "wait 0.5", "wait 1", "wait 1.5", "wait 2"
+    """What follows a random step. After a short pause, the next step meets its effects half way."""
 
     def prepare(self, random: Random) -> Iterable[str]:
         """Random steps that configure and start the system."""
@@ -38,6 +39,10 @@ class System(Protocol):
 
     def judge(self) -> list[str]:
         """What is still wrong after enough time, and after the repair of everything that steps have broken."""
+
+    def summary(self) -> str:
+        """Some figures about a sequence that holds."""
+        return ""
 
     def describe(self) -> str:
         """The state of the system, and its logs."""
@@ -99,13 +104,12 @@ def replay(name: str, steps: Iterable[str]) -> Failure | None:
 def explore(name: str, seed: int, end: float, say: Callable[[str], None] = str) -> tuple[int, Failure | None]:
     """Play a random sequence, at most until `end` (time.monotonic). Returns the number of random steps too.
 
-    `say` is called with each step before it is played.
+    `say` gets the summary of a sequence that holds.
     """
     random, played, count = Random(seed), list[str](), 0
     system = make(name)
 
     def play(step: str) -> Failure | None:
-        say(step)
         played.append(step)
         problems = perform(system, step)
         return Failure(name, played, problems, system.describe()) if problems else None
@@ -114,16 +118,17 @@ def explore(name: str, seed: int, end: float, say: Callable[[str], None] = str) 
         for step in (*system.prepare(random), JUDGE):
             if failure := play(step):
                 return count, failure
-        for _ in range(BURSTS):
+        for _ in range(system.bursts):
             if time.monotonic() > end:
                 break
             for _ in range(random.randint(3, 8)):
                 play(system.choose(random))
                 count += 1
-                if pause := random.choice(PAUSES):
-                    play(f"wait {pause:g}")
+                if pause := random.choice(system.pauses):
+                    play(pause)
             if failure := play(JUDGE):
                 return count, failure
+        say(system.summary())
     finally:
         system.close()
     return count, None
