@@ -65,6 +65,19 @@ def _list() -> Listing:
     return read_connections(max_rows=50_000, max_seconds=0.5)
 
 
+def scheduled() -> int:
+    """Return how many connections IPVS has scheduled so far. This is cheap. Raises OSError.
+
+    The rows of the CPUs are current, but the kernel's own sum can be two seconds old.
+    """
+    try:
+        with open("/proc/thread-self/net/ip_vs_stats_percpu", "rb", buffering=0) as file:
+            rows = file.readall().partition(b"~")[0].strip().splitlines()[2:]
+    except FileNotFoundError:
+        return 0
+    return sum(int(row.split()[1], 16) for row in rows)
+
+
 def counters() -> Counters:
     """Raises KernelError."""
     with closing(LinuxIpvs()) as ipvs:

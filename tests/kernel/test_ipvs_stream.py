@@ -83,6 +83,7 @@ def test_the_kernel_reports_what_its_table_shows(bed: TrafficBed, method: str) -
             methods = ipvs_connections.services().methods
             assert set(known.values()) == {wire.encode(fields, methods, 1000) for fields in rows()}
             assert ipvs_connections.counters() == (2, 2, 0, 900)
+            assert ipvs_connections.scheduled() == 2
         bed.until(lambda: count_open() == 2, what="only the templates are left")
         assert not stream.is_full()
     assert sysctls(host) == CUSTOM

@@ -42,6 +42,8 @@ _SPRINT_CPU_SECONDS: Final = 10.0
 traffic adds rows faster than the poll reads them."""
 _READ_INTERVAL_SECONDS: Final = 0.5
 """Connections that begin and end between two reads of the stream are not sent."""
+_WATCH_INTERVAL_SECONDS: Final = 0.2
+"""Between the polls of a small table, a counter shows a burst of new connections."""
 _POLL_MIN_SECONDS: Final = 1.0
 _POLL_MAX_SECONDS: Final = 20.0
 _CHEAP_CPU_SECONDS: Final = 0.5
@@ -109,6 +111,8 @@ class IpvsTracker:
         self._is_late = False
         """Whether polls alone find a new connection late."""
         self._counters = Counters()
+        self._scheduled = 0
+        """The counter of new connections at the last poll of a small table."""
         self._stream: Stream | None = None
         self._stream_error = ""
         self._backoff = 0.0
@@ -158,7 +162,9 @@ class IpvsTracker:
             with suppress(OSError, KernelError):  # there is no IPVS; the backup has reported other causes
                 is_busy |= next(self._takeover, False)
         try:
-            if self._large_at is not None and monotonic() >= self._count_at:
+            if self._large_at is None:
+                self._watch_for_burst()
+            elif monotonic() >= self._count_at:
                 self._count()
                 self._manage_stream()
             if monotonic() >= self._poll_at:
@@ -169,7 +175,7 @@ class IpvsTracker:
             self._close_poll(_POLL_MIN_SECONDS)
         if monotonic() >= self._expire_at:
             self._expire()
-        longest = _POLL_MIN_SECONDS if self._stream is None else _READ_INTERVAL_SECONDS
+        longest = _WATCH_INTERVAL_SECONDS if self._large_at is None else _READ_INTERVAL_SECONDS
         return 0.0 if is_busy else min(max(self._poll_at - monotonic(), 0.0), longest)
 
     async def flush(self, changed: Callable[[], None]) -> None:
@@ -209,6 +215,11 @@ class IpvsTracker:
             connections.trim(self._counters.active)
         if self._incomplete_since is not None and now > self._incomplete_since + _lifetime(self._counters.timeout):
             self._incomplete_since, self.has_polled = None, True  # each older connection was seen, or has expired
+
+    def _watch_for_burst(self) -> None:
+        scheduled, now = ipvs_connections.scheduled(), monotonic()
+        if now >= self._poll_at or scheduled - self._scheduled > _LARGE_ROWS:
+            self._scheduled, self._poll_at = scheduled, now
 
     def _count(self) -> None:
         """Read the counters of the real servers. They show expiries and new connections at any size of the table."""
@@ -283,7 +294,9 @@ class IpvsTracker:
                 return
             self._poll = _Poll(ConnectionReader(max_rows=math.inf, max_seconds=math.inf), monotonic())
         poll = self._poll
-        is_sprint = self._stream is not None and not self.has_polled and poll.cpu_seconds < _SPRINT_CPU_SECONDS
+        is_urgent = self._stream is None or self._counters.active > self.connections.established
+        sprint_limit = _SPRINT_CPU_SECONDS if is_urgent else _NEEDED_CPU_SECONDS
+        is_sprint = self._stream is not None and not self.has_polled and poll.cpu_seconds < sprint_limit
         cpu_seconds = self._read_rows(poll, _SPRINT_STEP_SECONDS if is_sprint else _STEP_SECONDS)
         if poll.is_large:
             was_small, self._large_at = self._large_at is None, monotonic()
@@ -300,7 +313,6 @@ class IpvsTracker:
                 self._cheap_rows = max(poll.rows, _LARGE_ROWS)
                 self._close_poll(poll.cpu_seconds / _ROUTINE_SHARE)
             else:
-                is_urgent = self._stream is None or self._counters.active > self.connections.established
                 share = _URGENT_SHARE if is_urgent else _BACKGROUND_SHARE
                 self._poll_at = monotonic() + cpu_seconds / share - cpu_seconds
 

@@ -46,7 +46,10 @@ class Kernel:
         """What a backup has, after it has applied all changes."""
         self.longest_step = 0.0
         table = SimpleNamespace(
-            counters=self._count, services=lambda: ipvs.Services(self.servers), take_over=lambda _: iter(())
+            counters=self._count,
+            scheduled=lambda: len(self.rows),
+            services=lambda: ipvs.Services(self.servers),
+            take_over=lambda _: iter(()),
         )
         for name, value in {
             "monotonic": lambda: self.now,

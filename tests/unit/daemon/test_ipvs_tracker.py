@@ -130,6 +130,13 @@ def test_a_new_worker_finds_idle_connections_in_short_steps(kernel: Kernel) -> N
     assert kernel.longest_step < 0.2
 
 
+def test_a_burst_starts_the_stream_before_the_next_poll(kernel: Kernel) -> None:
+    kernel.run(0.1)
+    kernel.fill()
+    kernel.run(0.3)
+    assert kernel.stream is not None
+
+
 def test_the_first_poll_does_not_pause_while_traffic_rises(kernel: Kernel) -> None:
     kernel.run(2)
     kernel.fill(is_slow=True)
