@@ -21,6 +21,7 @@ _SHORT: Final = 5
 """A keyword of up to this length must be spelled correctly, because too many words are similar to it."""
 
 
+@lru_cache(8)  # each word of a long line can have a problem
 def mask_line(line: str) -> str:
     """Replace each character of a secret with ``*``, so that all columns stay the same."""
     for keyword in re.finditer(_KEYWORD, line):

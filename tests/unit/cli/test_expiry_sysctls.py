@@ -154,7 +154,7 @@ def test_init(
     assert virtual.scheduler == scheduler
     assert virtual.real_servers[0].inhibit_on_failure is inhibits
     assert ('"is primary"' in text) is inhibits
-    assert (f"  modprobe ip_vs\n  {ENABLE}\n" in done.stdout) is advises
+    assert (f"  modprobe ip_vs\n     {ENABLE}\n" in done.stdout) is advises
 
 
 def test_no_installed_file_sets_these_sysctls() -> None:
