@@ -114,7 +114,8 @@ def _is_meant_for_pool(case: Case, path: ServerPath) -> bool:
     """Whether source NAT applies to the pool, but not to all that leaves through the same interface."""
     other = remote_client(path.frontend.address)
     unrelated: dict[str, Value] = {"ipvs": 0, "mark": 0, "daddr": other, "original daddr": other}
-    return bool(_for_clients(case, path)) and not _for_clients(case, path, **unrelated)
+    of_pool, of_others = _for_clients(case, path), _for_clients(case, path, **unrelated)
+    return not _is_certain(of_others) if _is_certain(of_pool) else bool(of_pool) and not of_others
 
 
 def _is_certain(translations: list[tuple[Chain, set[str]]]) -> bool:
