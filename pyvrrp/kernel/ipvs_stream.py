@@ -3,9 +3,10 @@
 The kernel reports a connection when it is established and when its client ends it, and repeats the report while the
 client sends packets. It reports no expiry, no packet of a server, and nothing from the time before its start.
 
-Every local user can send to the same group. So a socket filter accepts only the source address and port of the kernel's
-socket. A user can imitate those with IP_PKTINFO, so the sync ID and the TTL are random too, and the first wrong guess
-ends the stream. No user can read the datagrams, because this socket does not share its port.
+An nftables rule keeps local users from sending to the same group. The machine may lack nftables, or flush its rules. So
+a socket filter also accepts only the source address and port of the kernel's socket. A user can imitate those with
+IP_PKTINFO, so the sync ID and the TTL are random too, and the first wrong guess ends the stream. No user can read the
+datagrams, because this socket does not share its port.
 """
 
 from __future__ import annotations
@@ -25,6 +26,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_connections import is_loaded
+from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, read_saved
 from pyvrrp.kernel.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.sysctl import LinuxSysctls
@@ -54,6 +56,8 @@ _MEMBERSHIP: Final = Struct("=4s4si").pack(_GROUP.packed, bytes(4), 1)
 """struct ip_mreqn: group, address, device."""
 _SOURCE_ADDRESS: Final = 0xFFF00000 + 12
 """The offset for a socket filter (SKF_NET_OFF)."""
+_TABLE: Final = "table ip pyvrrp_sync"
+_REMOVAL: Final = f"add {_TABLE}\ndelete {_TABLE}\n"
 _OPERATION: Final = "use the IPVS sync daemon"
 
 
@@ -72,6 +76,7 @@ class Stream:
             self._socket = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
             port = self._listen()
             stack.callback(stop_stream, saved)
+            block_local_users(saved)
             _change_sysctls(saved)
             daemon = SyncDaemon(
                 interface=_LOOPBACK, id=self._id, maxlen=_DATAGRAM_BYTES, port=port, ttl=self._ttl, group=_GROUP
@@ -119,13 +124,29 @@ class Stream:
         self._cleanup.close()
 
 
+def block_local_users(saved: SavedSettings) -> None:
+    """Drop what users other than root send to the group, until `stop_stream`. The kernel's socket has no user."""
+    chain = f"type filter hook output priority 0; ip daddr {_GROUP} meta skuid != 0 drop;"
+    saved.save(_TABLE, "")
+    _try_nftables(f"{_REMOVAL}{_TABLE} {{\nchain output {{ {chain} }}\n}}\n")
+
+
+def _try_nftables(commands: str) -> None:
+    with suppress(KernelError), closing(LinuxFirewall()) as firewall:
+        firewall.apply(commands)
+
+
 def stop_stream(saved: SavedSettings) -> None:
-    """Stop our sync daemon and restore the sysctls. This also cleans up after a killed process."""
+    """Stop our sync daemon, and restore the firewall and the sysctls. This also cleans up after a killed process."""
     if is_loaded():
         with suppress(KernelError), closing(LinuxIpvs()) as ipvs:
             daemon = ipvs.settings().daemons.get(SyncRole.MASTER)
             if daemon is not None and (daemon.interface, daemon.group) == (_LOOPBACK, _GROUP):
                 ipvs.apply([StopSync(SyncRole.MASTER)])
+    if _TABLE in saved.entries:
+        _try_nftables(_REMOVAL)
+        with suppress(KernelError):
+            saved.forget(_TABLE)
     for path in _SYSCTLS:
         with suppress(KernelError):  # the entry stays for the next attempt
             _restore_sysctl(saved, path)

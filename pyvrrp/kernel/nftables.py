@@ -17,7 +17,7 @@ from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error
-from pyvrrp.kernel.netlink import Monitor, attributes
+from pyvrrp.kernel.netlink import Monitor, Netlink, attributes
 
 _LIBRARY: Final = "libnftables.so.1"
 _NETLINK_NETFILTER: Final = 12
@@ -43,6 +43,7 @@ class LinuxFirewall:
             library = ctypes.CDLL(_LIBRARY)
         except OSError as error:
             raise kernel_error(errno.EOPNOTSUPP, f"load {_LIBRARY}", "install nftables") from error
+        Netlink(_NETLINK_NETFILTER).close()  # if the library cannot open this socket, it ends the process
         library.nft_ctx_new.restype = ctypes.c_void_p
         library.nft_ctx_get_error_buffer.restype = ctypes.c_char_p
         self._library = library

@@ -1,7 +1,8 @@
-"""Only processes with CAP_NET_ADMIN send to the IPVS daemon on the loopback device."""
+"""Local users cannot send to the groups of the IPVS sync daemons on the loopback device."""
 
 from __future__ import annotations
 
+import os
 import socket
 import struct
 from collections.abc import Iterator
@@ -10,7 +11,9 @@ from ipaddress import IPv4Address
 
 import pytest
 
+from pyvrrp.kernel.ipvs_stream import block_local_users, stop_stream
 from pyvrrp.kernel.loopback_filter import LoopbackFilter
+from pyvrrp.kernel.saved_settings import SYNC, SavedSettings
 from tests.topology.net import Host, Net, inside
 
 pytestmark = pytest.mark.root
@@ -64,3 +67,32 @@ def test_other_processes_cannot_send_to_the_group(host: Host) -> None:
     assert "ingress" not in host.run("tc", "qdisc", "show", "dev", "lo")
     for sock in (receiver, user, ours):
         sock.close()
+
+
+def test_the_kernel_can_report_connections_but_a_user_cannot(host: Host) -> None:
+    group = "224.0.0.82"
+    with inside(host.namespace), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as receiver:
+        receiver.bind((group, PORT))
+        receiver.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton(group) + DEVICE[4:])
+        receiver.settimeout(30)
+        saved = SavedSettings(suffix=SYNC)
+        block_local_users(saved)
+        os.seteuid(65534)
+        try:
+            user = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+        finally:
+            os.seteuid(0)
+        with user:
+            user.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, DEVICE)
+            with pytest.raises(PermissionError):
+                user.sendto(b"forged", (group, PORT))
+        # The guest kernels with IPVS lack nftables. VXLAN sends from a kernel socket too: here, a gratuitous ARP.
+        host.add_address("lo", "192.0.2.1/32")
+        host.set_sysctls("net.ipv4.conf.all.arp_notify=1")
+        host.run_ip("link add vx0 type vxlan id 1 dstport 4789", "address add 198.51.100.1/24 dev vx0")
+        host.run(*f"bridge fdb append 00:00:00:00:00:00 dev vx0 dst {group} port {PORT} via lo".split())
+        host.set_link("vx0", up=True)
+        assert receiver.recv(8) == bytes.fromhex("0800000000000100")
+        stop_stream(saved)
+    assert host.run("nft", "list", "tables") == ""
+    assert not saved.entries
