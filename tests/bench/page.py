@@ -74,8 +74,9 @@ def conditions(runs: int) -> str:
     kernel = ".".join(platform.release().split(".")[:2])
     python = ".".join(platform.python_version_tuple()[:2])
     keepalived = ".".join(map(str, keepalived_version()))
+    method = f"medians of {runs} runs" if runs > 1 else "one run each"
     return (
-        f"pyvrrp {__version__} and keepalived {keepalived}, medians of {runs} runs on {os.cpu_count()} cores of "
+        f"pyvrrp {__version__} and keepalived {keepalived}, {method} on {os.cpu_count()} cores of "
         f"{cpu_model()}, Linux {kernel}, Python {python}."
     )
 
