@@ -23,6 +23,7 @@ from tests.topology.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, crash, pyvrr
 from tests.topology.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 from tests.topology.listeners import Listeners
 from tests.topology.net import inside
+from tests.waiting import lives
 
 pytestmark = pytest.mark.root
 
@@ -413,10 +414,7 @@ def test_the_address_comes_back_if_the_caller_ends_during_its_check(lab: Lab, nu
             process.wait(60)
         finally:
             process.kill()
-    if number == signal.SIGINT:
-        assert not Path("/proc", pid.read_text().strip()).exists()
-    else:
-        os.kill(int(pid.read_text()), signal.SIGKILL)
+    lab.until(lambda: not lives(int(pid.read_text())), what="the check has ended with its caller")
 
 
 def test_the_address_comes_back_whatever_happens(lab: Lab, run: Run) -> None:
