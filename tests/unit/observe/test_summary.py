@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherServer
-from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot
+from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, ConnectionsSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND
@@ -25,6 +25,14 @@ def test_a_backup_shares_its_addresses_with_nobody() -> None:
     stranger = ConflictSnapshot(instance="web", text="another machine has 192.0.2.10, too")
     assert summarize(of(ALONE, conflicts=(stranger,)))[1].text == "Another machine has 192.0.2.10, too."
     assert len(summarize(of(replace(ALONE, **HEARD), conflicts=conflicts))) == 1
+
+
+def test_a_master_says_which_connections_are_not_copied() -> None:
+    copies = ConnectionsSnapshot(instance="web", copied=5, sent=True, directors=("192.0.2.2",), at=NOW)
+    assert len(summarize(of(ALONE, connections=copies))) == 1
+    _, warning = summarize(of(ALONE, connections=replace(copies, problem="only 5 are copied")))
+    assert warning.text == "A failover may break some connections: only 5 are copied."
+    assert warning.style is Style.WARN
 
 
 @pytest.mark.parametrize(
