@@ -43,6 +43,8 @@ def play(pair: BusyPair) -> None:
     pair.start_both(OURS, interval=INTERVAL)
     before = processes(pair)
     connections = pair.open_connections(REAL)
+    # If a poll has not found them before this flood, they can wait for a listing that takes minutes.
+    pair.until(lambda: has_copies(pair, connections), what="d2 has the first connections")
     pair.set_fin_timeout(3600)
     pair.clients.connect(ENDED)
     assert pair.entries("d1") >= ENDED, pair.entries("d1")
