@@ -37,6 +37,8 @@ SIOCGIFINDEX, SIOCGIFFLAGS, SIOCSIFFLAGS = 0x8933, 0x8913, 0x8914
 IFREQ = struct.Struct("@16si20x")
 IFF_UP = 1
 RTF_LOCAL = 0x80000000
+FLUSH_REPEATED = "*** Flush remains incomplete"
+"""`ip address flush` has removed the addresses ten times, and a daemon has restored some of them each time."""
 ADDED_WITHOUT_DAD = re.compile(r"(?:add|replace) ([0-9a-f]*:[0-9a-f:]+)[^;\n]* nodad")
 
 
@@ -131,7 +133,7 @@ class Host:
             done = subprocess.run(
                 argv if direct else self.command(*argv), input=given, capture_output=True, text=True, check=False
             )
-        if check and done.returncode:
+        if check and done.returncode and not done.stderr.startswith(FLUSH_REPEATED):
             raise AssertionError(
                 f"{self.name}: {' '.join(argv)}: status {done.returncode}: {done.stderr or done.stdout}"
             )
