@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import re
 import shutil
@@ -74,6 +75,18 @@ def _cost(file: Path) -> int:
     """COST in a file is about how many seconds it takes."""
     found = re.search(r"^COST = (\d+)$", file.read_text(), re.MULTILINE)
     return int(found[1]) if found else 10
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Modules and collected tests live until the end. The garbage collector would search them again and again."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.collect()
+        gc.freeze()
+        gc.enable()
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
