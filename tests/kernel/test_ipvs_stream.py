@@ -23,7 +23,7 @@ from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.copying_pair import INSIDE, configuration, copied
-from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, private, public
+from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, pool, private, public, virtual
 from tests.releases import unpack
 from tests.topology import daemons
 from tests.topology.commands import install_program
@@ -147,6 +147,20 @@ def test_lvs_sync_daemon_does_not_wait_for_the_helper(bed: TrafficBed) -> None:
         sync.state_changed("VI", "MASTER")
         assert sysctls(host) == CUSTOM
     assert "master sync daemon (mcast=eth1" in sync_daemons(host)
+
+
+def test_lvs_sync_daemon_without_an_instance_does_not_wait_either(bed: TrafficBed) -> None:
+    """The checkers worker starts it."""
+    host = bed.directors["d1"]
+    with inside(host.namespace):
+        stream = Stream(SavedSettings(suffix=SYNC))
+    try:
+        bed.start("global_defs {\n lvs_sync_daemon eth1\n}\n" + virtual(pool()))
+        bed.until(lambda: "master sync daemon (mcast=eth1" in sync_daemons(host), what="lvs_sync_daemon runs")
+        assert sysctls(host) == CUSTOM
+    finally:
+        with inside(host.namespace):
+            stream.close()
 
 
 def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
