@@ -23,6 +23,7 @@ _ATTEMPTS = 3
 _SUBJECTS = {
     "source-nat": "source NAT|return path",
     "gateway": "gateway|return path",
+    "default-route": "default route",
     "conntrack": "conntrack",
     "mark": r"\bmark\b",
     "open-port": "firewall (drops|accepts)",
