@@ -2,6 +2,7 @@
 
     sudo .venv/bin/python -m tests.bench.traffic               replace the table in docs/busy-director.md
     sudo .venv/bin/python -m tests.bench.traffic ENTRIES...    print the table for these sizes; the page stays as it is
+    sudo .venv/bin/python -m tests.bench.traffic --open 199000 250000    the same, with so many open connections
 
 Use an idle machine. Each program and size gets a new guest with the installed user-mode-linux kernel. Debian 12 has
 Linux 6.1, which needs quadratic time to list the connections of IPVS; a newer kernel would hide that cost.
@@ -91,13 +92,15 @@ def watch(pair: BusyPair, phase: str, seconds: float) -> dict[str, float]:
     return {f"{phase}-{name}": value for name, value in rates(before, totals(pair)).items()}
 
 
-def fill(pair: BusyPair, entries: int) -> None:
+def fill(pair: BusyPair, entries: int, open_count: int) -> None:
     """Make the table that two minutes of traffic would leave: its entries expire at the rate of the new ones."""
-    pair.clients.connect(OPEN, stay_open=True)
+    pair.clients.connect(min(open_count, OPEN), stay_open=True)
+    time.sleep(SETTLE)  # the rest comes much faster than that traffic would, and could outrun the first poll
+    pair.clients.connect(open_count - OPEN, stay_open=True)
     timeouts = range(FIN_TIMEOUT, 0, -10)
     for timeout in timeouts:
         pair.set_fin_timeout(timeout)
-        pair.clients.connect((entries - OPEN) // len(timeouts))
+        pair.clients.connect((entries - open_count) // len(timeouts))
     pair.set_fin_timeout(FIN_TIMEOUT)
 
 
@@ -119,7 +122,7 @@ def duration(pair: BusyPair, *arguments: str) -> float:
     return time.monotonic() - began
 
 
-def measure(pair: BusyPair, program: str, entries: int) -> dict[str, float]:
+def measure(pair: BusyPair, program: str, entries: int, open_count: int) -> dict[str, float]:
     progress(f"starting {program}")
     pair.start_both(program, interval=1)
     if program == OURS:
@@ -129,9 +132,9 @@ def measure(pair: BusyPair, program: str, entries: int) -> dict[str, float]:
     found = watch(pair, "idle", IDLE)
     old, empty = pair.open_connections(REAL), kernel_memory()
     progress(f"making {entries:,} entries")
-    fill(pair, entries)
+    fill(pair, entries, open_count)
     progress("steady traffic")
-    rate = entries / FIN_TIMEOUT
+    rate = (entries - open_count) / FIN_TIMEOUT
     with pair.clients.connecting(rate, at_most=2 * entries):
         found |= watch(pair, "busy", BUSY)
         found["memory-kernel"] = kernel_memory() - empty
@@ -151,9 +154,9 @@ def measure(pair: BusyPair, program: str, entries: int) -> dict[str, float]:
         return found | {"old": count_working(old, within=5), "new": count_working(new, within=5)}
 
 
-def measure_here(program: str, entries: int) -> None:
+def measure_here(program: str, entries: int, open_count: int) -> None:
     with tempfile.TemporaryDirectory() as directory, closing(BusyPair(Path(directory))) as pair:
-        values = measure(pair, program, entries)
+        values = measure(pair, program, entries, open_count)
         buckets = int(re.findall(r"size=(\d+)", pair.read_ipvs("ip_vs"))[0])
         kernel = f"Linux {'.'.join(platform.release().split('.')[:2])} with {buckets:,} buckets"
         print(json.dumps({"kernel": kernel, "values": values}))
@@ -162,10 +165,10 @@ def measure_here(program: str, entries: int) -> None:
 # ---- on the host
 
 
-def run_guest(program: str, size: int) -> dict[str, Any]:
+def run_guest(program: str, size: int, open_count: int) -> dict[str, Any]:
     guest = [str(ROOT / "tests/uml/run"), "--verbose", "--timeout", str(GUEST_SECONDS), "--"]
-    command = [sys.executable, "-m", "tests.bench.traffic", "--in-guest", "--only", program, str(size)]
-    return json.loads(subprocess.check_output([*guest, *command], cwd=ROOT))
+    command = [sys.executable, "-m", "tests.bench.traffic", "--in-guest", "--only", program]
+    return json.loads(subprocess.check_output([*guest, *command, f"--open={open_count}", str(size)], cwd=ROOT))
 
 
 def table(columns: Mapping[str, Mapping[str, float]]) -> str:
@@ -183,19 +186,24 @@ def rewritten(page: str, results: str) -> str:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("sizes", nargs="*", type=int, metavar="ENTRIES", help="sizes of the connection table")
+    parser.add_argument("--open", type=int, default=OPEN, help="the entries that are open connections (%(default)s)")
     parser.add_argument("--only", choices=PROGRAMS, help="one program alone; the page stays as it is")
     parser.add_argument("--jobs", type=int, default=1, help="guests at a time; each needs its own core (1)")
     parser.add_argument("--in-guest", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
+    if options.open >= min(options.sizes or SIZES):
+        parser.error("--open must be less than the number of entries")
     if options.in_guest:
-        measure_here(options.only, *options.sizes)
+        measure_here(options.only, *options.sizes, options.open)
         return
     compile_modules()
     cases = [
         (program, size) for size in options.sizes or SIZES for program in PROGRAMS if options.only in (None, program)
     ]
     with ThreadPoolExecutor(options.jobs) as guests:
-        runs = {f"{program}, {size:,}": guests.submit(run_guest, program, size) for program, size in cases}
+        runs = {
+            f"{program}, {size:,}": guests.submit(run_guest, program, size, options.open) for program, size in cases
+        }
     answers = {title: run.result() for title, run in runs.items() if run.exception() is None}
     columns = {title: answer["values"] for title, answer in answers.items()}
     if failures := [f"{title}: {run.exception()}" for title, run in runs.items() if title not in answers]:
@@ -207,7 +215,7 @@ def main() -> None:
         f" {kernel}, on one core of {cpu_model()}.{shared}\n\n{table(columns)}"
     )
     print(results, end="")
-    if not options.sizes and not options.only:
+    if not options.sizes and not options.only and options.open == OPEN:
         PAGE.write_text(rewritten(PAGE.read_text(), results))
 
 
