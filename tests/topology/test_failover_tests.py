@@ -414,7 +414,10 @@ def test_the_address_comes_back_if_the_caller_ends_during_its_check(lab: Lab, nu
             process.wait(60)
         finally:
             process.kill()
-    lab.until(lambda: not lives(int(pid.read_text())), what="the check has ended with its caller")
+    if number == signal.SIGINT:
+        assert not Path("/proc", pid.read_text().strip()).exists()
+    else:
+        lab.until(lambda: not lives(int(pid.read_text())), what="the guard has killed the check")
 
 
 def test_the_address_comes_back_whatever_happens(lab: Lab, run: Run) -> None:
