@@ -90,7 +90,7 @@ class Table:
     rest: str = ""
     """How many rows were left out, and the command that shows them."""
     problem: str = ""
-    """The reason why rows may be missing, such as a worker that does not answer."""
+    """The error that explains why the table may have no rows."""
 
     def short(self, part: str, count: int = 0) -> Table:
         """If there are many rows, only some with a problem. `pyvrrp show PART` shows all. `count`: their number, if
