@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import os
 import re
+import signal
 import subprocess
 import sys
+import time
 import zipfile
 from contextlib import suppress
 from pathlib import Path
@@ -25,12 +27,7 @@ from tests.topology.metrics import ADDRESS, serves
 from tests.topology.net import monitored
 from tests.waiting import lives
 
-# On a busy machine, a worker of 8a9fe8d imports a module that no later release has. It is then replaced.
-pytestmark = [
-    pytest.mark.root,
-    pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'"),
-    pytest.mark.normal_priority,
-]
+pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
 
@@ -62,6 +59,27 @@ def kill_worker(lab: Lab, role: str = "vrrp") -> None:
     lab.until(lambda: file.read_text() not in ("", before), what=f"there is another {role} worker")
     sent = len(lab.adverts("d1"))
     lab.until(lambda: len(lab.adverts("d1")) > sent, what=f"the new {role} worker advertises")
+
+
+def stall_worker(lab: Lab) -> None:
+    """Suspend the worker of 8a9fe8d until it has noticed a late timer.
+
+    It imports a module when a timer is 20 ms late for the first time, and crashes if an upgrade has removed that file.
+    After this call, a busy machine can no longer cause that crash at a random step of the test.
+    """
+    pid = int((lab.directory / "d1.vrrp.pid").read_text())
+    before = len(lab.daemons["d1"].log())
+
+    def has_noticed() -> bool:
+        if re.search("A timer ran out|it is replaced", lab.daemons["d1"].log()[before:]):
+            return True
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGSTOP)  # repeated, because no timer is late if it is suspended while it works
+            time.sleep(1.2)  # it logs only a delay of a second or more
+            os.kill(pid, signal.SIGCONT)
+        return False
+
+    lab.until(has_noticed, what="the worker notices the stall")
 
 
 def own_modules(pid: int) -> set[str]:
@@ -105,6 +123,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
 
     lab.start("d1", OURS, CONF)
     lab.until(is_master, what="d1 is master of both")
+    lab.until_started("d1")  # its socket is open
     daemon = lab.daemons["d1"]
     recording = tmp_path / "recording"
     has_commands = (old / "pyvrrp/daemon/commands/failover.py").exists()
@@ -112,6 +131,8 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
     if has_commands:  # it loads the modules for a dead worker first
         written = "the daemon has written events"
         lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what=written)
+    else:
+        stall_worker(lab)
     has_own_program = any((old / "pyvrrp/daemon").rglob("own_program.py"))
     if has_own_program:
         lab.until(lambda: own_modules(daemon.pid), what="the daemon has copied its program")
@@ -249,7 +270,9 @@ def test_an_upgraded_daemon_starts_other_parts(
     lab.until_master("d1")
     lab.until_started("d1")  # it has imported what its start needs
     is_first = commit == "8a9fe8d"
-    if not is_first:
+    if is_first:
+        stall_worker(lab)
+    else:
         lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the daemon has written events")
     replace_files(site, ROOT)
     with watched_address(lab):
@@ -261,12 +284,29 @@ def test_an_upgraded_daemon_starts_other_parts(
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
 
 
+@pytest.mark.traceback("No module named 'pyvrrp.daemon.standing'")
+def test_the_first_release_keeps_the_vip_if_it_stalls_after_an_upgrade(lab: Lab, tmp_path: Path, site: Path) -> None:
+    """Its worker crashes, unless it has stalled before. A worker of the present version continues."""
+    replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
+    lab.start("d1", OURS, instance())
+    lab.until_master("d1")
+    lab.until_started("d1")
+    with watched_address(lab):
+        os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGSTOP)  # its successor needs all files
+        replace_files(site, ROOT)
+        stall_worker(lab)
+        since = time.time()
+        lab.until(lambda: lab.adverts("d1", since=since), what="d1 advertises again")
+        lab.until_master("d1")
+
+
 def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_path: Path, site: Path) -> None:
     """That worker would import the recorder from the new files, which do not fit its own modules."""
     replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
     lab.until_started("d1")  # it has imported what its start needs, and its socket is open
+    stall_worker(lab)
     replace_files(site, ROOT)
     done = pyvrrp(
         "record", "start", str(tmp_path / "recording"), "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
