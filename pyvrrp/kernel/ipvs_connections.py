@@ -39,6 +39,8 @@ _SEND_INTERVAL_SECONDS: Final = 0.001
 _MREQN: Final = Struct("=4s4si")
 """struct ip_mreqn: group, address, device."""
 _STEP_RECORDS: Final = 1000
+_LINGER_SECONDS: Final = 1.0
+"""The time that a new daemon gets to read its datagrams. They are lost if it is stopped before its thread has run."""
 
 
 class Counters(NamedTuple):
@@ -109,9 +111,10 @@ def services() -> Services:
 
 
 def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
-    """Update the copies in the kernel after a takeover (`taken_over`). It yields True after each short step.
+    """Update the copies in the kernel after a takeover (`taken_over`).
 
-    It uses `copies` if the table is too large to be listed. Raises KernelError and OSError.
+    It yields True after each short step, and False while it waits for the kernel. It uses `copies` if the table is too
+    large to be listed. Raises KernelError and OSError.
     """
     lines, is_complete = _list()
     if not lines:
@@ -123,6 +126,9 @@ def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
         while part := list(islice(updates, _STEP_RECORDS)):
             receiver.add(part)
             yield True
+        deadline = time.monotonic() + _LINGER_SECONDS
+        while time.monotonic() < deadline:
+            yield False
 
 
 def stop_daemon() -> None:

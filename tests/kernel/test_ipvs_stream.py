@@ -6,6 +6,7 @@ import os
 import signal
 import socket
 import struct
+import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing
 from pathlib import Path
@@ -173,6 +174,25 @@ def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monk
         with closing(ipvs_connections.take_over(copies)) as steps:
             next(steps)
             bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"NONE"], what="they are inactive")
+
+
+def test_a_takeover_waits_for_the_thread_of_the_kernel(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    """As on a busy machine, that thread gets no CPU time while the updates are sent."""
+    copies = list(map(record, range(1, 4)))
+    monkeypatch.setattr(ipvs_connections, "_SEND_INTERVAL_SECONDS", 0)
+    with inside(bed.directors["d1"].namespace):
+        with closing(ipvs_connections.Receiver()) as receiver:
+            receiver.add(copies)
+            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"ESTABLISHED"], what="IPVS has the copies")
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))  # noqa: TID251
+        try:
+            for is_busy in ipvs_connections.take_over(copies):
+                if not is_busy:
+                    time.sleep(0.2)  # the pause of IpvsTracker
+        finally:
+            os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))  # noqa: TID251
+        assert [fields[7] for fields in rows()] == 3 * [b"NONE"]
+    assert not sync_daemons(bed.directors["d1"])
 
 
 def fill(bed: TrafficBed) -> None:
