@@ -18,7 +18,7 @@ from pyvrrp.daemon.connections.place import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
 from tests.unit.config.files import source
-from tests.unit.daemon.simulated_ipvs import record
+from tests.unit.daemon.simulated_ipvs import record, row
 
 WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
 TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
@@ -135,6 +135,16 @@ async def test_a_complete_list_ends_the_other_copies(monkeypatch: pytest.MonkeyP
     await follower.follow(PARTIAL, *frames(Kind.WHOLE, [record(1)]), COMPLETE)
     assert follower.states[-1].text == "1 copied from 127.0.0.1"
     assert ipvs.ended(record(2)) in follower.written
+
+
+async def test_a_connection_that_ends_during_a_takeover_becomes_inactive(monkeypatch: pytest.MonkeyPatch) -> None:
+    """It is no longer among the copies, so the takeover would miss it in a table that is too large to be listed."""
+    follower, copies = Follower(monkeypatch, []), [record(1), record(1, port=0)]
+    await follower.follow(*frames(Kind.WHOLE, copies))
+    follower.written.clear()
+    follower._role._has_taken_over = True
+    await follower.follow(*frames(Kind.ENDED, copies))
+    assert list(follower.written) == [ipvs.uncertain(row(1).split())]
 
 
 async def test_unconfirmed_copies_give_way_before_a_master_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
