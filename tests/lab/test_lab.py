@@ -69,11 +69,19 @@ def pyvrrp(host: str, *arguments: str, status: int | tuple[int, ...] = 0) -> str
     return done.stdout
 
 
+def has_half_open_connection(server: str) -> bool:
+    """Whether director1 has an incomplete handshake with a real server. IPVS counts it as active for a minute."""
+    table = subprocess.check_output([RUN, "--exec", "director1", "ipvsadm", "-Lnc"], text=True)
+    return any("SYN_RECV" in row and row.endswith(server) for row in table.splitlines())
+
+
 def operate_directors() -> None:
     """Use the commands on the directors, as in daily work. director1 is master."""
     assert "NC-MAIN-API-PUB" in pyvrrp("director2", "status", "--exit-code", status=10)
     assert "BACKUP to MASTER" in pyvrrp("director1", "events", "--since", "1h")
     server = "10.71.12.69:15000"
+    pyvrrp("director1", "drain", server)
+    until(lambda: not has_half_open_connection(server), "interrupted handshakes have expired", within=120)
     pyvrrp("director1", "drain", server, "--wait", "20s")
     pyvrrp("director1", "undrain", server)
     pyvrrp("director1", "failover", "NC-MAIN-API")
