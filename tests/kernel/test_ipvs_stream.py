@@ -164,26 +164,28 @@ def test_lvs_sync_daemon_without_an_instance_does_not_wait_either(bed: TrafficBe
             stream.close()
 
 
-def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+def add_copies(bed: TrafficBed) -> list[bytes]:
+    """Give d1 the copies of three open connections, and return their records."""
     copies = list(map(record, range(1, 4)))
+    with inside(bed.directors["d1"].namespace), closing(ipvs_connections.Receiver()) as receiver:
+        receiver.add(copies)
+        bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"ESTABLISHED"], what="IPVS has the copies")
+    return copies
+
+
+def test_a_takeover_uses_the_copies_if_the_listing_is_slow(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    copies = add_copies(bed)
     monkeypatch.setattr(ipvs_connections, "_list", lambda: Listing([b"the first row"], is_complete=False))
-    with inside(bed.directors["d1"].namespace):
-        with closing(ipvs_connections.Receiver()) as receiver:
-            receiver.add(copies)
-            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"ESTABLISHED"], what="IPVS has the copies")
-        with closing(ipvs_connections.take_over(copies)) as steps:
-            next(steps)
-            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"NONE"], what="they are inactive")
+    with inside(bed.directors["d1"].namespace), closing(ipvs_connections.take_over(copies)) as steps:
+        next(steps)
+        bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"NONE"], what="they are inactive")
 
 
 def test_a_takeover_waits_for_the_thread_of_the_kernel(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
     """As on a busy machine, that thread gets no CPU time while the updates are sent."""
-    copies = list(map(record, range(1, 4)))
+    copies = add_copies(bed)
     monkeypatch.setattr(ipvs_connections, "_SEND_INTERVAL_SECONDS", 0)
     with inside(bed.directors["d1"].namespace):
-        with closing(ipvs_connections.Receiver()) as receiver:
-            receiver.add(copies)
-            bed.until(lambda: [fields[7] for fields in rows()] == 3 * [b"ESTABLISHED"], what="IPVS has the copies")
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))  # noqa: TID251
         try:
             for is_busy in ipvs_connections.take_over(copies):
