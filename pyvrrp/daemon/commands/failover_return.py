@@ -26,7 +26,7 @@ from pyvrrp.units import MINUTE, SECOND, Instant, Micros, seconds
 if TYPE_CHECKING:
     from pyvrrp.core.drain.machines import OldMaster
     from pyvrrp.daemon.commands.table import Daemon
-    from pyvrrp.daemon.connections import ConnectionsProcess
+    from pyvrrp.daemon.connections.follower import ConnectionsProcess
 
 _POLL_SECONDS: Final = 0.25
 _DELAY: Final[Micros] = 4 * SECOND

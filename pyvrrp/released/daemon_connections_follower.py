@@ -1,4 +1,4 @@
-from pyvrrp.daemon.connections import ConnectionsProcess
+from pyvrrp.daemon.connections.follower import ConnectionsProcess
 from pyvrrp.released.adapters import renamed_members, renamed_parameters
 
 renamed_members(ConnectionsProcess, say="publish")

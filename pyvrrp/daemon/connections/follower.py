@@ -1,0 +1,270 @@
+"""The supervisor's side of `keep_connections`.
+
+It starts the helper (`program`), informs it which director is MASTER, and keeps the state that it reports.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import cached_property, partial
+from typing import TYPE_CHECKING, Any, Final
+
+from pyvrrp.core.notes import Kind
+from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
+from pyvrrp.daemon.connections.pair import Pair
+from pyvrrp.daemon.connections.place import (
+    DirectorPlace,
+    Keys,
+    find_place,
+    has_mixed_families,
+    shared_address,
+    vrrp_devices,
+)
+from pyvrrp.daemon.connections.supervisor_reports import HEARD, INTERNET
+from pyvrrp.daemon.connections.watchdog import Watchdog
+from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient
+from pyvrrp.daemon.state_follower import StateFollower
+from pyvrrp.kernel.timer import monotonic
+from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.status import ConnectionsSnapshot, DrainSnapshot, InternetSnapshot
+
+if TYPE_CHECKING:
+    from pyvrrp.daemon.connections.questions import Questions
+    from pyvrrp.daemon.drain.deprecation import Deprecate
+    from pyvrrp.daemon.drain.drains import Drains
+    from pyvrrp.daemon.events.history import History
+    from pyvrrp.daemon.log import Log
+    from pyvrrp.daemon.processes.workers import Workers
+    from pyvrrp.model.config import Config
+    from pyvrrp.model.vrrp import VrrpInstance
+    from pyvrrp.observe.others import OtherDirector
+    from pyvrrp.units import Instant
+
+
+_MAX_TEXT_BYTES: Final = 1_000_000
+"""Maximum length of a message in bytes."""
+_FAILED: Final = "the connections worker does not work; see the log"
+
+
+class ConnectionsProcess(StateFollower):
+    name, kind, snapshot = "connections", Kind.CONNECTIONS, ConnectionsSnapshot
+
+    def __init__(self, workers: Workers, history: History, log: Log, deprecate: Deprecate | None = None) -> None:
+        """Only drains need `deprecate`."""
+        super().__init__(workers, history, log)
+        self._deprecate = deprecate
+        self._instance: VrrpInstance | None = None
+        self._is_balancer = self._has_servers = self._has_mixed_families = False
+        self._services: tuple[str, ...] = ()
+        """The addresses of the virtual servers."""
+        self._devices: tuple[str, ...] = ()
+        self._state: ConnectionsSnapshot | None = None
+        self.directors_changed_at: Instant | None = None
+        """When a director last connected or disconnected."""
+        self._internet: InternetSnapshot | None = None
+        self._watchdog: Watchdog | None = None
+        """It exists with `dhcp_address`."""
+        self._is_master = False
+        self._messages: dict[str, str] = {}
+        self.listeners: dict[str, Callable[[str, str], None]] = {}
+        """By topic: a function for the messages of other directors. It gets the director's address and the text.
+        docs/keep-connections.md says who can send them."""
+        self._pair = Pair(workers, history, log, self.publish)
+        self._other_master: str | None = None
+        """The address of another director that is MASTER of the instance."""
+        self._virtual_addresses: tuple[str, ...] = ()
+        self._own_name = ""
+        """The name of this director."""
+        self._config: Config
+        self.listeners |= self._pair.listeners
+        self.listeners |= {topic: partial(self._receive_question, topic) for topic in (QUESTIONS, ANSWERS)}
+        self.listeners[DRAINS] = lambda peer, text: self.drains.receive(peer, text)
+        self._drains: Drains | None = None
+
+    @property
+    def config(self) -> Config:
+        return self._config
+
+    @property
+    def is_configured(self) -> bool:
+        """Whether an instance has `keep_connections`."""
+        return self._instance is not None
+
+    @property
+    def directors(self) -> list[str]:
+        """The addresses of the connected directors."""
+        connected = () if self._state is None else self._state.directors
+        return [director for director in connected if director not in self._virtual_addresses]
+
+    @property
+    def other_directors(self) -> Sequence[OtherDirector]:
+        """What the other directors have reported about themselves."""
+        return self._pair.others
+
+    def successor(self, name: str) -> str | None:
+        return self._pair.successor(name)
+
+    @property
+    def drains(self) -> Drains:
+        if self._drains is None:
+            from pyvrrp.daemon.drain.drains import Drains  # most daemons never need it
+
+            assert self._deprecate is not None
+            self._drains = Drains(self, self._workers, self._history, self._log, self._deprecate)
+        return self._drains
+
+    @property
+    def drain_snapshots(self) -> tuple[DrainSnapshot, ...]:
+        return () if self._drains is None else self._drains.snapshots
+
+    def abort_drains(self, reason: str) -> None:
+        if self._drains is not None:
+            self._drains.abort_all(reason)
+
+    @property
+    def questions(self) -> Questions | None:
+        """What lets the other directors test ports. It is None if none is connected."""
+        return self._questions if self._state is not None and self._state.directors else None
+
+    @cached_property
+    def _questions(self) -> Questions:
+        from pyvrrp.daemon.connections.questions import Questions  # only a failover test needs it
+
+        return Questions(self._workers, self._log, lambda: self._config, self.publish)
+
+    def _receive_question(self, topic: str, peer: str, text: str) -> None:
+        if text:
+            self._questions.receive(topic, peer, text)
+
+    @property
+    def reports(self) -> dict[str, object]:
+        drains = self.drain_snapshots
+        return {"connections": self._state, "internet": self._internet, "drains": drains, **self._pair.reports}
+
+    def configure(self, config: Config) -> None:
+        """Use this configuration. The process exists only if it is needed."""
+        self._config, self._devices = config, vrrp_devices(config)
+        found = [
+            instance for instance in config.vrrp_instances if instance.options and instance.options.keep_connections
+        ]
+        self._instance = next(
+            (instance for instance in found if shared_address(instance) is not None), next(iter(found), None)
+        )
+        ipvs = config.global_defs.ipvs
+        is_plain = ipvs is None or (ipvs.lvs_sync_daemon is None and ipvs.net_namespace_ipvs is None)
+        self._has_servers = bool(config.virtual_servers)
+        self._is_balancer = self._has_servers and is_plain
+        self._has_mixed_families = self._is_balancer and has_mixed_families(config)
+        self._own_name = config.global_defs.router_id or os.uname().nodename
+        endpoints = (virtual.key.endpoint for virtual in config.virtual_servers)
+        self._services = tuple(str(endpoint.address) for endpoint in endpoints if endpoint is not None)
+        if shared_address(self._instance) is not None:
+            self._watchdog = self._watchdog or Watchdog(self._dhcp_client_changed)
+        elif self._watchdog is not None:
+            self._watchdog.close()
+            self._watchdog = self._internet = None
+        if self._drains is not None:
+            self._drains.configure(config)
+        if self._instance is None:
+            self.abort_drains("a reload has removed keep_connections")
+            self.stop()
+            self._state = None
+            self._pair.forget()
+        else:
+            self._messages |= self._pair.configure(config)
+        self.status_changed()
+
+    def undo(self, desired: DirectorPlace) -> DirectorPlace | None:
+        """A killed process leaves the settings of the interface to the provider, and the sync daemon of IPVS."""
+        if desired.dhcp_address is None and not desired.is_balancer:
+            return None
+        return replace(desired, is_master=False, master_address=None, others=(), keys=Keys(), messages=(), devices=())
+
+    def privileges(self, desired: DirectorPlace) -> frozenset[str]:
+        return frozenset({"CAP_NET_RAW"} if desired.dhcp_address is not None else ())
+
+    def desired(self, status: dict[str, Any] | None) -> DirectorPlace | None:
+        if self._instance is None or status is None:
+            return None
+        own_address = None
+        for instance in status["instances"]:
+            if instance["name"] == self._instance.name:
+                own_address = instance.get("source_address")
+                self._is_master = instance["state"] == "MASTER"
+                self._other_master = instance.get("second_master_address" if self._is_master else "master_address")
+        self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
+        place = find_place(self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses)
+        self._virtual_addresses = () if place is None else place.virtual_addresses
+        return place and replace(
+            place,
+            messages=tuple(self._messages.items()),
+            devices=self._devices,
+            has_mixed_families=self._has_mixed_families,
+        )
+
+    def reported(self, snapshot: ConnectionsSnapshot) -> None:
+        before, self._state = self.directors, snapshot
+        if set(before) != set(self.directors):
+            self.directors_changed_at = monotonic()
+        if self._other_master is not None and self._other_master not in snapshot.directors:
+            self._pair.unconnected(self._other_master, "it is master, too" if snapshot.sent else snapshot.problem)
+        self._pair.connected(self.directors, is_master=snapshot.sent)
+        if not snapshot.sent and snapshot.directors and snapshot.at is not None:
+            self._workers.send(NoteCopies(snapshot.instance), "vrrp")  # it may take over from a lower priority
+
+    def _dhcp_client_changed(self, failed: bool) -> None:
+        """Let another director take over, and replace the last reports of the process, which are no longer true."""
+        instance, address = self._instance, shared_address(self._instance)
+        self._workers.send(NoteDhcpClient(instance.name if instance and failed else None), "vrrp")
+        if instance is None or address is None or self._watchdog is None or not self._watchdog.has_expired:
+            return
+        name = instance.name
+        self.reported(ConnectionsSnapshot(instance=name, copied=0, sent=False, directors=(), at=None, problem=_FAILED))
+        self._internet = InternetSnapshot(
+            instance=name,
+            device=address.interface,
+            is_here=self._is_master,
+            address=None,
+            router=None,
+            at=None,
+            end=None,
+            problem=_FAILED,
+        )
+
+    def publish(self, texts: Mapping[str, str]) -> None:
+        """Send messages to all other directors, now and when they connect. Each replaces the last one of its topic.
+
+        `texts` has a text for each topic, a word that an older release does not need to know. Raises ValueError if a
+        text is too long.
+        """
+        if any(len(text.encode()) > _MAX_TEXT_BYTES for text in texts.values()):
+            raise ValueError(f"a message of more than {_MAX_TEXT_BYTES:,} bytes")
+        if not texts.items() <= self._messages.items():
+            self._messages = updated(self._messages, texts)
+            super().status_changed()
+
+    def status_changed(self) -> None:
+        if self._has_servers:
+            self._pair.servers_changed()
+        super().status_changed()
+        if self._drains is not None:
+            self._drains.update()
+
+    def _received(self, word: str, text: str) -> None:
+        if word == INTERNET:
+            self._internet = from_json(InternetSnapshot, json.loads(text), lenient=True) if text else None
+            if text and self._watchdog is not None:
+                self._watchdog.reset()
+            return
+        if word != HEARD:
+            super()._received(word, text)
+            return
+        peer, topic, content = json.loads(text)
+        if peer in self._virtual_addresses:  # a master that is asked for its own address
+            if topic == DIRECTOR and self._pair.find(content):
+                self.status_changed()
+        elif topic in self.listeners:
+            self.listeners[topic](peer, content)
