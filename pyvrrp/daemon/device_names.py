@@ -15,9 +15,10 @@ def with_device_names(config: Config, running: Config | None = None) -> Config:
     """`running`: the configuration that the workers use. Without it, the names come from what a worker has saved."""
     if not any(instance.vmacs for instance in config.vrrp_instances):
         return config
-    from pyvrrp.core.vrrp.vmacs import FoundDevice, choose_names, purposes, saved_purposes
+    from pyvrrp.core.vrrp.vmacs import choose_names, purposes, saved_purposes
     from pyvrrp.kernel.saved_settings import SUFFIX, read_saved
     from pyvrrp.kernel.vmacs import LinuxVmacs
+    from pyvrrp.model.found_device import FoundDevice
 
     present: dict[str, FoundDevice] = {}
     with suppress(KernelError), closing(LinuxVmacs()) as vmacs:  # the worker looks again, and reports errors

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import errno
+import os
 import subprocess
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
@@ -318,12 +319,9 @@ class LinuxIpvs:
 
 
 def _run_modprobe() -> None:
-    """Load the module. For a child process, because the disk may hang."""
-    from shutil import which  # it takes long to import, and most kernels have the module at the start
-
-    if (modprobe := which("modprobe", path=_SBIN)) is not None:
-        nowhere = subprocess.DEVNULL
-        subprocess.run([modprobe, "-q", "ip_vs"], stdin=nowhere, stdout=nowhere, stderr=nowhere, check=False)
+    """Load the module. For a child process, because the disk may hang. Raises OSError without modprobe."""
+    nowhere, env = subprocess.DEVNULL, {**os.environ, "PATH": _SBIN}
+    subprocess.run(["modprobe", "-q", "ip_vs"], stdin=nowhere, stdout=nowhere, stderr=nowhere, env=env, check=False)
 
 
 def _decode_service(body: bytes) -> Service | None:

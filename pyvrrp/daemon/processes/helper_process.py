@@ -20,7 +20,7 @@ from pyvrrp import old_names
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.log import ErrorLog, report_bug
-from pyvrrp.daemon.processes import compact_pickle, own_program  # noqa: F401  # orders need it, also without root
+from pyvrrp.daemon.processes import own_program
 from pyvrrp.daemon.processes.channel import Channel
 from pyvrrp.daemon.processes.messages import (
     HAND_OVER,

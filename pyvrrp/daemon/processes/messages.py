@@ -259,7 +259,9 @@ class Report:
 
 
 def order_frame(order: Order) -> bytes:
-    from pyvrrp.daemon.processes.compact_pickle import compact_pickle  # it loads LVS, which a VRRP worker does not need
+    if not isinstance(order, Start | Reload) or not order.config.virtual_servers:
+        return pickle.dumps(order, pickle.HIGHEST_PROTOCOL)
+    from pyvrrp.daemon.processes.compact_pickle import compact_pickle  # it loads the classes for LVS
 
     return compact_pickle(order)
 

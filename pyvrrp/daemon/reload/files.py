@@ -7,14 +7,16 @@ import time
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.config.exit_status import exit_status
 from pyvrrp.config.language.source import Source
 from pyvrrp.daemon.files import write_text
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.child import wait_for
-from pyvrrp.model.globals import Places
+
+if TYPE_CHECKING:
+    from pyvrrp.model.globals import Places
 
 FILES_TIMEOUT_SECONDS: Final = 30.0
 """Timeout for the disk and the user database."""

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
 from importlib import import_module
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -31,9 +31,11 @@ from pyvrrp.kernel.child import in_child, is_silent
 from pyvrrp.kernel.system import return_free_memory
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
-from pyvrrp.model.globals import Places
 from pyvrrp.net import Address
 from pyvrrp.observe.codec import JSON
+
+if TYPE_CHECKING:
+    from pyvrrp.model.globals import Places
 
 _COLLECTION: Final = 8
 """Number of reloads between two runs of the garbage collector."""
