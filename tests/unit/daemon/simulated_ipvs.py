@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
+from collections.abc import Iterable
+from functools import cache
 from types import SimpleNamespace
 from unittest.mock import Mock
 
@@ -13,25 +16,68 @@ from pyvrrp.wire import ipvs_connections as ipvs
 
 PAGE_ROWS = 50
 IPV4, IPV6 = "", "fd00:0000:0000:0000:0000:0000:"
+ACTIVE = {b"ESTABLISHED", b"SYN_RECV"}
+REPORTED = {"UDP": 0, "ESTABLISHED": 1, "FIN_WAIT": 4, "TIME_WAIT": 5, "CLOSE": 6, "CLOSE_WAIT": 7}
+"""The states that the sync daemon reports, with their numbers."""
+MIN_REPORTED_TIMEOUT = 10
 
 
-def row(client: int, state: str = "ESTABLISHED", *, server: int = 21, port: int = 1024, prefix: str = IPV4) -> bytes:
+def row(
+    client: int,
+    state: str = "ESTABLISHED",
+    *,
+    server: int = 21,
+    port: int = 1024,
+    prefix: str = IPV4,
+    timeout: int = 900,
+) -> bytes:
     """A row of /proc/net/ip_vs_conn. With port 0, it is a persistence template."""
     protocol = "UDP" if state == "UDP" else "TCP"
     addresses = f"{prefix}{client:08X} {port:04X} {prefix}C000020A 0050 {prefix}C00002{server:02X} 0050"
-    return f"{protocol} {addresses} {state} 900".encode()
+    return f"{protocol} {addresses} {state} {timeout}".encode()
 
 
 def record(client: int, state: str = "ESTABLISHED", **options) -> bytes:
     return ipvs.read_row(row(client, state, **options).split(), {})[0]
 
 
+@cache
+def _describe(line: bytes) -> tuple[int, bytes | None]:
+    """Return the server of a row, and its state. A template has no state."""
+    fields = line.split()
+    return int(fields[5][-2:], 16), None if fields[2] == b"0000" else fields[7]
+
+
+class BackupTable:
+    """The table of a kernel that receives copies."""
+
+    def __init__(self) -> None:
+        self._entries: dict[bytes, tuple[bytes, float]] = {}
+
+    def add(self, records: Iterable[bytes], now: float) -> None:
+        for new in records:
+            old, expires_at = self._entries.get(ipvs.flow(new), (new, now))
+            kept = new
+            if expires_at > now and not ipvs.has_same_server(old, new):
+                if ipvs.is_template(new):
+                    kept = old  # only its timer changes
+                elif new == ipvs.inactive(new):
+                    continue
+            self._entries[ipvs.flow(new)] = kept, now + ipvs.timeout(new) * 9 / 8  # a timer can be late
+
+    def records(self, now: float) -> list[bytes]:
+        return [copy for copy, expires_at in self._entries.values() if expires_at > now]
+
+
 class Kernel:
+    """The kernel of a master. A row stays until the test deletes it."""
+
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now = self.cpu = 0.0
         self.page_seconds = 0.001
         self.rows: dict[int, bytes] = {}
-        self.active: set[int] = set()
+        self.removed: set[int] = set()
+        """The real servers that have left the pool."""
         self.skipped: set[int] = set()
         """The next listing misses these clients."""
         self.churns = False
@@ -46,7 +92,7 @@ class Kernel:
         """What a backup has, after it has applied all changes."""
         self.longest_step = 0.0
         table = SimpleNamespace(
-            counters=self._count,
+            counters=self.counters,
             scheduled=lambda: len(self.rows),
             services=lambda: ipvs.Services(self.servers),
             take_over=lambda _: iter(()),
@@ -64,12 +110,21 @@ class Kernel:
         self.tracker = ipvs_tracker.IpvsTracker(Mock())
 
     def set(self, client: int, state: str = "ESTABLISHED", *, is_reported: bool = True, **options) -> None:
+        """A packet puts a connection into this state. For a packet of the server, `is_reported` must be False."""
         self.rows[client] = row(client, state, **options)
-        (self.active.add if state == "ESTABLISHED" else self.active.discard)(client)
+        number = 0 if options.get("port") == 0 else REPORTED.get(state)
+        if number is None or (number <= 1 and options.get("timeout", 900) < MIN_REPORTED_TIMEOUT):
+            return
         if is_reported and self.stream is not None and not self.is_silent:
             report = bytearray(record(client, state, **options))
-            report[10] = {"ESTABLISHED": 1, "FIN_WAIT": 4}.get(state, 0)
+            report[10] = number
             self._datagrams.append(ipvs.message([bytes(report)]))
+
+    def remove_server(self, server: int = 21) -> None:
+        """Its entries are no longer counted. With expire_nodest_conn, they end without a report."""
+        self.removed.add(server)
+        if self.expire_nodest == "1":
+            self.rows = {client: line for client, line in self.rows.items() if _describe(line)[0] != server}
 
     def fill(self, *, is_slow: bool = False) -> None:
         """Make the table large. A slow one takes 4 s of CPU time to list."""
@@ -91,8 +146,13 @@ class Kernel:
         keys = set(map(ipvs.key, ended))
         self.copies = {copy for copy in self.copies if ipvs.key(copy) not in keys} | set(present)
 
-    def _count(self) -> Counters:
-        return Counters(entries=len(self.rows) - self.churns * (int(self.now) % 2), active=len(self.active))
+    def counters(self) -> Counters:
+        states = Counter[bytes]()
+        for (server, state), count in Counter(map(_describe, self.rows.values())).items():
+            if state is not None and server not in self.removed:
+                states[state] += count
+        entries = states.total() - self.churns * (int(self.now) % 2)
+        return Counters(entries=entries, active=sum(states[state] for state in ACTIVE), udp=states[b"UDP"])
 
     def _start_stream(self, _saved: object) -> Mock:
         if self.stream_error is not None:
