@@ -39,7 +39,7 @@
 | programs and their listening sockets; listing and resetting their TCP connections | `listeners`, `tcp_sockets` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `file_access`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
-| limiting the CPU time of repeated work | `throttle` |
+| limiting the CPU time of repeated work; garbage collection | `throttle`, `garbage` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |
 | the mode of SELinux, and the types of programs | `selinux` |
 | **Files and names** | |

@@ -171,7 +171,7 @@ class Receiver:
         self._filter = LoopbackFilter(_GROUP)
         for _, error in self._ipvs.apply([StartSync(SyncRole.BACKUP, _DAEMON)]):
             if error.fault is not KernelFault.PRESENT:
-                raise error
+                raise error.copy()
         return _DAEMON
 
     def _open(self, daemon: SyncDaemon) -> socket.socket:

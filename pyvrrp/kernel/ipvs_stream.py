@@ -82,7 +82,7 @@ class Stream:
                 interface=_LOOPBACK, id=self._id, maxlen=_DATAGRAM_BYTES, port=port, ttl=self._ttl, group=_GROUP
             )
             for _, error in self._ipvs.apply([StartSync(SyncRole.MASTER, daemon)]):
-                raise error
+                raise error.copy()
             _restore_sysctl(saved, _PORTS)  # each daemon reads it only at its start
             bpf.attach(self._socket, _source_filter(*_find_sender(port)))
             self._cleanup = stack.pop_all()

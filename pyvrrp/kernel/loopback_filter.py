@@ -42,7 +42,7 @@ class LoopbackFilter:
         for error in self._change((_NEW_QDISC, NLM_F_CREATE | NLM_F_EXCL, _QDISC)):
             if error.fault is not KernelFault.PRESENT:
                 self._netlink.close()
-                raise error
+                raise error.copy()
             self._is_ours = False
         program = bpf.pack(bpf.unmarked_filter(group, _MARK))
         options = attribute(_LENGTH, _U16.pack(len(program) // 8)) + attribute(_PROGRAM, program)
@@ -50,7 +50,7 @@ class LoopbackFilter:
         rule = _rule(1) + attribute(_KIND, b"bpf\0") + attribute(_OPTIONS, options)
         for error in self._change((_NEW_FILTER, NLM_F_CREATE, rule)):
             self.close()
-            raise error
+            raise error.copy()
 
     def permit(self, sender: socket.socket) -> None:
         """Let the packets of this socket pass."""

@@ -346,7 +346,7 @@ class Netlink(_Socket):
                     if answer == _NLMSG_ERROR and not may_fail:
                         error = kernel_error(-_INT.unpack_from(data)[0], operation, _explanation(flags, bytes(data)))
                         if error.fault is not KernelFault.ABSENT:
-                            raise error
+                            raise error.copy()
                     found.append(None if answer == _NLMSG_ERROR else bytes(data))
         if not found:
             raise kernel_error(errno.ENOBUFS, operation, _LOST)

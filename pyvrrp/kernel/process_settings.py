@@ -45,7 +45,7 @@ def apply(wanted: ProcessSettings, before: ProcessSettings) -> list[KernelError]
         try:
             change(wanted, before)
         except KernelError as error:
-            refused.append(error)
+            refused.append(error.copy())
     return refused
 
 

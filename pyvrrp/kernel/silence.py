@@ -38,7 +38,7 @@ def silence(device: str) -> Netlink:
     batch = [(_BATCH_BEGIN, 0, _BATCH), *messages, (_BATCH_END, 0, _BATCH)]
     for error in owner.commit(batch, "create a table of nftables"):
         owner.close()
-        raise error
+        raise error.copy()
     return owner
 
 

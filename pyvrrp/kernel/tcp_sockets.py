@@ -114,4 +114,4 @@ def _destroy(ids: Sequence[tuple[int, bytes]]) -> None:
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for _, error in netlink.transact(messages, "reset TCP connections (kernel option CONFIG_INET_DIAG_DESTROY)"):
             if error.errno not in (errno.ENOENT, errno.ESTALE):  # it has ended meanwhile
-                raise error
+                raise error.copy()

@@ -268,4 +268,4 @@ def _set_up(netlink: Netlink, device: rt.LinkMessage, *, up: bool) -> None:
 
 def _change(netlink: Netlink, body: bytes, operation: str) -> None:
     for _, error in netlink.transact([(rt.RTM_NEWLINK, 0, body)], operation):
-        raise error
+        raise error.copy()

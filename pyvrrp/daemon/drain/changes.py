@@ -81,7 +81,7 @@ class KernelChanges:
             refused += change_addresses(netlink, _on_loopback(ours - wanted), encode_remove, adding=False)
         for _, error in refused:
             if error.errno != errno.EADDRNOTAVAIL:  # it has expired
-                raise error
+                raise error.copy()
         self._saved.update({f"{_ADDRESS}{vip}": None for vip in ours - wanted})
         for path in set(self._entries(_SYSCTL)) - settings:
             # The device may be gone, or a new VMAC or another program may have changed the setting.

@@ -1,0 +1,9 @@
+import gc
+
+
+def freeze_garbage(*, again: bool = False) -> None:
+    if again:
+        gc.unfreeze()
+    gc.collect()
+    gc.freeze()
+    gc.disable()
