@@ -1,4 +1,4 @@
-"""Starts conf/deb/build and conf/rpm/build with a Python that is new enough. This file must work with Python 3.6."""
+"""Starts the programs conf/*/build with a Python that is new enough. This file must work with Python 3.6."""
 
 import importlib
 import os
@@ -13,7 +13,7 @@ OTHERS = ("python3.12", "python3.11", "python3.13", "python3.14")
 
 
 def start(kind: str) -> None:
-    """Build the package of this kind, `deb` or `rpm`, and exit."""
+    """Run the build of this kind, `deb`, `rpm` or `release`, and exit."""
     if sys.version_info >= OLDEST:
         sys.exit(importlib.import_module(f"conf.package.{kind}").main())
     is_new_enough = f"import sys; sys.exit(sys.version_info < {OLDEST})"

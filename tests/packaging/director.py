@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import shlex
+import subprocess
 import sys
 import sysconfig
 from collections.abc import Iterator
@@ -64,6 +65,21 @@ class Director(BootedCopy):
         journal = self.journal()
         super().close()
         assert not find_tracebacks(journal), journal
+
+
+def prepare_for_rpm(director: Director) -> None:
+    """Without a Python 3.12 on this machine, that of the system gets its name."""
+    found = subprocess.run(["sh", "-c", "python3.12 -c 'import sys; print(sys.executable)'"], capture_output=True)
+    python = found.stdout.decode().strip() or "/usr/bin/python3"
+    director(f"""
+        {WITHOUT_KEEPALIVED}
+        rm -rf /etc/keepalived /etc/init.d/keepalived /usr/bin/deb-systemd-invoke /root/.rpmdb /var/lib/rpm
+        [ -e /usr/bin/python3.12 ] || ln -s {python} /usr/bin/python3.12
+        mkdir -p /usr/lib/pyvrrp/lib
+        version=$(/usr/bin/python3.12 -c 'import sysconfig; print(sysconfig.get_python_version())')
+        [ $version = 3.12 ] || ln -s python3 /usr/lib/pyvrrp/lib/python$version
+        printf '%%_dbpath /var/lib/rpm\\n%%__db_sync 0\\n' >/root/.rpmmacros
+    """)
 
 
 def install_as_pip(director: Director, *, release: bool = False) -> None:

@@ -24,7 +24,7 @@ def build(kind: str, directory: Path, *, is_old: bool) -> subprocess.CompletedPr
     return subprocess.run(command, cwd=ROOT, env={"PATH": str(directory)}, capture_output=True, text=True)
 
 
-@pytest.mark.parametrize("name", ["deb/build", "rpm/build", "package/start.py"])
+@pytest.mark.parametrize("name", ["deb/build", "rpm/build", "release/build", "package/start.py"])
 def test_python_3_6_can_read_the_first_files(name: str) -> None:
     text = (ROOT / "conf" / name).read_text()
     ast.parse(text, feature_version=(3, 6))

@@ -11,7 +11,7 @@ import pytest
 
 from conf.package.contents import PROGRAMS, SITE_PACKAGES, Build
 from conf.package.rpm import specification
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director
+from tests.packaging.director import CONF, HAS_VIP, INSTANCE, Director, prepare_for_rpm
 from tests.releases import ROOT
 
 pytestmark = pytest.mark.timeout(1200)
@@ -86,18 +86,7 @@ def files(rpm: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 def prepare(director: Director) -> None:
-    """Without a Python 3.12 on this machine, that of the system gets its name."""
-    found = subprocess.run(["sh", "-c", "python3.12 -c 'import sys; print(sys.executable)'"], capture_output=True)
-    python = found.stdout.decode().strip() or "/usr/bin/python3"
-    director(f"""
-        {WITHOUT_KEEPALIVED}
-        rm -rf /etc/keepalived /etc/init.d/keepalived /usr/bin/deb-systemd-invoke /root/.rpmdb /var/lib/rpm
-        [ -e /usr/bin/python3.12 ] || ln -s {python} /usr/bin/python3.12
-        mkdir -p /usr/lib/pyvrrp/lib
-        version=$(/usr/bin/python3.12 -c 'import sysconfig; print(sysconfig.get_python_version())')
-        [ $version = 3.12 ] || ln -s python3 /usr/lib/pyvrrp/lib/python$version
-        printf '%%_dbpath /var/lib/rpm\\n%%__db_sync 0\\n' >/root/.rpmmacros
-    """)
+    prepare_for_rpm(director)
     assert "/usr/bin/python3.12 is needed" in director("rpm --install /tmp/files/new.rpm", 1)
 
 

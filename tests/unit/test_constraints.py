@@ -1,4 +1,4 @@
-"""conf/constraints.txt agrees with pyproject.toml. CONTRIBUTING.md has the command that updates it."""
+"""The pinned versions agree with pyproject.toml. CONTRIBUTING.md has the commands that update them."""
 
 import re
 import tomllib
@@ -7,6 +7,7 @@ from itertools import chain
 import pytest
 from packaging.requirements import Requirement
 
+from conf.package.release import REQUIREMENTS
 from tests.pins import CONSTRAINTS, pins
 from tests.releases import ROOT
 
@@ -21,5 +22,16 @@ def test_each_requirement_is_pinned_within_its_range(python: str) -> None:
             assert versions[requirement.name] in requirement.specifier, requirement
 
 
-def test_the_file_names_no_index() -> None:
-    assert re.findall(r"://|--\S*index|--find-links", CONSTRAINTS.read_text()) == []
+def test_a_release_has_the_tested_versions_with_hashes() -> None:
+    lines = [line for line in REQUIREMENTS.read_text().replace("\\\n", "").splitlines() if not line.startswith("#")]
+    assert [line for line in lines if "--hash=sha256:" not in line] == []
+    pinned = {line.split()[0] for line in lines}
+    assert pinned <= set(CONSTRAINTS.read_text().split())
+    file = tomllib.loads((ROOT / "pyproject.toml").read_text())
+    project = file["project"]
+    needed = project["dependencies"] + project["optional-dependencies"]["dbus"] + file["dependency-groups"]["build"]
+    assert {Requirement(line).name for line in needed} <= {Requirement(line).name for line in pinned}
+
+
+def test_the_files_name_no_index() -> None:
+    assert re.findall(r"://|--\S*index|--find-links", CONSTRAINTS.read_text() + REQUIREMENTS.read_text()) == []

@@ -76,8 +76,8 @@ def test_every_file_in_conf_is_installed() -> None:
         source
         for source in sources
         if "__pycache__" not in source
-        and source != "constraints.txt"
-        and not source.startswith(("make.py", "hatch_build.py", "container/", "deb/", "rpm/", "package/", "pages/"))
+        and source not in ("constraints.txt", "make.py", "hatch_build.py")
+        and not source.startswith(("container/", "deb/", "rpm/", "release/", "package/", "pages/"))
     }
     assert ours == {*command.FILES, *command.NAME_FILES}
     project = tomllib.loads((CONF.parent / "pyproject.toml").read_text())
