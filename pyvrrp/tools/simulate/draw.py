@@ -35,7 +35,7 @@ _COLORS: Final = {
 _HELD: Final = {
     0: ("#f3c969", "nobody"),
     1: ("#2f9e6e", "one master"),
-    2: ("#8a63d2", "two, allowed"),
+    2: ("#8a63d2", "split brain"),
 }
 _WRONG: Final = "#d6336c"
 _STEPS: Final = (1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 1800, 3600, 7200, 14400, 21600, 43200, 86400)
@@ -240,7 +240,8 @@ def _step_list(canvas: _Canvas, steps: Sequence[ExecutedStep]) -> None:
     for number, step in enumerate(steps):
         column, row = divmod(number, rows)
         x = 16 + column * (_WIDTH - 32) / columns
-        canvas.text(x, canvas.y + 16 * row, f"{number + 1}  {clock_text(step.at)}  {step.what}", "sub")
+        time = clock_text(step.at).replace(".000s", "s")
+        canvas.text(x, canvas.y + 16 * row, f"Step {number + 1}, at {time}: {step.what}", "sub")
     canvas.y += 16 * rows
 
 
