@@ -194,6 +194,13 @@ def test_the_chat_learns_of_a_takeover(lab: Lab, scripts: Path, chat: socket.soc
     assert f"{socket.gethostname()}: web is MASTER{cause}" in (next_message(chat) for _ in range(3))
 
 
+def test_the_commands_that_try_the_webhook(lab: Lab, scripts: Path, chat: socket.socket) -> None:
+    (scripts / "webhook.sh").chmod(0o644)  # as an editor creates it
+    commands = SECTIONS["A message to a chat"].rpartition("```sh\n")[2].partition("```")[0]
+    with subprocess.Popen(lab.hosts["d1"].command("sh", "-ec", commands.replace("/etc/keepalived", str(scripts)))):
+        assert next_message(chat).endswith("web is TEST")
+
+
 def test_the_webhook_gets_any_cause_as_json(lab: Lab, scripts: Path, chat: socket.socket) -> None:
     cause = "tracked script failed: \"a\" 'b' \\ \\n $(id) `id` %s * é\t\x1b\n}"
     with start_webhook(lab, scripts, f"{cause}\udcff") as script:  # the last byte is not UTF-8
