@@ -54,7 +54,7 @@ def until_listening(host: Host) -> float:
 
 def measure(program: str, names: Collection[str]) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as directory, closing(Lab(Path(directory), directors=1)) as lab:
-        began = lab.start("d1", program, instance(interval=1))
+        began = lab.start("d1", program, instance(interval=1), wait=False)
         found = {"start": 1000 * (until_listening(lab.hosts["d1"]) - began)}
         lab.until_backup("d1")
         time.sleep(AFTER)

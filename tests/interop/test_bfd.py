@@ -61,7 +61,6 @@ def until_up(lab: Lab, neighbor: Neighbor) -> None:
 def test_a_session_goes_up_and_down(lab: Lab, neighbor: Neighbor) -> None:
     """It comes up, goes down on both sides after the detection time, comes up again, and ends with AdminDown."""
     lab.start("d1", OURS, ours(neighbor))
-    lab.until_started("d1")
     neighbor.start()
     until_up(lab, neighbor)
     view = lab.daemons["d1"].session("S")

@@ -154,7 +154,6 @@ def files_of(lab: Lab, name: str, program: str, monkeypatch: pytest.MonkeyPatch)
     directory.mkdir()
     monkeypatch.setenv("TMPDIR", str(directory))
     lab.start(name, program, CONF)
-    lab.until_started(name)  # it handles the signals from then on
     for vip in ("10.9.9.1", "10.9.8.1"):
         lab.until(lambda vip=vip: lab.hosts[name].holds(vip), what=f"{name} has {vip}")
     daemon = lab.daemons[name]
@@ -220,7 +219,6 @@ def test_a_signal_to_each_process(lab: Lab, monkeypatch: pytest.MonkeyPatch, pro
     """Programs signal the process of any pid file, and wait until the file with its final name is closed."""
     monkeypatch.setenv("TMPDIR", str(lab.directory))
     lab.start("d1", program, CONF, SERVER if "checkers" in files else "")
-    lab.until(lambda: "Startup complete" in lab.daemons["d1"].log(), what="d1 has started")
     lab.until(lambda: lab.hosts["d1"].holds("10.9.9.1"), what="d1 is MASTER")
     for pid_file in files.split():
         pid = int((lab.directory / f"d1.{pid_file}").read_text())

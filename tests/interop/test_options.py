@@ -173,10 +173,10 @@ def test_lower_prio_no_advert(lab: Lab, program: str) -> None:
 
 def test_vrrp_startup_delay(lab: Lab, program: str) -> None:
     """During the delay no advertisement is processed. All timers start after it, also for an address owner."""
-    began = lab.start("d1", program, "global_defs {\nvrrp_startup_delay 1\n}\n" + instance(priority=100))
+    began = lab.start("d1", program, "global_defs {\nvrrp_startup_delay 5\n}\n" + instance(priority=100))
     Forged(priority=200, source=lab.address("d2")).send(lab.hosts["d2"])
     lab.until_master("d1")
-    assert lab.adverts("d1")[0].at - began > 1 + master_down(100) - EARLY
+    assert lab.adverts("d1")[0].at - began > 5 + master_down(100) - EARLY
     assert "192.0.2.2" not in lab.daemons["d1"].log(), "it was deaf"
 
 

@@ -86,7 +86,6 @@ def test_a_reload_changes_and_restores_the_settings(lab: Lab) -> None:
 
 def test_settings_of_the_checkers_worker(lab: Lab) -> None:
     lab.start("d1", OURS, defs("checker_priority 4\nchecker_process_name asking"), SERVER)
-    lab.until_started("d1")
     found = standing(worker(lab, "checkers"))
     assert (found["nice"], found["name"]) == (4, "asking")
 

@@ -103,7 +103,7 @@ def test_kernel_settings_are_the_same_as_in_keepalived(lab: Lab, vips: tuple[str
     before = settings(lab.hosts["d1"])
     for name, program in (("d1", OURS), ("d2", KEEPALIVED)):
         lab.start(name, program, conf(100 if name == "d1" else 200, vips=vips))
-        lab.until_started(name) if program == OURS else lab.until_backup(name)
+        lab.until_backup(name)
         lab.until(lambda name=name: link(lab.hosts[name]).get("operstate") == "UP", what="the VMAC is up")  # type: ignore[misc]
     ours, theirs = settings(lab.hosts["d1"]), settings(lab.hosts["d2"])
     theirs["net.ipv4.conf.vrrp/51.arp_ignore"] = "1"  # for IPv6, keepalived sets it since 2.3.0

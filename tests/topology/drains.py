@@ -30,7 +30,7 @@ class Pair:
 
     def start_again(self, name: str) -> None:
         """Start a director that has stopped. A preemption or a stop waits only seconds until it connects."""
-        self.lab.start(name, OURS, self.conf(name))
+        self.lab.start(name, OURS, self.conf(name), wait=False)
         for daemon in self.lab.daemons.values():
             if daemon.process.poll() is None:
                 prioritize(daemon.pid)
@@ -45,9 +45,6 @@ class Pair:
         return f"/run/pyvrrp/{self.lab.daemons[name].pid}.sock"
 
     def until_connected(self, master: str, backup: str) -> None:
-        for name in (master, backup):
-            self.lab.until_started(name)
-
         def is_connected() -> bool:
             status = read_status(self.socket(master))
             return {successor.address is not None for successor in status.successors.values()} == {True}

@@ -142,9 +142,12 @@ class Lab:
 
     # ---- steps of a test; each returns the time just before it, in seconds of CLOCK_REALTIME
 
-    def start(self, name: str, program: str, *conf: str, flags: tuple[str, ...] = ()) -> float:
+    def start(self, name: str, program: str, *conf: str, flags: tuple[str, ...] = (), wait: bool = True) -> float:
+        """Start a daemon. With `wait`, return when it handles signals and commands, or has exited."""
         at = self._act(f"start {program} on {name}")
         self.daemons[name] = Daemon(program, self.hosts[name], self.directory, "".join(conf), flags)
+        if wait:
+            self.until_started(name)
         return at
 
     def kill(self, name: str) -> float:
@@ -228,7 +231,10 @@ class Lab:
         return self.until(lambda: text in daemon.log(), what=f"{name} logs: {text}")
 
     def until_started(self, name: str) -> float:
-        return self.until_logged(name, "Startup complete")
+        daemon = self.daemons[name]
+        return self.until(
+            lambda: "Startup complete" in daemon.log() or daemon.process.poll() is not None, what=f"{name} has started"
+        )
 
     def until_backup(self, name: str) -> float:
         """Wait until the log says that it has entered BACKUP since its start. It may be MASTER meanwhile."""

@@ -38,7 +38,6 @@ def names(pid: int) -> tuple[str, str]:
 
 
 def test_all_processes_have_the_name(lab: Lab, daemon: Daemon) -> None:
-    lab.until_started("d1")
     pids = [int((lab.directory / f"d1.{suffix}").read_text()) for suffix in ("pid", "vrrp.pid", "bfd.pid")]
     lab.until(lambda: set(lab.hosts["d1"].processes()) == set(pids), what="no other process runs for a moment")
     lab.until(lambda: {names(pid) for pid in pids} == {("keepalived", "keepalived")}, what="the names")
@@ -62,7 +61,6 @@ def test_process_names_in_the_configuration_have_priority(
     monkeypatch.setitem(PROGRAMS, OURS, str(link))
     lab.start("d1", OURS, "global_defs {\n process_names\n}\n", instance())
     lab.until_master("d1")
-    lab.until_started("d1")
     worker = int((lab.directory / "d1.vrrp.pid").read_text())
     assert names(worker) == ("keepalived_vrrp", "keepalived")
 

@@ -53,7 +53,6 @@ def test_weights(lab: Lab, line: str, up: int, down: int) -> None:
     def priority() -> int:
         return lab.daemons["d1"].instance("VI_1")["effective_priority"]
 
-    lab.until_started("d1")
     lab.until(lambda: priority() == up, what=f"priority {up} with the session")
     lab.kill("d2")
     lab.until(lambda: priority() == down, what=f"priority {down} without it")
@@ -106,7 +105,6 @@ def test_a_reload_keeps_sessions_and_a_new_session_causes_no_failover(lab: Lab) 
     lab.start("d2", OURS, bfd(lab.address("d1")))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d2")  # a new session has only three seconds to come up
     lab.reload("d1", bfd(lab.address("d2")), instance(more=track("S")))
     until_session(lab, "d1", "Up")
     before = lab.daemons["d1"].session("S")
@@ -129,7 +127,6 @@ def test_a_port_in_use_is_logged_and_tried_again(lab: Lab) -> None:
             lambda: "listen on UDP port 3784 for BFD over IPv4: Address already in use" in lab.daemons["d1"].log(),
             what="the log says so",
         )
-        lab.until_started("d1")
         assert "Address already in use" in lab.daemons["d1"].part("bfd")["problem"]
     lab.start("d2", OURS, bfd(lab.address("d1")))
     until_session(lab, "d1", "Up")

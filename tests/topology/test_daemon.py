@@ -41,13 +41,8 @@ def call(lab: Lab, *arguments: str, inside: bool = True) -> subprocess.Completed
     return subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
 
 
-def started(lab: Lab, name: str = "d1") -> None:
-    lab.until(lambda: "Startup complete" in lab.daemons[name].log(), what=f"{name} has started")
-
-
 def test_from_start_to_stop(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
-    started(lab)
     supervisor, worker = pid(lab, "d1"), pid(lab, "d1", "vrrp")
     assert supervisor == lab.daemons["d1"].pid
     lab.until(lambda: sorted(lab.hosts["d1"].processes()) == sorted([supervisor, worker]), what="two processes")
@@ -64,7 +59,6 @@ def test_only_modules_that_vrrp_needs_are_imported(lab: Lab, monkeypatch: pytest
     """Python prints all imports of both processes on standard error."""
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     lab.start("d1", OURS, instance())
-    started(lab)
     loaded = set(re.findall(r"^import time: +\d+ \| +\d+ \| +(\S+)$", lab.daemons["d1"].log(), re.MULTILINE))
     assert {"asyncio", "pyvrrp.daemon.vrrp.performer", "pyvrrp.daemon.supervisor"} <= loaded
     roots = {module.partition(".")[0] for module in loaded}
@@ -76,7 +70,6 @@ def test_only_modules_that_vrrp_needs_are_imported(lab: Lab, monkeypatch: pytest
 def test_a_reload_refuses_a_damaged_file(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d1")
     worker = pid(lab, "d1", "vrrp")
     cut = instance().rsplit("}", 2)[0]
     lab.reload("d1", cut)
@@ -132,7 +125,6 @@ def test_a_reload_refuses_a_missing_interface(lab: Lab) -> None:
 def test_a_killed_worker_is_replaced_and_stays_master(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d1")
     old = pid(lab, "d1", "vrrp")
     os.kill(old, signal.SIGKILL)
     lab.until(lambda: _worker(lab) not in (None, old), what="a new worker")
@@ -152,7 +144,6 @@ def _restarts(lab: Lab) -> int:
 
 def test_a_second_daemon_on_the_same_pid_file_is_refused(lab: Lab) -> None:
     lab.start("d1", OURS, instance())
-    started(lab)
     second = call(lab, "-n", *files(lab))
     assert second.returncode == 0  # keepalived's status
     assert "daemon is already running" in second.stderr

@@ -75,7 +75,6 @@ def test_a_fifo_has_one_reader_after_the_death_of_a_worker(lab: Lab, tmp_path: P
     fifo = f"global_defs {{\nscript_user root\nnotify_fifo {tmp_path}/fifo\nnotify_fifo_script {script}\n}}\n"
     lab.start("d1", OURS, fifo + instance())
     lab.until_master("d1")
-    lab.until_started("d1")
     lab.until(lambda: readers.exists() and readers.read_text(), what="the first reader")
     os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
     lab.until(lambda: len(readers.read_text().split()) == 2, what="a new reader")
@@ -231,7 +230,6 @@ def test_a_master_without_addresses_notifies_when_it_loses_after_a_crash(lab: La
     settings = f'no_virtual_ipaddress\nnotify_backup "/bin/touch {notified}"'
     user = "global_defs {\nscript_user root\n}\n"
     lab.start("d1", OURS, user, instance(priority=255, interval=40, vips=(), more=settings))
-    lab.until_started("d1")
     daemon = lab.daemons["d1"]
     lab.reload("d1", user, instance(priority=2, interval=40, vips=(), more=settings))
     lab.until(lambda: daemon.instance("VI_1")["master_priority"] == 2, what="d1 is master with a low priority")

@@ -45,7 +45,6 @@ def test_a_library_that_is_installed_after_the_start(lab: Lab, monkeypatch: pyte
     monkeypatch.setenv("LD_LIBRARY_PATH", str(lab.directory), prepend=":")
     lab.start("d1", OURS, GUARDED)
     lab.until_master("d1")
-    lab.until_started("d1")
     conf = lab.daemons["d1"].conf
     assert [finding["message"] for finding in findings(lab, conf)] == [f"{RULES} cannot be loaded without libnftables"]
     broken.unlink()

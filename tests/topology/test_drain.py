@@ -398,7 +398,6 @@ def test_refusals_change_nothing(lab: Lab, capsys: pytest.CaptureFixture[str]) -
 
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    lab.until_started("d1")
     assert "add keep_connections to the instance on both. Nothing was changed" in refusal()
 
     lab.reload("d1", instance(priority=150, more="keep_connections"))

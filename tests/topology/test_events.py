@@ -145,7 +145,6 @@ def test_the_daemon_works_with_a_full_disk(lab: Lab, tmp_path: Path, monkeypatch
 def test_two_masters_are_reported_with_the_reason(lab: Lab) -> None:
     for name, password in (("d1", "one"), ("d2", "two")):
         lab.start(name, OURS, instance(version=2, interval=1, password=password))
-        lab.until_started(name)
     both = (
         "192.0.2.1 (this director) and 192.0.2.2 advertise, and neither yields: we refuse its advertisements: password"
     )

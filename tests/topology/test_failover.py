@@ -48,7 +48,6 @@ def test_keepalived_takes_over_until_resume(lab: Lab, run: Run) -> None:
     lab.until(lambda: "Reload complete" in lab.daemons["d1"].log(), what="d1 has reloaded")
     lab.stop("d1")
     lab.start("d1", OURS, instance("web", priority=160, interval=CALM))
-    lab.until_started("d1")
     lab.holds_for(lambda: lab.holders() == ["d2"], seconds=master_down(160, interval=CALM), what="d2 is master")
     assert lab.daemons["d1"].instance("web")["failover"] == "on", "also under its new name"
 
@@ -116,7 +115,6 @@ def test_without_a_peer(lab: Lab, run: Run) -> None:
     second, third = instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",)), instance("VI_3", vrid=53, vips=("192.0.2.103",))
     lab.start("d1", OURS, sync_group("G", "VI_1", "VI_2"), instance(), second, third)
     lab.until(lambda: lab.holders(VIP) == lab.holders(VIP_2) == ["d1"], what="d1 is master")
-    lab.until_started("d1")
 
     status, output, errors = run(failover, "G", force=False)
     assert (status, output) == (1, "")
@@ -165,7 +163,6 @@ def test_a_director_that_is_refused_may_be_master(
 def test_an_owner_keeps_its_only_address(lab: Lab, run: Run) -> None:
     lab.start("d1", OURS, instance(priority=255, vips=("192.0.2.1/24",)))
     lab.until(lambda: lab.adverts("d1"), what="d1 is master")
-    lab.until_started("d1")  # only then it listens for commands
     status, _, errors = run(failover, "VI_1", force=False)
     assert (status, "add another address to eth0" in errors) == (1, True)
     assert lab.holders("192.0.2.1") == ["d1"]
@@ -173,7 +170,6 @@ def test_an_owner_keeps_its_only_address(lab: Lab, run: Run) -> None:
 
 def test_without_rights_or_daemon(lab: Lab, run: Run) -> None:
     lab.start("d1", OURS, instance())
-    lab.until_started("d1")
     os.seteuid(65534)
     try:
         status, _, errors = run(failover, "VI_1", force=False)

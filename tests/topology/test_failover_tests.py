@@ -197,7 +197,6 @@ def test_lower_priority_with_nopreempt_in_a_sync_group_with_vmacs(
 def test_nobody_takes_over(lab: Lab, run: Run) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    lab.until_started("d1")
     status, output = run()
     assert status == 1
     assert "This director is master of VI_1.\nThe test failed: no other director took over.\n" in output

@@ -49,7 +49,6 @@ def test_ipvlans_with_one_id_keep_their_names_at_a_restart(lab: Lab) -> None:
     six = instance("SIX", priority=255, interval=10, vips=("fe80::100/64",), more="use_ipvlan")
     lab.start("d1", OURS, four, six)
     lab.until(lambda: host.holds(VIP) and host.holds("fe80::100"), what="both are masters")
-    lab.until_started("d1")
     with monitored(host, "address") as changes:
         lab.daemons["d1"].conf.write_text(six + four)
         restart(lab)

@@ -17,7 +17,6 @@ def test_the_vip_goes_with_the_last_fragment(lab: Lab, tmp_path: Path) -> None:
     (fragment := tmp_path / "conf.d/web.conf").write_text(instance())
     lab.start("d1", OURS, f"include {tmp_path}/conf.d/*.conf\n")
     lab.until_master("d1")
-    lab.until_started("d1")
     daemon = lab.daemons["d1"]
 
     def reload(*options: str) -> str:

@@ -16,8 +16,6 @@ DROP_VRRP = "4,48 0 0 23,21 0 1 112,6 0 0 2,6 0 0 0"
 def start_two_masters(lab: Lab, first: str, second: str) -> None:
     lab.start("d1", OURS, first)
     lab.start("d2", OURS, second)
-    for name in ("d1", "d2"):
-        lab.until_started(name)
     lab.until(lambda: lab.holders() == ["d1", "d2"], what="both are master")
 
 

@@ -59,7 +59,6 @@ def test_the_daemon_answers_while_the_web_server_waits_for_its_program(lab: Lab,
     finish = lab.directory / "finish"
     insert(program, SLOW_COPY.format(str(finish)))
     lab.start("d1", OURS, instance(), flags=(f"--metrics={ADDRESS}",))
-    lab.until_started("d1")
     workers = lab.daemons["d1"].show()["daemon"]["workers"]
     assert [worker["role"] for worker in workers if worker["pid"]] == ["vrrp"]
     finish.touch()

@@ -75,7 +75,6 @@ def test_dump_files_on_a_disk_that_does_not_answer(lab: Lab, tmp_path: Path) -> 
         dumps = f"global_defs {{\n state_dump_file {far}/x.data\n}}\n"
         lab.start("d1", OURS, dumps, instance(priority=150))
         lab.until_master("d1")
-        lab.until_started("d1")  # it ignores the signal until then
         daemon = int((lab.directory / "d1.pid").read_text())
         os.kill(daemon, signal.SIGUSR1)
         lab.until(lambda: "Printing VRRP data" in lab.daemons["d1"].log(), what="the request")

@@ -101,7 +101,6 @@ def test_takeover_without_a_free_file(lab: Lab, address: str) -> None:
     lab.until_master("d1", address)
     lab.start("d2", OURS, conf[1])
     lab.until_backup("d2")
-    lab.until_started("d2")  # the worker logs its state before the end of its start
     worker = (lab.directory / "d2.vrrp.pid").read_text().strip()
     subprocess.run(["prlimit", "--pid", worker, "--nofile=3:3"], check=True)
     killed = lab.kill("d1")

@@ -35,7 +35,6 @@ def test_each_of_three_directors_knows_the_others(lab: Lab) -> None:
             for role in range(3)
         ]
         lab.start(name, OURS, *configurations[name])
-        lab.until_started(name)
     for number, name in enumerate(names):
         other = lab.address(names[(number + 2) % 3])
         text = f"This machine has 192.0.2.{101 + number}; {other} would take over."

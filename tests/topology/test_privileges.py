@@ -37,7 +37,6 @@ def kept(pid: int) -> set[str]:
 def test_a_reload_that_adds_scripts_replaces_the_worker_without_a_failover(lab: Lab, tmp_path: Path) -> None:
     lab.start("d1", OURS, instance(priority=150), SERVERS)
     lab.until_master("d1")
-    lab.until_started("d1")  # the checkers worker has given up its rights, too
     before = workers(lab)
     assert kept(before["vrrp"]) == {"CAP_NET_ADMIN", "CAP_NET_RAW", "CAP_DAC_OVERRIDE"}
     assert status(before["vrrp"])["NoNewPrivs"] == "1"

@@ -94,7 +94,6 @@ def test_a_suspended_backup_does_not_take_over_from_a_working_master(lab: Lab) -
         number: int = backup.instance("VI_1")["stats"]["advert_rcvd"]
         return number
 
-    lab.until_started("d2")
     lab.until(lambda: received() > 2, what="d2 follows d1")
     for number, adverts in ((signal.SIGSTOP, 5), (signal.SIGCONT, 2)):
         expected = len(lab.adverts("d1")) + adverts

@@ -63,7 +63,6 @@ def test_a_recording_of_a_running_worker(lab: Lab, tmp_path: Path) -> None:
 def test_a_recording_of_the_checkers_worker_with_a_time_limit(lab: Lab, tmp_path: Path) -> None:
     tape = tmp_path / "tape"
     lab.start("d1", OURS, SERVERS)
-    lab.until_started("d1")
     began = pyvrrp(lab, "d1", "record", "start", "--role", "checkers", "--for", "4s", str(tape))
     assert (began.returncode, began.stderr) == (0, "")
     lab.until(lambda: '"end"' in tape.read_text(), what="the recording ends")

@@ -7,27 +7,22 @@ import itertools
 import os
 import time
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from tests.topology.commands import until_reloaded
 from tests.topology.daemons import OURS
-from tests.topology.lab import URGENT, VIP, Lab, instance, master_down
+from tests.topology.lab import VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
 
 OTHER = "192.0.2.101"
 
 
-def urgent(**options: Any) -> str:
-    return URGENT + instance(**options)
-
-
 def elect(lab: Lab) -> None:
-    lab.start("d1", OURS, urgent(priority=150))
+    lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    lab.start("d2", OURS, urgent(priority=100))
+    lab.start("d2", OURS, instance(priority=100))
     lab.until_backup("d2")
 
 
@@ -36,7 +31,7 @@ def test_a_master_stays_master_and_takes_a_new_address(lab: Lab) -> None:
     garps = len(lab.garps("d1"))
     # The backup first, as an administrator does it. From then on, it sees different addresses.
     both = (f"{VIP}/24", f"{OTHER}/24")
-    reloaded = lab.reload("d1", urgent(priority=150, vips=both))
+    reloaded = lab.reload("d1", instance(priority=150, vips=both))
     lab.until(lambda: lab.holders(OTHER) == ["d1"], what="d1 has the new address")
     lab.until(lambda: lab.garps("d1", OTHER), what="gratuitous ARP is sent")
     until_reloaded(lab, "d1")
@@ -66,9 +61,9 @@ def test_a_reload_without_changes_does_nothing(lab: Lab) -> None:
 def test_a_removed_instance_releases_its_addresses(lab: Lab) -> None:
     elect(lab)
     second = instance("VI_2", priority=150, vrid=52, vips=(f"{OTHER}/24",))
-    lab.reload("d1", urgent(priority=150), second)
+    lab.reload("d1", instance(priority=150), second)
     lab.until(lambda: lab.holders(OTHER) == ["d1"], what="the new instance becomes master")
-    lab.reload("d1", urgent(priority=150))
+    lab.reload("d1", instance(priority=150))
     lab.until(lambda: not lab.holders(OTHER), what="the address of the removed instance is gone")
     assert lab.adverts("d1", vrid=52)[-1].priority == 0
     assert lab.holders() == ["d1"]
@@ -193,5 +188,5 @@ def test_the_last_instance_is_deleted_as_any_other(lab: Lab) -> None:
     lab.until_logged("d1", "(VI_1) Entering DELETED STATE")
     assert "Entering STOP" not in daemon.log()
     assert not lab.hosts["d1"].holds(VIP)
-    lab.reload("d1", urgent(priority=150))
+    lab.reload("d1", instance(priority=150))
     lab.until_master("d1")

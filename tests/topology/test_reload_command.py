@@ -35,7 +35,6 @@ def test_the_plan_predicts_a_fault_of_the_whole_group(lab: Lab, tmp_path: Path) 
     second = instance(name="second", vrid=52, vips=(f"{OTHER}/24",))
     lab.start("d1", OURS, group + instance(name="first") + second)
     lab.until(lambda: lab.holders(VIP) == lab.holders(OTHER) == ["d1"], what="d1 has both addresses")
-    lab.until_started("d1")
     (tmp_path / "number").write_text("1\n")
     tracker = f"track_file broken {{\nfile {tmp_path / 'number'}\nweight 0\n}}\n"
     write(lab, tracker, group, instance(name="first", more="track_file {\nbroken\n}"), second)
@@ -55,7 +54,6 @@ def test_it_says_what_it_restored(lab: Lab) -> None:
     )
     host, daemon = lab.hosts["d1"], lab.daemons["d1"]
     lab.until(lambda: routes[-1] in host.run("ip", "route"), what="d1 has the routes")
-    lab.until_started("d1")
     host.run_ip(f"route del {routes[0]}", f"route change {routes[-1]} proto 18 mtu 1300")
     lab.until(lambda: "no_track" in daemon.log(), what="the removal is logged")
     first, last = (f"  VI_1: route {route}\n" for route in (routes[0], routes[-1]))

@@ -12,7 +12,7 @@ import pytest
 
 from tests.topology.commands import until_reloaded
 from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import URGENT, VIP, Lab, instance, sync_group
+from tests.topology.lab import VIP, Lab, instance, sync_group
 from tests.topology.net import monitored
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
@@ -88,7 +88,7 @@ STAYS = {
 
 def test_addresses_and_routers_that_move_are_not_interrupted(lab: Lab) -> None:
     """All addresses stay, all virtual routers continue to advertise, and no state changes."""
-    before, after = ("".join((URGENT, *texts)) for texts in zip(*STAYS.values(), strict=True))
+    before, after = ("".join(texts) for texts in zip(*STAYS.values(), strict=True))
     lab.start("d1", OURS, before)
     held = {f"192.0.2.{100 + number}" for number in range(1, 31)} - {"192.0.2.114"}
     lab.until(lambda: all(lab.hosts["d1"].holds(address) for address in held), what="d1 has all")

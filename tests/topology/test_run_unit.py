@@ -101,7 +101,6 @@ def test_one_of_two_directors_runs_its_unit(lab: Lab, units: Units) -> None:
         assert done.returncode == 0, done.stderr
 
     lab.until_master("d1")  # d2 stops its unit as soon as it starts
-    lab.until_started("d1")
     lab.until(lambda: running() == ["one"], what="only the unit of the master runs")
     command("failover")
     lab.until(lambda: running() == ["two"], what="the unit moves at a failover by command")

@@ -120,7 +120,6 @@ def test_secrets_stay_in_the_configuration(lab: Lab, tmp_path: Path, state_direc
         lab.start("d1", OURS, old_file.read_text(), flags=("-d", "--record", str(output / "recording")))
         daemon = lab.daemons["d1"]
         lab.until_master("d1")
-        lab.until_started("d1")
         lab.until_logged("d1", "Misc check")
         until(lambda: "/bin/ls" in str(snmpd.walk(KEEPALIVED_MIB)), "SNMP shows the scripts")
         outputs = {"SNMP": str(snmpd.walk(KEEPALIVED_MIB))}

@@ -54,7 +54,6 @@ def why_withdrawn(lab: Lab) -> str:
 
 def test_a_drain_outlasts_a_restart(lab: Lab, run: Run, capsys: pytest.CaptureFixture[str]) -> None:
     lab.start("d1", OURS, CONF)
-    lab.until_started("d1")
     wishes = {"socket": f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", "netns": None}
     assert drain("192.0.2.21:80", virtual_server="192.0.2.10", wait=None, **wishes) == 0
     assert "until you run: pyvrrp undrain 192.0.2.21:80" in run("weight", "192.0.2.21:80", weight=5)[1]
@@ -68,7 +67,6 @@ def test_a_drain_outlasts_a_restart(lab: Lab, run: Run, capsys: pytest.CaptureFi
     assert why_withdrawn(lab) == "pyvrrp drain --director"
     lab.stop("d1")
     lab.start("d1", OURS, lab.daemons["d1"].conf.read_text())
-    lab.until_started("d1")
     assert weights(lab) == {"192.0.2.21:80": 0, "192.0.2.22:80": 1}
     assert why_withdrawn(lab) == "pyvrrp drain --director"
 
@@ -78,7 +76,6 @@ def test_a_machine_is_drained_on_all_ports_and_the_other_director_is_named(
 ) -> None:
     instance = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress { 192.0.2.10/24 }\n}\n"
     lab.start("d1", OURS, instance + CONF + CONF.replace(" 80 ", " 443 "))
-    lab.until_started("d1")
     wishes = {"socket": f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", "netns": None}
 
     def drained() -> list[tuple[str, str]]:
@@ -105,7 +102,6 @@ def test_a_machine_is_drained_on_all_ports_and_the_other_director_is_named(
 
 def test_a_server_is_added_to_one_virtual_server(lab: Lab, run: Run) -> None:
     lab.start("d1", OURS, CONF + CONF.replace(" 80 ", " 443 "))
-    lab.until_started("d1")
     status, _, errors = run("add", "192.0.2.23:80", virtual_server="192.0.2.10", weight=1)
     assert (status, "Choose one: 192.0.2.10:80, 192.0.2.10:443" in errors) == (1, True), errors
     assert run("add", "192.0.2.23:80", virtual_server="192.0.2.10:80", weight=1)[0] == 0
@@ -119,7 +115,6 @@ def test_a_new_server_is_checked_before_it_gets_connections(lab: Lab, run: Run) 
     checks = "TCP_CHECK {\nconnect_timeout 30\n}\n"
     conf = f"virtual_server 192.0.2.10 80 {{\ndelay_loop 60\nreal_server 127.0.0.1 8080 {{\n{checks}}}\n}}\n"
     lab.start("d1", OURS, conf)
-    lab.until_started("d1")
 
     def alive(server: str) -> bool:
         (service,) = lab.daemons["d1"].part("lvs")["virtual_servers"]
@@ -156,7 +151,6 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
     with listener:
         conf = f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_kind NAT\n{server % 2}{server % 3}}}\n"
         lab.start("d1", OURS, conf)
-        lab.until_started("d1")
         log = lab.daemons["d1"].log
         lab.until(lambda: "Removing service [127.0.0.3]" in log(), what="127.0.0.3 is down")
         alone = "192.0.2.10:80 has no other server that takes new connections"
@@ -174,7 +168,6 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
 def test_temporary_and_permanent_changes(lab: Lab, run: Run) -> None:
     file = lab.directory / "pyvrrp-servers.conf"
     lab.start("d1", OURS, CONF)
-    lab.until_started("d1")
     configured = {"192.0.2.21:80": 3, "192.0.2.22:80": 1}
 
     status, output, errors = run("weight", "192.0.2.21:80", weight=7)

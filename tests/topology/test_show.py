@@ -54,7 +54,6 @@ def test_the_reason_of_a_fault(lab: Lab) -> None:
 @pytest.mark.parametrize("before", ["", "global_defs {\n    dynamic_interfaces\n}\n"], ids=["plain", "dynamic"])
 def test_an_instance_without_its_interface_is_in_fault(lab: Lab, before: str) -> None:
     lab.start("d1", OURS, before, instance(priority=150, device="later0"))
-    lab.until_started("d1")
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "FAULT", what="the instance is in FAULT")
     assert any("later0" in reason for reason in lab.daemons["d1"].instance("VI_1")["faults"])
     host = lab.hosts["d1"]

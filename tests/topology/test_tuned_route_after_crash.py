@@ -25,7 +25,6 @@ def test_the_route_stays_until_the_configured_one_replaces_it(lab: Lab) -> None:
         with inside(host.namespace):
             return sum(NET in text for text in read_saved(SUFFIX).values())
 
-    lab.until_started("d1")
     lab.until(is_as_configured, what="the master has the route")
     host.run_ip(f"route change {NET} {VIA} proto 18 initcwnd 20")
     lab.until(lambda: saved_routes() == 2, what="the worker has seen the change")

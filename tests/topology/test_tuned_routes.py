@@ -98,7 +98,6 @@ def test_a_tuned_route_is_not_left_behind_by_a_restart_a_crash_or_a_failover(lab
         with inside(host.namespace):
             return sum(NET in text for text in read_saved(SUFFIX).values())
 
-    lab.until_started("d1")
     tune()
     lab.until(lambda: saved_routes() == 2, what="the worker has seen the change")
     crash(int(daemon.conf.with_suffix(".vrrp.pid").read_text()))

@@ -123,7 +123,6 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
 
     lab.start("d1", OURS, CONF)
     lab.until(is_master, what="d1 is master of both")
-    lab.until_started("d1")  # its socket is open
     daemon = lab.daemons["d1"]
     recording = tmp_path / "recording"
     has_commands = (old / "pyvrrp/daemon/commands/failover.py").exists()
@@ -269,7 +268,6 @@ def test_an_upgraded_daemon_starts_other_parts(
     replace_files(site, unpack(commit, tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d1")  # it has imported what its start needs
     is_first = commit == "8a9fe8d"
     if is_first:
         stall_worker(lab)
@@ -291,7 +289,6 @@ def test_the_first_release_keeps_the_vip_if_it_stalls_after_an_upgrade(lab: Lab,
     replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d1")
     with watched_address(lab):
         os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGSTOP)  # its successor needs all files
         replace_files(site, ROOT)
@@ -306,7 +303,6 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    lab.until_started("d1")  # it has imported what its start needs, and its socket is open
     stall_worker(lab)
     replace_files(site, ROOT)
     done = pyvrrp(

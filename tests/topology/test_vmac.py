@@ -146,7 +146,6 @@ def test_an_instance_keeps_its_vmac_when_another_one_with_its_id_goes_and_return
     lab.start("d1", OURS, six, four)
     until_holds(lab, "vrrp1.51")
     daemon, before = lab.daemons["d1"], index(lab, "vrrp1.51")
-    lab.until_started("d1")
 
     def command(*words: str) -> str:
         done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
@@ -177,7 +176,6 @@ def test_an_instance_keeps_its_vmac_when_another_one_with_its_id_goes_and_return
 def test_a_vmac_that_is_renamed_in_fault_gets_its_firewall_rules(lab: Lab) -> None:
     lab.set_cable("d1", up=False)
     lab.start("d1", OURS, conf())
-    lab.until_started("d1")
     lab.reload("d1", instance(priority=150, more="use_vmac other"))
     lab.until_logged("d1", "Reload complete")
     assert '"other" : "eth0"' in lab.hosts["d1"].run("nft", "list", "ruleset")
@@ -198,7 +196,6 @@ def test_what_a_script_has_set_on_a_vmac_stays_except_rp_filter(lab: Lab) -> Non
     changed = {f"net/ipv6/conf/{NAME}/accept_ra": "2", f"net/ipv4/conf/{NAME}/arp_ignore": "2"}
     lab.start("d1", OURS, conf())
     lab.until_master("d1")
-    lab.until_started("d1")
     daemon = lab.daemons["d1"]
     host.run("sysctl", "-w", *map("=".join, changed.items()), f"{rp_filter}=1")
     lab.until(lambda: setting(lab, rp_filter) == "0", what="the poll turns rp_filter off")
@@ -280,7 +277,6 @@ def test_with_keep_connections_neighbors_do_not_learn_the_virtual_mac_address_fo
     host, neighbor = lab.hosts["d1"], lab.hosts["d2"]
     lab.start("d1", OURS, instance(priority=255, more="use_vmac\nkeep_connections", vips=SIX))
     lab.until_master("d1", GLOBAL)
-    lab.until_started("d1")
     lab.until(lambda: "fe80::ff:fe00:2" in neighbor.run("ip", "address", "show", "-tentative"), what="d2 has IPv6")
     host.run("sysctl", "-w", f"net/ipv6/neigh/{NAME}/retrans_time_ms=100")
     host.run("ip", "neighbor", "replace", "fe80::ff:fe00:2", "dev", NAME, "lladdr", lab.mac("d2"), "nud", "probe")
