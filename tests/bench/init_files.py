@@ -23,8 +23,8 @@ from tests.kernel.traffic_bed import NAMES, PORT, VIP, public
 from tests.topology.daemons import BIN, OURS
 
 ROWS = (
-    Row(name="service-memory", what="the file of `init --service`: memory (PSS)", unit="MiB"),
-    Row(name="server-memory", what="the file of `init --server`: memory (PSS)", unit="MiB"),
+    Row(name="service-memory", what="the file of `init --service`: memory", unit="MiB"),
+    Row(name="server-memory", what="the file of `init --server`: memory", unit="MiB"),
 )
 OPTIONS = {
     "service-memory": ["--service=proxy"],

@@ -33,6 +33,8 @@ RTMGRP_IPV4_IFADDR = 0x10
 RTM_NEWADDR = 20
 QUIET = 5.0
 """Seconds over which CPU time is counted."""
+WATCHED = 20.0
+"""Seconds in which the latest advertisement is searched."""
 REPEATED = 6.0
 """Seconds after which a new master has repeated its gratuitous ARPs (garp_master_delay is 5)."""
 
@@ -74,6 +76,7 @@ class Wire(Listener):
         self.first: dict[tuple[int, int], float] = {}
         self.last: dict[tuple[int, int], float] = {}
         self.sent: dict[int, int] = {}
+        self.longest_gap = 0.0
         with inside(switch.namespace):
             sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_IP))
         sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
@@ -85,6 +88,7 @@ class Wire(Listener):
         if frame[23] == 112 and frame[34] in (0x21, 0x31):  # an advertisement of version 2 or 3
             who = frame[29], frame[35]  # last octet of the source, virtual router id
             self.first.setdefault(who, at)
+            self.longest_gap = max(self.longest_gap, at - self.last.get(who, at))
             self.last[who] = at
             self.sent[who[0]] = self.sent.get(who[0], 0) + 1
 
@@ -135,13 +139,14 @@ ROWS = (
     Row(name="many-50-backup", what="50 instances, an advert/s each: backup's CPU time", unit="%", limit=1),
     Row(name="many-1000-master", what="1,000 instances, 10 adverts/s each: master's CPU time", unit="%", ratio=1.5),
     Row(name="many-255-master", what="255 instances, 10 adverts/s each: master's CPU time", unit="%", ratio=1.5),
+    Row(name="many-1000-late", what="1,000 instances, 10 adverts/s each: latest advertisement late by", unit="ms"),
     Row(name="many-1000-last", what="1,000 instances, version 3 at 0.1 s: last takeover late by", unit="ms"),
     Row(name="moves-1000-last", what="1,000 instances, version 2 at 1 s: last takeover late by", unit="ms", ratio=1),
     Row(name="moves-1000-median", what="1,000 instances, version 2 at 1 s: median takeover late by", unit="ms"),
     Row(name="moves-1000-vip", what="1,000 instances, version 2 at 1 s: last address late by", unit="ms", ratio=1),
     Row(name="notify-250-last", what="250 instances with notify scripts: last takeover late by", unit="ms", ratio=1),
     Row(name="notify-250-vip", what="250 instances with notify scripts: last address late by", unit="ms", ratio=1),
-    Row(name="moves-1000-memory", what="1,000 instances: backup's memory (PSS)", unit="MiB", limit=30),
+    Row(name="moves-1000-memory", what="1,000 instances: backup's memory", unit="MiB", limit=30),
 )
 
 
@@ -196,6 +201,11 @@ def _measure(program: str, case: Case, wanted: set[str]) -> Mapping[str, float]:
             found["master"], found["backup"] = (
                 100 * (later - earlier) / took for earlier, later in zip(before, after, strict=True)
             )
+        if "late" in wanted:
+            time.sleep(REPEATED)
+            with contextlib.closing(Wire(lab.net.switch, "br0")) as wire:
+                time.sleep(WATCHED)
+            found["late"] = 1000 * (wire.longest_gap - case.interval)
         return found | (_move(lab, case, stack) if wanted & {"last", "median", "vip"} else {})
 
 

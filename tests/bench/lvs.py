@@ -44,7 +44,8 @@ FAILED = ("10.128.16.0/26", "10.128.16.64/27", "10.128.16.96/30")
 SITE_ROWS = (
     Row(name="site-start", what=f"{SITE}: start until the IPVS table is complete", unit="s", ratio=1),
     Row(name="site-idle", what=f"{SITE}: CPU time", unit="%", ratio=1),
-    Row(name="site-memory", what=f"{SITE}: memory (PSS)", unit="MiB", limit=100),
+    Row(name="site-pause", what=f"{SITE}: longest time without a check", unit="ms"),
+    Row(name="site-memory", what=f"{SITE}: memory", unit="MiB", limit=100),
     Row(name="show", what=f"{SITE}: `pyvrrp show`", unit="s", limit=2),
     Row(name="show-one", what=f"{SITE}: `pyvrrp show` of one virtual server", unit="s", limit=0.5),
     Row(name="lvs-diff", what=f"{SITE}: `pyvrrp lvs diff`", unit="s", limit=2),
@@ -56,7 +57,7 @@ SITE_ROWS = (
 ROWS = (
     Row(name="load", what=f"load {SIZE} into IPVS", unit="s", ratio=1.5),
     Row(name="load-checked", what=f"load {SIZE} with `TCP_CHECK` into IPVS", unit="s", ratio=1),
-    Row(name="lvs-memory", what=f"{CHECKED}: memory (PSS)", unit="MiB", limit=60),
+    Row(name="lvs-memory", what=f"{CHECKED}: memory", unit="MiB", limit=60),
     Row(name="lvs-idle", what=f"{CHECKED}: CPU time at rest", unit="%", limit=1),
     Row(name="reload", what=f"{CHECKED}: CPU time of a reload without a change", unit="s"),
     Row(name="reload-server", what=f"{CHECKED}: CPU time of a reload with one real server more", unit="s"),
@@ -120,6 +121,7 @@ class Director:
             self.ipvs = LinuxIpvs()
             self.ipvs.ready()
             self._listener = socket.create_server(("0.0.0.0", 80), backlog=4096)
+        self.checked_at: list[float] = []
         self._thread = threading.Thread(target=self._answer)
         self._thread.start()
 
@@ -127,6 +129,7 @@ class Director:
         with suppress(OSError):
             while True:
                 self._listener.accept()[0].close()
+                self.checked_at.append(time.monotonic())
 
     def held(self, virtual: int) -> int:
         """Number of destinations of the service; -1 without the service."""
@@ -178,6 +181,12 @@ class Running:
         before = self.processor()
         time.sleep(REST)
         return 100 * (self.processor() - before) / REST
+
+    def longest_pause(self) -> float:
+        """Milliseconds. The checks are spread evenly, so a pause shows for how long the daemon delays them."""
+        self.director.checked_at.clear()
+        time.sleep(3 * REST)
+        return 1000 * max(after - before for before, after in pairwise(self.director.checked_at[:]))
 
     def reload(self, more: int) -> float:
         """CPU time of a reload that adds this number of real servers."""
@@ -280,6 +289,8 @@ def measure_site(program: str, directory: Path, names: Collection[str]) -> dict[
         time.sleep(2 * REST)  # until the work of the start is over
         if names & {"site-idle", "site-memory"}:
             values |= {"site-idle": running.idle(), "site-memory": resident(running.director.host)}
+        if "site-pause" in names:
+            values["site-pause"] = running.longest_pause()
         if program == OURS:
             values |= {name: answer_time(running.director.host, name) for name in COMMANDS if name in names}
             if "scrape" in names:

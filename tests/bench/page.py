@@ -38,7 +38,6 @@ SHOWN = (
     "vips-stop",
     "trackers",
     "notify-down",
-    "misc-check",
     "many-255-master",
     "many-255-backup",
     "many-1000-master",
@@ -74,9 +73,8 @@ def conditions(runs: int) -> str:
     kernel = ".".join(platform.release().split(".")[:2])
     python = ".".join(platform.python_version_tuple()[:2])
     keepalived = ".".join(map(str, keepalived_version()))
-    method = f"medians of {runs} runs" if runs > 1 else "one run each"
     return (
-        f"pyvrrp {__version__} and keepalived {keepalived}, {method} on {os.cpu_count()} cores of "
+        f"pyvrrp {__version__} and keepalived {keepalived}, medians of {runs} runs on {os.cpu_count()} cores of "
         f"{cpu_model()}, Linux {kernel}, Python {python}."
     )
 
@@ -108,6 +106,8 @@ def main() -> None:
     options = parser.parse_args()
     if unknown := set(options.names) - set(names) - set(rows):
         parser.error(f"no such row or module: {' '.join(sorted(unknown))}")
+    if not options.names and options.runs < RUNS:
+        parser.error(f"the page needs at least {RUNS} runs")
     wanted = options.names or SHOWN
     results: dict[str, Result] = {}
     failed = False

@@ -69,24 +69,27 @@ class Result:
         ratio = ""
         if self.ratio is not None and self.ratio >= 0:  # a difference of two times can be negative
             ratio = f"{self.ratio:.2f}" if self.ratio < 10 else f"{self.ratio:.0f}"
-        return [
-            self.name,
-            self.what,
-            *(self._figure(value) for value in (self.keepalived, self.pyvrrp)),
-            ratio,
-            self.goal,
-        ]
+        return [self.name, self.what, *(figure(values, self.unit) for values in _sides(self.runs)), ratio, self.goal]
 
-    def _figure(self, value: float | None) -> str:
-        if value is None:
-            return ""
-        places = 0 if abs(value) >= 100 else 1 if abs(value) >= 10 else 2
-        return f"{value:z,.{places}f} {self.unit}"
+
+def figure(values: Sequence[float], unit: str, places: int | None = None) -> str:
+    """The median, and the range if the values differ."""
+    if not values:
+        return ""
+    middle = statistics.median(values)
+    if places is None:
+        places = 0 if abs(middle) >= 100 else 1 if abs(middle) >= 10 else 2
+    median, lowest, highest = (f"{value:z,.{places}f}" for value in (middle, min(values), max(values)))
+    return f"{median} {unit}".strip() + (f" ({lowest} to {highest})" if lowest != highest else "")
+
+
+def _sides(runs: Mapping[str, Sequence[float]]) -> tuple[Sequence[float], Sequence[float]]:
+    """The values of the other program, and ours."""
+    return next((values for program, values in runs.items() if program != OURS), ()), runs.get(OURS, ())
 
 
 def result(row: Row, runs: Mapping[str, Sequence[float]]) -> Result:
-    programs = next((program for program in runs if program != OURS), KEEPALIVED), OURS
-    theirs, ours = (statistics.median(runs[program]) if runs.get(program) else None for program in programs)
+    theirs, ours = (statistics.median(values) if values else None for values in _sides(runs))
     return Result(
         name=row.name,
         what=row.what,
@@ -156,4 +159,4 @@ def main(
             print(json.dumps(dataclasses.asdict(found)), flush=True)
         else:
             name, what, *figures = found.cells()
-            print(f"{name:<16}{what:<64}" + "".join(f"{figure:>14}" for figure in figures), flush=True)
+            print(f"{name:<18}{what:<64}", *figures, sep=" | ", flush=True)

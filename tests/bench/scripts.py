@@ -15,7 +15,7 @@ from tests.topology.lab import Lab, instance
 
 ROWS = (
     Row(name="trackers", what="50 tracked scripts, each every second: CPU time", unit="%", ratio=2.5),
-    Row(name="scripts-memory", what="more memory (PSS) with scripts than without", unit="MiB", limit=5),
+    Row(name="scripts-memory", what="more memory with scripts than without", unit="MiB", limit=5),
 )
 SCRIPTS = [f"S{number}" for number in range(50)]
 PERIOD = 10.0

@@ -26,7 +26,7 @@ from tests.topology.net import Host, inside
 ROWS = (
     Row(name="start", what="one instance: start until the VRRP socket is open", unit="ms", ratio=4),
     Row(name="start-cpu", what="one instance: CPU time of the start", unit="ms", ratio=8),
-    Row(name="memory", what="one instance: memory (PSS)", unit="MiB", limit=20),
+    Row(name="memory", what="one instance: memory", unit="MiB", limit=20),
     Row(name="show-cpu", what="`pyvrrp show`: CPU time, empty Python program = 1", unit="×", limit=20),
 )
 AFTER = 1.0

@@ -18,8 +18,7 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Mapping
-from concurrent.futures import ThreadPoolExecutor
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import Any
@@ -28,7 +27,7 @@ from pyvrrp import __version__
 from tests.bench.busy_pair import OPEN, BusyPair, count_working
 from tests.bench.clients import BATCH, FLAGS
 from tests.bench.page import cpu_model
-from tests.bench.results import GUEST_SECONDS, PROGRAMS, ROOT, compile_modules
+from tests.bench.results import GUEST_SECONDS, PROGRAMS, ROOT, RUNS, compile_modules, figure
 from tests.bench.usage import processor_time, resident
 from tests.topology.daemons import OURS, keepalived_version
 
@@ -39,28 +38,24 @@ FIN_TIMEOUT = 120
 """Seconds for which IPVS keeps an ended connection by default."""
 REAL = 20
 """The number of real connections of each age."""
-SETTLE, IDLE, BUSY, BURST, NEWEST = 4, 6, 12, 4, 5
-"""Seconds: the pause before a measurement, the three measurements, and the age of the newest connections."""
+SETTLE, BUSY, BURST, NEWEST = 4, 12, 4, 5
+"""Seconds: the pause before a measurement, the two measurements, and the age of the newest connections."""
 
 ROWS = {
-    "busy-rate": ("new connections a second", "{:,.0f}"),
-    "entries-d1": ("entries on the master", "{:,.0f}"),
-    "entries-d2": ("entries on the backup", "{:,.0f}"),
-    "idle-d1": ("CPU time of the master's daemon, without clients", "{:.1f} %"),
-    "busy-d1": ("CPU time of the master's daemon", "{:.1f} %"),
-    "busy-d2": ("CPU time of the backup's daemon", "{:.1f} %"),
-    "idle-machine": ("CPU time of the whole machine, without clients", "{:.1f} %"),
-    "busy-machine": ("CPU time of the whole machine", "{:.1f} %"),
-    "memory-d1": ("memory of the master's daemon (PSS)", "{:.0f} MiB"),
-    "memory-d2": ("memory of the backup's daemon (PSS)", "{:.0f} MiB"),
-    "memory-kernel": ("more kernel memory than without clients", "{:.0f} MiB"),
-    "peak": ("forwarded connections a second at full load", "{:,.0f}"),
-    "show": ("time of `pyvrrp show`", "{:.1f} s"),
-    "doctor": ("time of `pyvrrp doctor --listen 0`", "{:.1f} s"),
-    "old": ("power loss: old connections that continue", f"{{:.0f}} of {REAL}"),
-    "new": (f"power loss: {NEWEST} s old connections that continue", f"{{:.0f}} of {REAL}"),
+    "busy-rate": ("new connections a second", "", 0),
+    "entries-d2": ("entries on the backup", "", 0),
+    "busy-d1": ("CPU time of the master's daemon", "%", 1),
+    "busy-d2": ("CPU time of the backup's daemon", "%", 1),
+    "memory-d1": ("master's daemon: more memory than without clients", "MiB", 0),
+    "memory-d2": ("backup's daemon: more memory than without clients", "MiB", 0),
+    "memory-kernel": ("kernel: more memory than without clients", "MiB", 0),
+    "peak": ("forwarded connections a second at full load", "", 0),
+    "show": ("time of `pyvrrp show`", "s", 1),
+    "doctor": ("time of `pyvrrp doctor --listen 0`", "s", 1),
+    "old": ("power loss: old connections that continue", f"of {REAL}", 0),
+    "new": (f"power loss: {NEWEST} s old connections that continue", f"of {REAL}", 0),
 }
-"""The text and the format of each value."""
+"""The text, the unit and the decimal places of each value."""
 
 # ---- in the guest
 
@@ -76,8 +71,7 @@ def kernel_memory() -> float:
 
 def totals(pair: BusyPair) -> dict[str, float]:
     """Counters that grow with the time. CPU times are in hundredths of a second, so that their rates are percent."""
-    uptime, idle = map(float, Path("/proc/uptime").read_text().split())  # the guest has one CPU
-    found = {"time": uptime, "machine": 100 * (uptime - idle), "rate": pair.packets_at_servers() / len(FLAGS)}
+    found = {"time": time.monotonic(), "rate": pair.packets_at_servers() / len(FLAGS)}
     return found | {name: 100 * processor_time(host, ended=True) for name, host in pair.directors.items()}
 
 
@@ -85,11 +79,11 @@ def rates(before: Mapping[str, float], after: Mapping[str, float]) -> dict[str, 
     return {name: (after[name] - value) / (after["time"] - before["time"]) for name, value in before.items()}
 
 
-def watch(pair: BusyPair, phase: str, seconds: float) -> dict[str, float]:
+def watch(pair: BusyPair) -> dict[str, float]:
     time.sleep(SETTLE)
     before = totals(pair)
-    time.sleep(seconds)
-    return {f"{phase}-{name}": value for name, value in rates(before, totals(pair)).items()}
+    time.sleep(BUSY)
+    return {f"busy-{name}": value for name, value in rates(before, totals(pair)).items()}
 
 
 def fill(pair: BusyPair, entries: int, open_count: int) -> None:
@@ -128,22 +122,23 @@ def measure(pair: BusyPair, program: str, entries: int, open_count: int) -> dict
     if program == OURS:
         for command in (["show"], ["doctor", "--listen", "0"]):  # the guest reads their modules into its cache
             duration(pair, *command)
-    progress("no clients")
-    found = watch(pair, "idle", IDLE)
+    idle = {name: resident(host) for name, host in pair.directors.items()}
     old, empty = pair.open_connections(REAL), kernel_memory()
     progress(f"making {entries:,} entries")
     fill(pair, entries, open_count)
     progress("steady traffic")
     rate = (entries - open_count) / FIN_TIMEOUT
     with pair.clients.connecting(rate, at_most=2 * entries):
-        found |= watch(pair, "busy", BUSY)
+        found = watch(pair)
         found["memory-kernel"] = kernel_memory() - empty
         for name, host in pair.directors.items():
-            found |= {f"entries-{name}": pair.entries(name), f"memory-{name}": resident(host)}
+            found |= {f"entries-{name}": pair.entries(name), f"memory-{name}": resident(host) - idle[name]}
         if program == OURS:
             found |= {"show": duration(pair, "show"), "doctor": duration(pair, "doctor", "--listen", "0")}
     progress("full load")
-    found["peak"] = peak_rate(pair)
+    peak = peak_rate(pair)
+    if entries <= min(SIZES):  # both directors share one hash table, so many copies would slow keepalived's master down
+        found["peak"] = peak
     with pair.clients.connecting(rate, at_most=2 * entries):
         time.sleep(SETTLE)
         new = pair.open_connections(REAL)
@@ -171,10 +166,12 @@ def run_guest(program: str, size: int, open_count: int) -> dict[str, Any]:
     return json.loads(subprocess.check_output([*guest, *command, f"--open={open_count}", str(size)], cwd=ROOT))
 
 
-def table(columns: Mapping[str, Mapping[str, float]]) -> str:
+def table(columns: Mapping[str, Sequence[Mapping[str, float]]]) -> str:
+    """`columns` has the values of each run."""
     lines = [["what", *columns], ["---"] * (1 + len(columns))]
-    for name, (what, form) in ROWS.items():
-        lines.append([what, *(form.format(values[name]) if name in values else "" for values in columns.values())])
+    for name, (what, unit, places) in ROWS.items():
+        values = ([run[name] for run in runs if name in run] for runs in columns.values())
+        lines.append([what, *(figure(cell, unit, places) for cell in values)])
     return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
 
 
@@ -188,7 +185,7 @@ def main() -> None:
     parser.add_argument("sizes", nargs="*", type=int, metavar="ENTRIES", help="sizes of the connection table")
     parser.add_argument("--open", type=int, default=OPEN, help="the entries that are open connections (%(default)s)")
     parser.add_argument("--only", choices=PROGRAMS, help="one program alone; the page stays as it is")
-    parser.add_argument("--jobs", type=int, default=1, help="guests at a time; each needs its own core (1)")
+    parser.add_argument("--runs", type=int, default=RUNS, help="with fewer than %(default)s, the page stays as it is")
     parser.add_argument("--in-guest", action="store_true", help=argparse.SUPPRESS)
     options = parser.parse_args()
     if options.open >= min(options.sizes or SIZES):
@@ -200,22 +197,19 @@ def main() -> None:
     cases = [
         (program, size) for size in options.sizes or SIZES for program in PROGRAMS if options.only in (None, program)
     ]
-    with ThreadPoolExecutor(options.jobs) as guests:
-        runs = {
-            f"{program}, {size:,}": guests.submit(run_guest, program, size, options.open) for program, size in cases
-        }
-    answers = {title: run.result() for title, run in runs.items() if run.exception() is None}
-    columns = {title: answer["values"] for title, answer in answers.items()}
-    if failures := [f"{title}: {run.exception()}" for title, run in runs.items() if title not in answers]:
-        sys.exit("\n".join([table(columns), *failures, f"{PAGE.name} is unchanged."]))
-    (kernel,) = {answer["kernel"] for answer in answers.values()}
-    shared = f" The machine ran {options.jobs} guests at a time." if options.jobs > 1 else ""
+    columns: dict[str, list[dict[str, float]]] = {}
+    for program, size in options.runs * cases:
+        try:
+            answer = run_guest(program, size, options.open)
+        except subprocess.CalledProcessError:
+            sys.exit(f"{table(columns)}\nThe run of {program} with {size:,} entries failed. {PAGE.name} is unchanged.")
+        columns.setdefault(f"{program}, {size:,}", []).append(answer["values"])
     results = (
-        f"pyvrrp {__version__} and keepalived {'.'.join(map(str, keepalived_version()))}, one run each, in user-mode"
-        f" {kernel}, on one core of {cpu_model()}.{shared}\n\n{table(columns)}"
+        f"pyvrrp {__version__} and keepalived {'.'.join(map(str, keepalived_version()))}, medians of {options.runs}"
+        f" runs in user-mode {answer['kernel']}, on one core of {cpu_model()}.\n\n{table(columns)}"
     )
     print(results, end="")
-    if not options.sizes and not options.only and options.open == OPEN:
+    if not options.sizes and not options.only and options.open == OPEN and options.runs >= RUNS:
         PAGE.write_text(rewritten(PAGE.read_text(), results))
 
 

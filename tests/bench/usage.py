@@ -31,11 +31,26 @@ def running(host: Host) -> float:
 
 
 def resident(host: Host) -> float:
-    """MiB, proportional share, of all processes on the host."""
-    total = 0
+    """MiB of all processes on the host: their PSS, and their files in memory, such as the copy of the program.
+
+    No process maps those files, so PSS does not include them.
+    """
+    total, files = 0, {}
     for pid in host.processes():
         with contextlib.suppress(OSError):
             for line in Path(f"/proc/{pid}/smaps_rollup").read_text(encoding="ascii").splitlines():
                 if line.startswith("Pss:"):
                     total += int(line.split()[1])
-    return total / 1024
+            files |= memory_files(pid)
+    return (total + sum(files.values())) / 1024
+
+
+def memory_files(pid: int) -> dict[int, float]:
+    """KiB by inode."""
+    found = {}
+    for link in Path(f"/proc/{pid}/fd").iterdir():
+        with contextlib.suppress(OSError):  # it was closed
+            if os.readlink(link).startswith("/memfd:"):
+                status = link.stat()
+                found[status.st_ino] = status.st_blocks / 2
+    return found

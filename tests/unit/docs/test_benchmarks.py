@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import os
 import re
 
 import pytest
 
+from pyvrrp.daemon.processes.own_program import memory_file
 from tests.bench import traffic
 from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
-from tests.bench.results import Result, Row, measured
+from tests.bench.results import Result, Row, measured, result
+from tests.bench.usage import memory_files
 from tests.topology.daemons import OURS
 
 ROWS = (
@@ -28,6 +31,18 @@ def test_a_line_has_medians_and_ratio() -> None:
         "time of a stop": "| time of a stop | 1.00 ms | 2.00 ms | 2.00 |",
         "memory": "| memory | 1.00 MiB | 2.00 MiB | 2.00 |",
     }
+
+
+def test_a_line_has_the_range_of_each_program() -> None:
+    found = result(ROWS[0], {"keepalived": [3, 1, 2], OURS: [40, 10, 20]})
+    assert line(found) == "| time of a stop | 2.00 ms (1.00 to 3.00) | 20.0 ms (10.0 to 40.0) | 10 |"
+
+
+def test_a_file_in_memory_counts_once() -> None:
+    before = sum(memory_files(os.getpid()).values())
+    with open(memory_file("copy"), "wb", buffering=0) as file, open(os.dup(file.fileno()), "rb"):
+        file.write(bytes(2 << 20))
+        assert sum(memory_files(os.getpid()).values()) - before == 2048
 
 
 def results() -> dict[str, Result]:
@@ -60,8 +75,8 @@ def test_the_page_has_one_table_that_names_its_version() -> None:
 
 def test_the_pair_under_traffic_replaces_only_its_table() -> None:
     page = traffic.PAGE.read_text()
-    table = traffic.table({"theirs": {"peak": 12345.6}, "ours": {"peak": 2000, "show": 0.52}})
-    assert "| forwarded connections a second at full load | 12,346 | 2,000 |\n" in table
+    table = traffic.table({"theirs": [{"peak": 12345.6}], "ours": [{"peak": n, "show": 0.52} for n in (2000, 9000, 1)]})
+    assert "| forwarded connections a second at full load | 12,346 | 2,000 (1 to 9,000) |\n" in table
     assert "| time of `pyvrrp show` |  | 0.5 s |\n" in table
     before, after = page.partition(traffic.BEGIN)[0], page.partition(traffic.END)[2]
     assert traffic.rewritten(traffic.rewritten(page, "Old."), table) == before + traffic.BEGIN + table + END + after
