@@ -58,12 +58,12 @@ def open_for(rules: Firewall, chain: Chain, opening: Opening) -> str:
 
 def _accept_later_packets(chain: Chain, opening: Opening) -> str:
     """Packets without SYN cannot open a connection, so their rule may come before bans."""
-    packets = [{**opening.packet, "only flags": flags} for flags in opening.only_flags]
+    steps, verdict = [], "accept"
     if chain.table == "firewalld" and opening.packet["state"] == "invalid":
         # firewalld has no option for invalid packets, but it treats untracked ones like new ones.
-        own = Chain(family="inet", table="pools", name="prerouting", tool="nft")
-        return joined([f"nft '{_NFT_NOTRACK}'", *(insert_rule(own, packet, "notrack") for packet in packets)])
-    return joined(insert_rule(chain, packet, "accept") for packet in packets)
+        chain = Chain(family="inet", table="pools", name="prerouting", tool="nft")
+        steps, verdict = [f"nft '{_NFT_NOTRACK}'"], "notrack"
+    return joined(steps + [insert_rule(chain, opening.packet, verdict, flags=flags) for flags in opening.only_flags])
 
 
 def _command(rules: Firewall, chain: Chain, opening: Opening, blocker: Blocker) -> str:
@@ -81,10 +81,9 @@ def _command(rules: Firewall, chain: Chain, opening: Opening, blocker: Blocker) 
     earlier = list(blocker.earlier({key: value for key, value in seen.items() if key not in ignored}))
     bans = [match for match in earlier if match.rule.verdict in ("drop", "unknown")]
     is_restricted = blocker.selects_clients or blocker.has_later_bans
-    may_be_first = False
+    may_be_first, needs_addresses = False, packet.get("protocol") in _PORT_NAMES
     if opening.neighbors_on:
-        if bans or is_restricted or blocker.is_targeted or "saddr" in packet:
-            packet["with addresses"] = 1
+        needs_addresses |= bool(bans) or is_restricted or blocker.is_targeted or "saddr" in packet
         if ("saddr" if opening.direction == "input" else "daddr") in packet:  # the rule is only for directors
             is_restricted = False
         elif packet["protocol"] in _PORT_NAMES:
@@ -101,6 +100,7 @@ def _command(rules: Firewall, chain: Chain, opening: Opening, blocker: Blocker) 
             return _firewalld(packet)
         if command := _ufw(rules, chain, packet, blocker, earlier, may_be_first=may_be_first):
             return command
+    packet = {key: value for key, value in packet.items() if needs_addresses or key not in ADDRESS_KEYS}
     if may_be_first or all(match.rule.verdict == "accept" for match in earlier):
         return insert_rule(chain, packet, "accept")
     place, rule = blocker.position
@@ -120,24 +120,26 @@ def insert_rule(
     iptables: str = "",
     at_end: bool = False,
     before: str = "",
+    flags: str = "",
 ) -> str:
     """Returns the command that puts a rule for the packet at the top of the chain, at its end, or before a handle.
 
     `verdict` is for nft. `iptables` is the target for that program, if it is not the same word. There is no command for
     a table that belongs to another program: the kernel would refuse it, or that program would remove the rule.
+    `flags` limits the rule to these TCP flags, as `MASK SET`.
     """
     if chain.has_owner or chain.table == "firewalld":
         return ""
     name = quote(chain.name)
     if chain.tool == "nft":
         place = [quote(chain.family), quote(chain.table), name, *([f"position {before}"] if before else [])]
-        return " ".join(["nft", "add" if at_end else "insert", "rule", *place, *_nft_words(packet), verdict])
+        return " ".join(["nft", "add" if at_end else "insert", "rule", *place, *_nft_words(packet, flags), verdict])
     program = chain.tool if chain.family == "ip" else chain.tool.replace("iptables", "ip6tables")
     program += "" if chain.table == "filter" else f" -t {chain.table}"
     place = ["-A" if at_end else "-I", name]
     if before:  # each new rule changes the numbers of the later ones
         place.append(f'"$({program} -S {name} | sed 1d | grep -nxFm1 -e {quote(before)} | cut -d: -f1)"')
-    return " ".join([program, *place, *_iptables_words(packet), "-j", iptables or verdict.upper()])
+    return " ".join([program, *place, *_iptables_words(packet, flags), "-j", iptables or verdict.upper()])
 
 
 def _ports(packet: Mapping[str, Value], key: str, separator: str) -> str:
@@ -193,23 +195,18 @@ def _ufw(
     return f"ufw {rule} && ufw delete {rule} && ufw prepend {rule}" if is_taken else f"ufw prepend {rule}"
 
 
-def _named_addresses(packet: Mapping[str, Value]) -> list[str]:
-    is_needed = packet["protocol"] in _PORT_NAMES or "with addresses" in packet
-    return [key for key in ADDRESS_KEYS if key in packet and is_needed]
-
-
-def _nft_words(packet: Mapping[str, Value]) -> list[str]:
+def _nft_words(packet: Mapping[str, Value], flags: str) -> list[str]:
     if "protocol" not in packet:
         return [f"{key} {quote(str(packet[key]))}" for key in DEVICE_KEYS]
     if packet.get("state") in _TRACKED:
         return ["ct state established,related"]
     family = "ip" if packet["family"] == "ipv4" else "ip6"
     protocol = int(str(packet["protocol"]))
-    words = [f"{family} {key} {packet[key]}" for key in _named_addresses(packet)]
+    words = [f"{family} {key} {packet[key]}" for key in ADDRESS_KEYS if key in packet]
     ports = [f"{_PORT_NAMES[protocol]} {key} {_ports(packet, key, '-')}" for key in ("sport", "dport") if key in packet]
-    if "only flags" in packet:
-        mask, flags = str(packet["only flags"]).lower().replace(",", "|").replace("none", "0").split()
-        ports.append(quote(f"tcp flags & ({mask}) == {flags}"))
+    if flags:
+        mask, wanted = flags.lower().replace(",", "|").replace("none", "0").split()
+        ports.append(quote(f"tcp flags & ({mask}) == {wanted}"))
     if "type" in packet:
         return [f"icmpv6 type {packet['type']}"]
     if ports:
@@ -219,15 +216,15 @@ def _nft_words(packet: Mapping[str, Value]) -> list[str]:
     return [f"ip protocol {protocol}" if family == "ip" else f"ip6 nexthdr {protocol}"]
 
 
-def _iptables_words(packet: Mapping[str, Value]) -> list[str]:
+def _iptables_words(packet: Mapping[str, Value], flags: str) -> list[str]:
     if "protocol" not in packet:
         return [f"-{key[0]} {quote(str(packet[key]))}" for key in DEVICE_KEYS]
     if packet.get("state") in _TRACKED:
         return ["-m conntrack --ctstate ESTABLISHED,RELATED"]
     protocol = int(str(packet["protocol"]))
     words = ["-p", _PORT_NAMES.get(protocol, "icmpv6" if protocol == ICMPV6 else str(protocol))]
-    words += [f"-{key[0]} {packet[key]}" for key in _named_addresses(packet)]
+    words += [f"-{key[0]} {packet[key]}" for key in ADDRESS_KEYS if key in packet]
     words += [f"--{key} {_ports(packet, key, ':')}" for key in ("sport", "dport") if key in packet]
-    if "only flags" in packet:
-        words.append(f"--tcp-flags {packet['only flags']}")
+    if flags:
+        words.append(f"--tcp-flags {flags}")
     return words + ([f"--icmpv6-type {packet['type']}"] if "type" in packet else [])
