@@ -10,9 +10,10 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority, TrackerSnapshot
 from pyvrrp.errors import Severity
-from pyvrrp.tools.diagnosis import doctor
+from pyvrrp.tools.diagnosis import doctor, pool_traffic
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.director import return_paths
+from pyvrrp.tools.diagnosis.evidence import clients_get_answers
 from pyvrrp.tools.diagnosis.examinations import Examination, diagnose
 from pyvrrp.tools.diagnosis.facts import Route
 from pyvrrp.tools.diagnosis.failover import gateways
@@ -234,3 +235,11 @@ def test_source_nat_needs_no_inner_instance() -> None:
     conf = web() + inner() + pool()
     assert verdicts(case_of(conf, replace(host, firewall=Firewall(tuple(rules)))), gateways) == NOTHING
     assert verdicts(case_of(conf, replace(host, firewall=None)), gateways) == NOTICE
+
+
+@pytest.mark.parametrize("answering", [0, 1, 2])
+def test_only_answers_of_all_servers_contradict_a_finding(answering: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    servers = [ip_address("10.0.0.5"), ip_address("10.0.0.6")]
+    monkeypatch.setattr(pool_traffic, "served_by", lambda case, wanted: wanted & set(servers[:answering]))
+    assert clients_get_answers(servers)(case_of(web())) == (answering == len(servers))
+    assert not clients_get_answers([])(case_of(web()))
