@@ -15,6 +15,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | reading all other facts, for doctor; the files of network managers and of sysctl | `gather`, `managers` |
 | whether firewall rules drop a packet; reading the rules | `firewall`, `iptables_rules`, `nft_rules` |
 | which rule drops it, and for whom; the commands that open a firewall | `drops`, `firewall_commands` |
+| ports that are closed on all present interfaces | `closed_interfaces` |
 | the addresses and ports of pools; their packets; their real clients | `frontends`, `pool_packets`, `pool_traffic` |
 | **Examinations of the file, for both commands** | |
 | VIPs and other addresses; unused definitions | `addresses`, `definitions` |

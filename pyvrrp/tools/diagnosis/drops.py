@@ -34,6 +34,8 @@ class Extent(Enum):
     """No rule names the port. Only those hosts or interfaces pass that may reach everything."""
     SOME = auto()
     """Rules choose the clients. It is a guess that the others need the port."""
+    INTERFACES = auto()
+    """Rules choose interfaces, but they admit none that this machine has or may get."""
     UNKNOWN = auto()
     """A rule that is not understood may accept the packets."""
 
@@ -41,10 +43,17 @@ class Extent(Enum):
     def is_guess(self) -> bool:
         return self in (Extent.SOME, Extent.UNKNOWN)
 
+    @property
+    def is_selective(self) -> bool:
+        """Whether a command that opens the port would admit clients whom the rules exclude."""
+        return self in (Extent.SOME, Extent.INTERFACES)
+
 
 class Drop(NamedTuple):
     chain: Chain
     extent: Extent
+    interfaces: str = ""
+    """If it applies to all present interfaces: the end of a sentence that names them."""
 
 
 def find_drops(
@@ -130,6 +139,13 @@ class Blocker:
     def is_targeted(self) -> bool:
         """Whether the blocker names addresses or interfaces."""
         return any(condition.key in self._ban_keys for condition in self._decision(self.match).conditions)
+
+    @property
+    def admitted_interfaces(self) -> set[str]:
+        """The interfaces for which rules open this very port."""
+        opening = (match for match in self._matches if match.rule.verdict == "accept" and self._names_service(match))
+        conditions = (c for match in opening for c in match.conditions if c.key == "iifname" and not c.negated)
+        return {str(name) for condition in conditions for name in condition.wanted}
 
     @cached_property
     def selects_clients(self) -> bool:

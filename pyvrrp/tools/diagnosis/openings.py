@@ -71,7 +71,7 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _command(rules: Firewall, opening: Opening, drop: Drop) -> str:
-    return "" if drop.extent is Extent.SOME else open_for(rules, drop.chain, opening)
+    return "" if drop.extent.is_selective else open_for(rules, drop.chain, opening)
 
 
 def _director_drops(case: Case, rules: Firewall) -> Iterator[tuple[Opening, Drop]]:
@@ -93,7 +93,7 @@ def _director_drops(case: Case, rules: Firewall) -> Iterator[tuple[Opening, Drop
 def describe(drop: Drop) -> str:
     """Returns the end of the sentence "the firewall drops these packets"."""
     limits = {Extent.SOME: ", except for some hosts or interfaces", Extent.UNKNOWN: f", {UNREADABLE}"}
-    return f"({chain_name(drop.chain)}){limits.get(drop.extent, '')}"
+    return f"({chain_name(drop.chain)}){drop.interfaces or limits.get(drop.extent, '')}"
 
 
 def chain_name(chain: Chain) -> str:
@@ -132,7 +132,7 @@ def blocked_director(
 def is_reported(case: Case, instance: VrrpInstance, source: Address) -> bool:
     """Whether `firewall` reports the rule that drops the advertisements of the director `source` as a problem."""
     rules, received = case.host.firewall or Firewall(), [opening.packet for opening in _advertisements(instance)]
-    for opening, (chain, extent) in _director_drops(case, rules):
+    for opening, (chain, extent, _) in _director_drops(case, rules):
         is_advertisement = opening.packet in received and opening.packet["protocol"] in (IPPROTO_VRRP, IPPROTO_AH)
         if is_advertisement and opening.direction == "input" and extent is Extent.ALL:
             packets = opening.known, {**opening.known, "saddr": source}

@@ -28,6 +28,7 @@ from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer, TunnelType
 from pyvrrp.net import Address, Network
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.closed_interfaces import judge_interfaces, settled_vips
 from pyvrrp.tools.diagnosis.drops import Drop, Extent, find_drops
 from pyvrrp.tools.diagnosis.facts import Module
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, TCP_FLAGS, Firewall, Opening, Value
@@ -160,8 +161,10 @@ def client_drops(case: Case) -> Iterator[ClientDrop]:
         has_clients = any((protocol, at.address) == wanted and at.port in frontend.ports for protocol, at in ports())
         return has_clients and (opening.direction == "input" or servers <= answering())
 
+    settled = settled_vips(case)
     for frontend, servers, opening in _Packets(case).all():
-        for drop in find_drops(rules, opening.direction, opening.known, opening.guess):
+        for found in find_drops(rules, opening.direction, opening.known, opening.guess):
+            drop = judge_interfaces(case, opening, found, is_settled=frontend.address in settled)
             needs_tracking = False
             if opening.tracked_state and not drop.extent.is_guess:
                 tracked = find_drops(
@@ -169,7 +172,7 @@ def client_drops(case: Case) -> Iterator[ClientDrop]:
                 )
                 needs_tracking = all(other.chain is not drop.chain or other.extent.is_guess for other in tracked)
             # The table also has connections from before the last change of the rules, so a certain drop counts more.
-            is_open = drop.extent is not Extent.ALL and opening.only_flags != _LAST_PACKETS
+            is_open = drop.extent not in (Extent.ALL, Extent.INTERFACES) and opening.only_flags != _LAST_PACKETS
             yield ClientDrop(opening, drop, servers, needs_tracking, is_open and is_served(frontend, servers, opening))
 
 

@@ -12,7 +12,8 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.drops import Blocker, Drop, Extent, find_drops
+from pyvrrp.tools.diagnosis.closed_interfaces import judge_interfaces, settled_vips
+from pyvrrp.tools.diagnosis.drops import Blocker, Drop, find_drops
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Opening, Value
 from pyvrrp.tools.diagnosis.firewall_commands import joined, open_for, zone
@@ -69,7 +70,7 @@ def closed_ports(
             is_needed = is_for_clients(socket) or not socket.address.is_unspecified or not has_main_port
             is_needed = is_needed and socket.port not in ADMIN_PORTS and not is_open_elsewhere
             is_guess = not is_needed or one.drop.extent.is_guess or one.may_be_redirected
-            is_intended = one.drop.extent is Extent.SOME or (is_guess and one.is_explicit)
+            is_intended = one.drop.extent.is_selective or (is_guess and one.is_explicit)
             port = f"{socket.protocol.upper()} port {socket.port} of {vip.address}"
             dropped = found.setdefault((describe(one.drop), is_guess, is_intended), {})
             dropped[f"the answers from {port}" if one.is_answer else port] = socket, vip, one
@@ -83,7 +84,7 @@ def closed_ports(
             rest = f"this opens the first {_MAX_COMMANDS} of them: then run pyvrrp doctor again"
             hint = f"{hint}; {rest}" if hint else rest
         message = f"the firewall drops {listing(dropped, short=True)} {place}"
-        effect = f"{'the excluded ' if is_intended else ''}clients do not reach {name} there"
+        effect = f"{'the excluded ' if is_intended and is_guess else ''}clients do not reach {name} there"
         yield finding("firewall", message, effect, command, hint=hint, is_guess=is_guess)
 
 
@@ -98,8 +99,9 @@ def _test_ports(
     bound: dict[Address, list[Listener]] = {}
     for socket in sockets:
         bound.setdefault(socket.address, []).append(socket)
-    results: dict[tuple[Firewall, Firewall, str, int], dict[tuple[str, int], list[_Drop]]] = {}
+    results: dict[tuple[Firewall, Firewall, str, int, bool], dict[tuple[str, int], list[_Drop]]] = {}
     local = {"", "127.0.0.1", *map(str, case.host.own_addresses | case.config.vips)}
+    settled = settled_vips(case)
 
     def test(socket: Listener, vip: VirtualAddress) -> Iterator[_Drop]:
         request, answer = (_opening(case, socket, vip, is_answer=is_answer) for is_answer in (False, True))
@@ -109,12 +111,13 @@ def _test_ports(
             return
         for opening in (request, answer):
             way = opening.direction, opening.packet, opening.guess
-            for drop in find_drops(firewall, *way):
+            for found in find_drops(firewall, *way):
+                drop = judge_interfaces(case, opening, found, is_settled=vip.address in settled)
                 yield _Drop(drop, opening is answer, Blocker(firewall, drop.chain, *way).names_service, bool(redirects))
 
     for vip in vips:
         inward, outward = firewall.only_for("daddr", vip.address), firewall.only_for("saddr", vip.address)
-        known = results.setdefault((inward, outward, vip.dev, vip.address.version), {})
+        known = results.setdefault((inward, outward, vip.dev, vip.address.version, vip.address in settled), {})
         for socket in (*wildcards, *bound.get(vip.address, ())):
             if socket.accepts(vip.address):
                 port = socket.protocol, socket.port
