@@ -257,6 +257,8 @@ class Workers:
         """Stop what still runs. Helpers that only report what happens do so until the end."""
         first = [succession for succession in self._all if succession.traits.holds_resources]
         for worker in first or self._all:
+            if worker.role == "checkers" and "connections" in self._workers:
+                continue  # with expire_nodest_conn, its stop would drop the newest connections before they are copied
             if not self._is_cleaning_up(worker):
                 self._stop(worker)
 
