@@ -8,6 +8,7 @@ runs already, it gets the copies, and they do not leave this machine.
 from __future__ import annotations
 
 import errno
+import math
 import os
 import socket
 import time
@@ -22,10 +23,11 @@ from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_listing import Listing, read_connections
+from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing, count_buckets, read_connections
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
+from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
-from pyvrrp.wire.ipvs_connections import Services, encode, message, taken_over, uncertain
+from pyvrrp.wire.ipvs_connections import Services, encode, is_template, message, taken_over, uncertain
 
 _GROUP: Final = IPv4Address("224.0.0.81")
 _PORT: Final = 8848
@@ -49,10 +51,11 @@ class Counters(NamedTuple):
     entries: int = 0
     """All connections, including those that have ended."""
     active: int = 0
-    """The established TCP and SCTP connections."""
+    """The established TCP and SCTP connections, and the half-open ones of TCP."""
     udp: int = 0
     timeout: int = 900
     """The longest time for which IPVS keeps an idle connection or a template, in seconds."""
+    tcp_timeout: int = 900
 
 
 def is_loaded() -> bool:
@@ -65,6 +68,12 @@ def is_empty() -> bool:
 
 def _list() -> Listing:
     return read_connections(max_rows=50_000, max_seconds=0.5)
+
+
+def templates() -> list[bytes]:
+    """Return the persistence templates, or a part of them if the table is large. Raises OSError."""
+    records = (encode(line.split(), {}) for line in _list().lines if b" 0000 " in line)
+    return list(filter(is_template, records))
 
 
 def scheduled() -> int:
@@ -90,6 +99,7 @@ def counters() -> Counters:
         active=sum(server.active_connections for _, server in servers),
         udp=sum(server.inactive_connections for protocol, server in servers if protocol == socket.IPPROTO_UDP),
         timeout=max(timeouts.tcp, timeouts.udp, *(state.service.timeout for state, _ in pools.values())),
+        tcp_timeout=timeouts.tcp,
     )
 
 
@@ -129,6 +139,33 @@ def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
         deadline = time.monotonic() + _LINGER_SECONDS
         while time.monotonic() < deadline:
             yield False
+
+
+class ConnectionTable:
+    """What a master needs from the kernel to track its connections. The methods raise KernelError and OSError."""
+
+    buckets = staticmethod(count_buckets)
+    counters = staticmethod(counters)
+    cpu_seconds = staticmethod(time.process_time)
+    scheduled = staticmethod(scheduled)
+    services = staticmethod(services)
+    take_over = staticmethod(take_over)
+
+    def open(self) -> ConnectionReader:
+        return ConnectionReader(max_rows=math.inf, max_seconds=math.inf)
+
+    def expires_without_server(self) -> bool:
+        return LinuxSysctls().read("net/ipv4/vs/expire_nodest_conn") not in (None, "0")
+
+    def destinations(self) -> set[tuple[int, int, int, bytes]]:
+        """Return the real servers in the form of `destination`. No row names a firewall mark, so those are left out."""
+        with closing(LinuxIpvs()) as ipvs:
+            return {
+                (int(key.protocol), key.endpoint.port, real.port, key.endpoint.address.packed + real.address.packed)
+                for key, (_, servers) in ipvs.table().items()
+                if key.endpoint is not None and key.protocol is not None
+                for real in servers
+            }
 
 
 def stop_daemon() -> None:

@@ -72,7 +72,7 @@ class Stream:
         self._id, self._ttl = secrets.randbelow(256), 1 + secrets.randbelow(255)
         with ExitStack() as stack, translated(_OPERATION):
             self._ipvs = stack.enter_context(closing(LinuxIpvs()))
-            self.check_owner()
+            self._check_owner()
             self._socket = stack.enter_context(socket.socket(socket.AF_INET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK))
             port = self._listen()
             stack.callback(stop_stream, saved)
@@ -84,7 +84,8 @@ class Stream:
             for _, error in self._ipvs.apply([StartSync(SyncRole.MASTER, daemon)]):
                 raise error.copy()
             _restore_sysctl(saved, _PORTS)  # each daemon reads it only at its start
-            bpf.attach(self._socket, _source_filter(*_find_sender(port)))
+            self._source, source_port = _find_sender(port)
+            bpf.attach(self._socket, _source_filter(self._source, source_port))
             self._cleanup = stack.pop_all()
 
     def _listen(self) -> int:
@@ -96,11 +97,20 @@ class Stream:
         self._socket.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, _MEMBERSHIP)
         return int(self._socket.getsockname()[1])
 
-    def check_owner(self) -> None:
+    def _check_owner(self) -> None:
         """Raise KernelError if another program runs a sync daemon. The sysctls then belong to that program."""
         for role, daemon in self._ipvs.settings().daemons.items():
             if daemon.interface != _LOOPBACK or (role is SyncRole.MASTER and daemon.group != _GROUP):
                 raise KernelError(errno.EEXIST, _OPERATION, KernelFault.PRESENT, "another program has started it")
+
+    def can_send(self) -> bool:
+        """Whether this machine still has the address to which the daemon has bound its socket. See `_check_owner`."""
+        self._check_owner()
+        try:  # unlike bind, this ignores ip_nonlocal_bind
+            self._socket.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, self._source.to_bytes(4, "big"))
+        except OSError as error:
+            return error.errno != errno.EADDRNOTAVAIL
+        return True
 
     def is_full(self) -> bool:
         """Whether the receive buffer is so full that reports may be lost."""

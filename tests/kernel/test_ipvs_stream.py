@@ -83,7 +83,8 @@ def test_the_kernel_reports_what_its_table_shows(bed: TrafficBed, method: str) -
             bed.until(lambda: count_open() == 4, what="two silent connections and their templates are reported")
             methods = ipvs_connections.services().methods
             assert set(known.values()) == {wire.encode(fields, methods, 1000) for fields in rows()}
-            assert ipvs_connections.counters() == (2, 2, 0, 900)
+            assert ipvs_connections.counters() == (2, 2, 0, 900, 900)
+            assert ipvs_connections.ConnectionTable().destinations() == set(map(wire.destination, known.values()))
             assert ipvs_connections.scheduled() == 2
         bed.until(lambda: count_open() == 2, what="only the templates are left")
         assert not stream.is_full()
@@ -99,8 +100,19 @@ def test_a_director_needs_no_ipv4_address(bed: TrafficBed) -> None:
     host.run("ipvsadm", "-A", "-t", service, "-s", "rr")
     host.run("ipvsadm", "-a", "-t", service, "-r", f"[{public('rs1', 'inet6')}]:80")
     with inside(host.namespace), closing(Stream(SavedSettings(str(bed.directory)))) as stream:
+        assert stream.can_send()
         bed.connect("inet6").close()
         bed.until(lambda: stream.read(1), what="the connection is reported")
+
+
+def test_the_loss_of_the_source_address_is_noticed(bed: TrafficBed) -> None:
+    host = bed.directors["d1"]
+    host.run_ip("address add 203.0.113.9/32 dev lo")
+    with inside(host.namespace), closing(Stream(SavedSettings(str(bed.directory)))) as stream:
+        LinuxSysctls().write("net/ipv4/ip_nonlocal_bind", "1")
+        assert stream.can_send()
+        host.run_ip("address del 203.0.113.9/32 dev lo")
+        assert not stream.can_send()
 
 
 def test_other_programs_can_neither_read_nor_send_reports(bed: TrafficBed) -> None:
@@ -234,6 +246,25 @@ def test_the_sync_daemon_and_its_sysctls_are_cleaned_up(bed: TrafficBed) -> None
     assert sync_daemons(host) == ""
     with inside(host.namespace):
         assert saved_files(suffix=SYNC) == []
+
+
+def test_a_stop_keeps_the_servers_until_the_last_connections_are_copied(bed: TrafficBed) -> None:
+    """With expire_nodest_conn, IPVS drops the connections together with their servers."""
+    host = bed.directors["d1"]
+    for server in bed.servers.values():
+        server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
+    daemon = bed.start(configuration(150), "d1")
+    bed.until(lambda: host.holds(VIP) and len(bed.table("d1")) == 12, what="d1 balances")
+    bed.start(configuration(100, adverts=100), "d2")
+    with closing(bed.connect()):
+        bed.until(lambda: copied(bed, "d2") == 1, what="d2 copies the connections")
+    with inside(host.namespace):
+        LinuxSysctls().write("net/ipv4/vs/expire_nodest_conn", "1")
+    with closing(bed.connect()) as newest:
+        answer = newest.ask()
+        daemon.stop()
+        bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")
+        assert newest.ask() == answer, bed.describe()
 
 
 def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -42,6 +42,10 @@ class OpenConnections:
         entry = self._ranks[_rank(record)].get(ipvs.flow(record))
         return entry is not None and entry.record == record
 
+    def knows(self, record: bytes) -> bool:
+        """Whether its flow is known, with any timeout and server."""
+        return ipvs.flow(record) in self._ranks[_rank(record)]
+
     @property
     def established(self) -> int:
         """The number of TCP and SCTP connections."""

@@ -6,11 +6,11 @@ from collections import Counter
 from collections.abc import Iterable
 from functools import cache
 from types import SimpleNamespace
-from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.connections import ipvs_tracker
+from pyvrrp.daemon.connections import ipvs_polls
+from pyvrrp.daemon.connections.ipvs_tracker import IpvsTracker
 from pyvrrp.kernel.ipvs_connections import Counters
 from pyvrrp.wire import ipvs_connections as ipvs
 
@@ -80,34 +80,46 @@ class Kernel:
         """The real servers that have left the pool."""
         self.skipped: set[int] = set()
         """The next listing misses these clients."""
+        self.is_hashed = False
+        """Whether a listing has the order of a hash, with new rows too. Otherwise the newest rows come last."""
         self.churns = False
         """Whether entries expire all the time."""
-        self.servers: dict[bytes, int] = {}
+        self.bucket_count = 4096
+        self.resizes = 0
+        """A resize ends this many listings before their first row."""
         self.expire_nodest = "0"
-        self.stream: Mock | None = None
+        self.stream: SimpleNamespace | None = None
         self.stream_error: Exception | None = None
         self.is_silent = False
+        """Whether a firewall drops the reports."""
+        self.starts: list[float] = []
+        """When the stream was started."""
+        self._counted: dict[int, bytes] = {}
+        self._counts = Counter[tuple[int, bytes | None]]()
         self._datagrams: list[bytes] = []
         self.copies: set[bytes] = set()
         """What a backup has, after it has applied all changes."""
         self.longest_step = 0.0
+        monkeypatch.setattr(ipvs_polls, "_LARGE_ROWS", 100)
+        self.start_tracker()
+
+    def start_tracker(self, copies: list[bytes] | None = None) -> None:
         table = SimpleNamespace(
             counters=self.counters,
             scheduled=lambda: len(self.rows),
-            services=lambda: ipvs.Services(self.servers),
+            services=ipvs.Services,
             take_over=lambda _: iter(()),
+            buckets=lambda: self.bucket_count,
+            cpu_seconds=lambda: self.cpu,
+            open=lambda: _Reader(self),
+            expires_without_server=lambda: self.expire_nodest == "1",
+            destinations=self.destinations,
         )
-        for name, value in {
-            "monotonic": lambda: self.now,
-            "process_time": lambda: self.cpu,
-            "ipvs_connections": table,
-            "ConnectionReader": lambda **_: _Reader(self),
-            "Stream": self._start_stream,
-            "LinuxSysctls": lambda: SimpleNamespace(read=lambda _: self.expire_nodest),
-        }.items():
-            monkeypatch.setattr(ipvs_tracker, name, value)
-        monkeypatch.setattr(ipvs_tracker, "_LARGE_ROWS", 100)
-        self.tracker = ipvs_tracker.IpvsTracker(Mock())
+        self.tracker = IpvsTracker(table, self._start_stream, self.now, copies)
+
+    def destinations(self) -> set[tuple]:
+        servers = {21, 22} - self.removed
+        return {ipvs.destination(record(1, server=server, prefix=ip)) for server in servers for ip in (IPV4, IPV6)}
 
     def set(self, client: int, state: str = "ESTABLISHED", *, is_reported: bool = True, **options) -> None:
         """A packet puts a connection into this state. For a packet of the server, `is_reported` must be False."""
@@ -115,7 +127,7 @@ class Kernel:
         number = 0 if options.get("port") == 0 else REPORTED.get(state)
         if number is None or (number <= 1 and options.get("timeout", 900) < MIN_REPORTED_TIMEOUT):
             return
-        if is_reported and self.stream is not None and not self.is_silent:
+        if is_reported and self.stream is not None and self.stream.has_source and not self.is_silent:
             report = bytearray(record(client, state, **options))
             report[10] = number
             self._datagrams.append(ipvs.message([bytes(report)]))
@@ -136,9 +148,9 @@ class Kernel:
         end = self.now + seconds
         while self.now < end:
             began = self.now
-            pause = self.tracker.step()
+            due_at = self.tracker.step(self.now)
             self.longest_step = max(self.longest_step, self.now - began)
-            self.now += pause + 0.0001
+            self.now = max(self.now, due_at) + 0.0001
             self.apply_changes()
 
     def apply_changes(self) -> None:
@@ -147,17 +159,27 @@ class Kernel:
         self.copies = {copy for copy in self.copies if ipvs.key(copy) not in keys} | set(present)
 
     def counters(self) -> Counters:
+        if self._counted != self.rows:
+            self._counted, self._counts = dict(self.rows), Counter(map(_describe, self.rows.values()))
         states = Counter[bytes]()
-        for (server, state), count in Counter(map(_describe, self.rows.values())).items():
+        for (server, state), count in self._counts.items():
             if state is not None and server not in self.removed:
                 states[state] += count
         entries = states.total() - self.churns * (int(self.now) % 2)
         return Counters(entries=entries, active=sum(states[state] for state in ACTIVE), udp=states[b"UDP"])
 
-    def _start_stream(self, _saved: object) -> Mock:
+    def _start_stream(self, _saved: object = None) -> SimpleNamespace:
         if self.stream_error is not None:
             raise self.stream_error
-        self.stream = Mock(read=self._read, is_full=bool, check_owner=bool, close=lambda: setattr(self, "stream", None))
+        self.starts.append(self.now)
+        self._datagrams = []
+        self.stream = SimpleNamespace(
+            read=self._read,
+            is_full=bool,
+            has_source=True,
+            can_send=lambda: self.stream.has_source,
+            close=lambda: setattr(self, "stream", None),
+        )
         return self.stream
 
     def _read(self, limit: int) -> list[bytes]:
@@ -165,17 +187,27 @@ class Kernel:
         return first
 
 
+def _hash(client: int) -> int:
+    return client * 40503 % 65536
+
+
 class _Reader:
     def __init__(self, kernel: Kernel) -> None:
         self._kernel = kernel
         self._clients = [client for client in kernel.rows if client not in kernel.skipped]
+        self._position = -1
         self.has_ended, kernel.skipped = False, set()
 
     def read(self, _seconds: float) -> list[bytes]:
         kernel = self._kernel
         kernel.now += kernel.page_seconds
         kernel.cpu += kernel.page_seconds
+        if kernel.is_hashed:
+            self._clients = sorted((client for client in kernel.rows if _hash(client) > self._position), key=_hash)
+        if kernel.resizes:
+            kernel.resizes, kernel.bucket_count, self._clients = kernel.resizes - 1, 2 * kernel.bucket_count, []
         page, self._clients = self._clients[:PAGE_ROWS], self._clients[PAGE_ROWS:]
+        self._position = max(map(_hash, page), default=0)
         self.has_ended = not self._clients
         return [kernel.rows[client] for client in page if client in kernel.rows]
 

@@ -51,7 +51,7 @@ def play(monkeypatch):
         "Conntrack",
         "stop_daemon",
         "stop_stream",
-        "IpvsTracker",
+        "create_tracker",
         "become_nobody",
     ):
         monkeypatch.setattr(program, name, Mock())
@@ -101,4 +101,4 @@ async def test_only_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> Non
 
 async def test_a_master_keeps_its_ipvs_connections_across_a_reload(play) -> None:
     await play(Task(True, is_balancer=True), Task(True, instance="renamed", is_balancer=True))
-    assert (program.IpvsTracker.call_count, program.IpvsTracker.return_value.close.call_count) == (1, 1)
+    assert (program.create_tracker.call_count, program.create_tracker.return_value.close.call_count) == (1, 1)

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 import errno
+from itertools import pairwise
 from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.connections.ipvs_tracker import IpvsTracker
 from pyvrrp.daemon.connections.open_connections import OpenConnections
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.ipvs_stream import ForgedReportError
-from pyvrrp.wire import ipvs_connections as ipvs
-from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, Kernel, record
+from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, Kernel, record, row
 
 TAKEN = kernel_error(errno.EEXIST, "use the IPVS sync daemon")
 
@@ -72,7 +71,7 @@ def test_a_busy_master_does_not_list_its_table(busy: Kernel) -> None:
 def test_a_short_connection_is_not_sent(busy: Kernel) -> None:
     busy.set(2)
     busy.set(2, "FIN_WAIT")
-    busy.tracker.step()
+    busy.tracker.step(busy.now)
     assert busy.tracker.connections.take_changes() == ([], [])
 
 
@@ -150,7 +149,7 @@ def test_a_slow_poll_of_a_changing_table_proves_nothing(kernel: Kernel) -> None:
     kernel.page_seconds = 0.5
     kernel.churns, kernel.copies = True, {record(1), record(2)}  # from before a restart
     kernel.run(900)
-    assert kernel.tracker.is_catching_up
+    assert "older idle" in kernel.tracker.remarks(kernel.now)[0]
     kernel.set(1, "FIN_WAIT")
     kernel.run(1)
     assert kernel.copies == {record(2)}
@@ -160,7 +159,7 @@ def test_a_slow_poll_of_a_changing_table_proves_nothing(kernel: Kernel) -> None:
 
 def test_a_new_master_starts_with_its_copies(kernel: Kernel) -> None:
     kernel.fill(is_slow=True)
-    kernel.tracker = IpvsTracker(Mock(), [record(1)])
+    kernel.start_tracker([record(1)])
     kernel.run(2)
     assert record(1) in kernel.tracker.connections
 
@@ -168,27 +167,135 @@ def test_a_new_master_starts_with_its_copies(kernel: Kernel) -> None:
 @pytest.mark.parametrize("cause", ["taken", "silent", "mixed", "forged"])
 def test_polls_continue_without_the_stream(busy: Kernel, cause: str) -> None:
     if cause == "taken":
-        busy.stream_error, busy.stream.check_owner = TAKEN, Mock(side_effect=TAKEN)
+        busy.stream_error, busy.stream.can_send = TAKEN, Mock(side_effect=TAKEN)
     if cause == "forged":
         busy.stream.read = Mock(side_effect=ForgedReportError("forged"))
+    busy.is_hashed = cause == "silent"
     busy.is_silent, busy.tracker.has_mixed_families = cause == "silent", cause == "mixed"
     for client in range(2, 22):
         busy.set(client)
         busy.run(1)
-    assert busy.stream is None
+    assert (busy.stream is not None) == (cause == "silent")
     assert "copied late" in busy.tracker.warnings[0]
     busy.run(60)
     assert len(busy.copies) == 21
     assert busy.longest_step < 0.2
 
 
-@pytest.mark.xfail(strict=True, reason="the tracker expects a report for each active connection")
-def test_a_syn_flood_is_no_failure_of_the_stream(busy: Kernel) -> None:
-    stream = busy.stream
-    for client in range(2, 22):
-        busy.set(client, "SYN_RECV", is_reported=False)
+@pytest.mark.parametrize(("state", "timeout"), [("SYN_RECV", 60), ("UDP", 8), ("ESTABLISHED", 8)])
+def test_connections_that_are_never_reported_are_no_failure(busy: Kernel, state: str, timeout: int) -> None:
+    busy.set(2, is_reported=False, timeout=500)  # it has been idle since before the start of the stream
+    before = busy.cpu
+    for client in range(10, 60):
+        busy.set(client, state, timeout=timeout)
+        busy.run(4)
+        assert busy.stream is not None
+        assert busy.tracker.warnings == []
+    assert [round(later - start, -1) for start, later in pairwise(busy.starts[1:])] == [60, 120]
+    assert busy.cpu - before < 25
+    assert "may be missing" in busy.tracker.remarks(busy.now)[0]
+    busy.set(3)
+    busy.run(1)
+    assert record(3) in busy.copies
+
+
+def test_rare_reports_during_a_syn_flood_do_not_reset_the_backoff(busy: Kernel) -> None:
+    for client in range(1, 50):
+        busy.set(client, "SYN_RECV" if client % 10 else "ESTABLISHED")
         busy.run(1)
-    assert busy.stream is stream
+    assert len(busy.starts) == 2
+
+
+def test_a_stream_that_loses_its_source_address_is_restarted_at_once(busy: Kernel) -> None:
+    for client in (2, 3):
+        busy.stream.has_source = False
+        busy.set(client)
+        busy.run(2)
+        assert busy.stream.has_source
+    busy.run(10)
+    assert busy.copies == {record(1), record(2), record(3)}
+    assert busy.tracker.warnings == []
+
+
+def test_the_warning_ends_when_the_firewall_accepts_the_reports(busy: Kernel) -> None:
+    busy.is_silent = True
+    for client in range(2, 22):
+        busy.set(client)
+        busy.run(3)
+    assert "firewall" in busy.tracker.warnings[0]
+    busy.is_silent = False
+    busy.set(22)
+    busy.run(10)
+    assert busy.tracker.warnings == []
+    assert len(busy.copies) == 22
+
+
+@pytest.mark.parametrize("is_large", [False, True])
+@pytest.mark.parametrize("has_new_size", [False, True])
+def test_a_resize_ends_no_copy(kernel: Kernel, is_large: bool, has_new_size: bool) -> None:
+    """The kernel shows the new size only after it has moved all rows."""
+    kernel.set(1)
+    if is_large:
+        kernel.fill()
+    kernel.run(3)
+    kernel.resizes, kernel.skipped = 3 * has_new_size, set(kernel.rows)
+    for _ in range(30):
+        kernel.run(0.001)
+        assert kernel.copies == {record(1)}
+
+
+def test_a_new_worker_needs_two_polls_before_a_backup_may_end_copies(kernel: Kernel) -> None:
+    kernel.set(1)
+    kernel.skipped = {1}
+    while not kernel.tracker.has_polled:
+        kernel.run(0.001)
+    assert kernel.copies == {record(1)}
+
+
+@pytest.mark.parametrize("bits", [32, 64])
+def test_a_late_timer_counts_as_no_time_left(kernel: Kernel, bits: int) -> None:
+    kernel.rows = {1: row(1, timeout=(2**bits - 700) // 1000), 2: row(2, "CLOSE", timeout=(2**bits - 700) // 100)}
+    kernel.run(1)
+    assert kernel.copies == {record(1, timeout=300)}
+
+
+def test_unknown_rows_are_skipped(kernel: Kernel) -> None:
+    odd = [b"", b"TCP", row(2, port=0).replace(b"TCP", b"ESP"), row(3) + b"s", row(4).replace(b"C0", b"?")]
+    kernel.rows = dict(enumerate([*odd, row(1)]))
+    kernel.run(1)
+    assert kernel.copies == {record(1)}
+
+
+@pytest.mark.parametrize("virtual_port", [b"FFFF", b"0050"], ids=["Linux 6", "Linux 7"])
+def test_a_void_template_does_not_replace_the_valid_one(kernel: Kernel, virtual_port: bytes) -> None:
+    kernel.set(1, "NONE", port=0, server=22)
+    kernel.rows[2] = row(1, "NONE", port=0).replace(b"0050 NONE", b"FFFF NONE").replace(b"0050", virtual_port)
+    kernel.run(1)
+    assert kernel.copies == {record(1, port=0, server=22)}
+
+
+def test_idle_connections_keep_their_copies_after_a_takeover_at_the_limit(kernel: Kernel) -> None:
+    """IPVS does not count them as active, so they look like connections that a server has reset."""
+    kernel.fill(is_slow=True)
+    for client in range(8):
+        kernel.set(client, "NONE")
+    kernel.start_tracker(copies := list(map(record, range(8))))
+    kernel.tracker.connections._limit, kernel.copies = 8, set(copies)
+    kernel.set(9)
+    for _ in range(30):
+        kernel.run(1)
+        assert kernel.copies == set(copies)
+    assert "lvs_sync_daemon" in kernel.tracker.warnings[0]
+
+
+def test_the_grace_of_an_idle_connection_begins_when_its_server_is_removed(busy: Kernel) -> None:
+    busy.run(100)
+    busy.expire_nodest, busy.page_seconds = "1", 0.001
+    busy.remove_server()
+    busy.run(29)
+    assert busy.copies == {record(1)}
+    busy.run(6)
+    assert not busy.copies
 
 
 def test_a_poll_replaces_lost_reports(busy: Kernel) -> None:
@@ -200,7 +307,7 @@ def test_a_poll_replaces_lost_reports(busy: Kernel) -> None:
 
 async def test_a_handover_does_not_wait_for_the_stream(large: Kernel) -> None:
     large.set(2, is_reported=False)
-    await large.tracker.flush(large.apply_changes)
+    await large.tracker.flush(lambda: large.now, large.apply_changes)
     assert record(2) in large.copies
 
 
@@ -216,7 +323,7 @@ def test_udp_gives_way_at_the_limit_and_then_persistence() -> None:
 
 
 def test_unreported_resets_do_not_keep_new_connections_out(busy: Kernel) -> None:
-    busy.tracker.connections = OpenConnections(limit=8)
+    busy.tracker.connections._limit = 8
     for client in range(2, 12):
         busy.set(client)
         busy.set(client, "CLOSE", is_reported=False)
@@ -227,7 +334,7 @@ def test_unreported_resets_do_not_keep_new_connections_out(busy: Kernel) -> None
 
 
 def test_the_limit_is_reported_until_all_fit(kernel: Kernel) -> None:
-    kernel.tracker.connections = OpenConnections(limit=1)
+    kernel.tracker.connections._limit = 1
     kernel.set(1)
     kernel.set(2)
     kernel.run(2)
@@ -249,7 +356,8 @@ def test_copies_outlast_the_real_servers_of_a_master_that_stops(
     kernel.set(1, prefix=prefix)
     kernel.run(2)
     kernel.rows.clear()
-    kernel.servers = {} if is_removed else {ipvs.real_address(record(1, prefix=prefix)): 0}
+    if is_removed:
+        kernel.remove_server()
     counts = []
     for seconds in (2, 20, 20):
         kernel.run(seconds)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterable, Iterator
 from itertools import pairwise
 from unittest.mock import AsyncMock, Mock
@@ -18,7 +19,7 @@ from pyvrrp.daemon.connections.place import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
 from tests.unit.config.files import source
-from tests.unit.daemon.simulated_ipvs import record, row
+from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, record, row
 
 WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
 TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
@@ -91,11 +92,14 @@ class Follower:
         self.written: dict[bytes, list[int]] = {}
         """When IPVS has got each record."""
         self.states = []
+        self.kernel = BackupTable()
+        self.can_list = False
         self._link = Mock(unread=0, peer="127.0.0.1", introduce=AsyncMock(), receive=self._receive)
         monkeypatch.setattr(backup, "monotonic", lambda: self.now)
         monkeypatch.setattr(backup, "start_task", lambda work: work.close())
         monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
         monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: Mock(add=self._write), is_empty=bool))
+        backup.ipvs_connections.templates = lambda: self.kernel.records(self.now) if self.can_list else []
         place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=())
         conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
         self.copies = {key(copy): copy for copy in copies}
@@ -113,6 +117,7 @@ class Follower:
         raise EOFError
 
     def _write(self, found: list[bytes]) -> None:
+        self.kernel.add(found, self.now)
         for copy in found:
             self.written.setdefault(copy, []).append(self.now)
 
@@ -145,6 +150,49 @@ async def test_a_connection_that_ends_during_a_takeover_becomes_inactive(monkeyp
     follower._role._has_taken_over = True
     await follower.follow(*frames(Kind.ENDED, copies))
     assert list(follower.written) == [ipvs.uncertain(row(1).split())]
+
+
+@pytest.mark.parametrize("prefix", [IPV4, IPV6])
+@pytest.mark.parametrize("order", ["end first", "end last", "complete list", "partial list"])
+async def test_a_template_gets_its_new_server(monkeypatch: pytest.MonkeyPatch, prefix: str, order: str) -> None:
+    old, new = (record(1, port=0, server=server, prefix=prefix) for server in (21, 22))
+    (end,), (add,) = frames(Kind.ENDED, [old]), frames(Kind.WHOLE, [new])
+    follower = Follower(monkeypatch, [])
+    await follower.follow(*frames(Kind.WHOLE, [old]), COMPLETE)
+    changes = {"end first": [end, add], "end last": [add, PARTIAL, PARTIAL, end]}.get(order, [add])
+    await follower.follow(*changes, *3 * [COMPLETE if order == "complete list" else PARTIAL])
+    assert follower.kernel.records(follower.now) == [new]
+
+
+async def test_a_template_from_before_a_restart_gets_its_new_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower, new = Follower(monkeypatch, []), record(1, port=0, server=22)
+    follower.kernel.add([record(1, port=0)], 0)
+    follower.can_list = True
+    await follower.follow(*frames(Kind.WHOLE, [new]), *3 * [COMPLETE])
+    assert follower.kernel.records(follower.now) == [new]
+
+
+async def test_a_takeover_writes_the_templates_that_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower, new = Follower(monkeypatch, []), record(1, port=0, server=22)
+    await follower.follow(*frames(Kind.WHOLE, [record(1, port=0)]), *frames(Kind.WHOLE, [new]))
+    follower.now += 1
+    follower._role._work = asyncio.create_task(asyncio.sleep(0))
+    await follower._role.stop(taken_over=True)
+    assert follower.kernel.records(follower.now) == [new]
+
+
+async def test_a_void_template_of_an_older_master_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower, valid = Follower(monkeypatch, []), record(1, port=0)
+    await follower.follow(*frames(Kind.WHOLE, [valid, valid[:15] + b"\xff\xff" + valid[17:]]))
+    assert list(follower.written) == [valid]
+
+
+async def test_ended_copies_make_room_for_new_ones(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(backup, "MAX_IPVS_CONNECTIONS", 1)
+    follower = Follower(monkeypatch, [])
+    changes = [(kind, [record(client)]) for client in range(5) for kind in (Kind.WHOLE, Kind.ENDED)]
+    await follower.follow(*(frame for change in changes for frame in frames(*change)))
+    assert not follower.copies
 
 
 async def test_unconfirmed_copies_give_way_before_a_master_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
