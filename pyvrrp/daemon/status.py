@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import sys
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
 from contextlib import suppress
@@ -139,5 +140,7 @@ class StatusReader:
             last_reload_result=self._last_reload_result,
             reloads=tuple(self._reloads.items()),
             own_program=True,
+            python=sys.executable,
+            python_version=f"{sys.version_info.major}.{sys.version_info.minor}",
             problems=tuple(lasting_problems(reading.problems)),
         )

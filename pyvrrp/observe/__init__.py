@@ -27,5 +27,5 @@
 | the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |
 | what a new master starts or reloads; reading the user's scripts | `master_actions`, `script_texts` |
 | the result of pyvrrp failover and of its test | `failover_report` |
-| the drain that a restart would end | `restart_obstacle` |
+| the drain that a restart would end; a new Python that needs a restart | `restart_obstacle`, `replaced_python` |
 """

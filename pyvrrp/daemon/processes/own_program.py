@@ -23,12 +23,17 @@ from pyvrrp.kernel.libc import memfd_create
 _PACKAGE: Final = "pyvrrp"
 _NOT_NEEDED: Final = ("cli", "tools")
 """Subpackages of the commands."""
-_MAIN: Final = b"""import runpy, sys
+_MAIN: Final = f"""import runpy, sys
 del sys.argv[0]
 if sys.argv[0] in ("pyvrrp.daemon.snmp.agent", "pyvrrp.daemon.web.program"):
     sys.modules["ssl"] = None  # asyncio imports it if it can, and it needs 4 MB
-runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
-"""
+try:
+    runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
+except ImportError:
+    if sys.version_info.minor == {sys.version_info.minor}:
+        raise
+    sys.exit(sys.argv[0] + " cannot start, because the version of Python has changed. Run: pyvrrp restart")
+""".encode()
 _MODULE: Final = "-m"
 _FIRST: Final = 10
 """The first number for the file descriptor. A worker gets smaller ones for other things."""
