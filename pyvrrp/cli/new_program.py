@@ -109,7 +109,8 @@ def compare_states(before: Status, after: Status) -> str:
     """Whether the VRRP instances are in the same states as before. The new configuration may give them other names."""
     by_name = {instance.name: instance.state for instance in after.instances}
     by_router = {_router(instance): instance.state for instance in after.instances}
-    changed = []
+    dead = {worker.role for worker in before.daemon.workers if worker.pid is None}
+    changed = [f"the {worker.role} worker runs again" for worker in after.daemon.workers if worker.role in dead]
     for instance in before.instances:
         state = by_name.get(instance.name) or by_router.get(_router(instance), "gone")
         if state != instance.state:

@@ -187,6 +187,17 @@ class Succession:
         return len(worker.state.configs) == 1  # otherwise it has not answered a reload yet
 
     @property
+    def _lacks_successor(self) -> bool:
+        """Whether the worker continues only because its successors fail."""
+        worker = self.worker
+        return bool(self._problem and worker and worker.phase is Phase.WORKING and worker.must_be_replaced)
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether a worker keeps an earlier configuration, because its successors fail."""
+        return self._lacks_successor and self.traits.is_worker and self.state.configs != (self.config,)
+
+    @property
     def _has_decided(self) -> bool:
         """Whether the VRRP worker advertises for the addresses that it has. After a crash, it listens first."""
         worker = self.worker
@@ -351,11 +362,12 @@ class Succession:
             self.worker.send(order)
 
     def prepare_replacement(self) -> dict[str, object] | None:
-        """What the program that replaces the daemon needs to know of the worker; nothing of a helper between two
-        crashes. None while a message is in flight, or while it is being replaced or suspended."""
-        if not self.traits.is_worker and not self._processes:
+        """What the program that replaces the daemon needs to know of the worker; nothing if no process
+        runs. None while a message is in flight, or while it is being replaced or suspended."""
+        if not self._processes:
             return {}
-        if self.worker is None or not self.is_settled or not self._has_decided:
+        can_continue = self.is_settled or (self._lacks_successor and not self.is_outdated)
+        if self.worker is None or not can_continue or not self._has_decided:
             return None
         if self.successor is not None:  # it was started in advance
             self.successor.leave(monotonic() + _EXIT_TIMEOUT)

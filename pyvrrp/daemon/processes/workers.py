@@ -578,6 +578,8 @@ class Workers:
         None while a message is in flight, or while a worker is being replaced.
         """
         self.check()
+        if self._has_orphans and self._orphans.takeover_times:  # the next program would not remove these VIPs in time
+            return None
         found = [succession.prepare_replacement() for succession in self._all]
         return None if None in found else [process for process in found if process]
 
