@@ -199,8 +199,3 @@ def spell(address: Address) -> str:
 
 def _endpoint(address: str, port: str) -> Endpoint:
     return Endpoint(ip_address(address.strip("[]") if ":" in address else int(address, 16)), int(port, 16))
-
-
-def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
-    """Read the table, and return `ClientTable.half_open`."""
-    return read_client_table().half_open()

@@ -7,6 +7,7 @@ from pyvrrp.kernel import ipvs_messages as ip_vs
 from pyvrrp.kernel.ipvs import LinuxIpvs, _inner
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
+from pyvrrp.net import Address
 from pyvrrp.released.adapters import old_form_of
 
 _dump = LinuxIpvs.dump
@@ -51,3 +52,10 @@ def connection_states(virtual: Endpoint) -> list[str]:
         return []
     rows = (line.decode().split() for line in lines if line.startswith(b"TCP"))
     return [row[7] for row in rows if row[3:5] == [spell(virtual.address), f"{virtual.port:04X}"]]
+
+
+def half_open_connections() -> dict[tuple[Endpoint, Address], int]:
+    """The number of clients that wait, by virtual and real server."""
+    from pyvrrp.kernel.ipvs_clients import read_client_table
+
+    return read_client_table().half_open()

@@ -15,7 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
-from pyvrrp.kernel.ipvs_clients import HALF_OPEN, ClientTable
+from pyvrrp.kernel.ipvs_clients import ClientTable
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
@@ -56,18 +56,13 @@ class _Counters:
 class UnansweredClients:
     """Detects unanswered clients from the IPVS counters."""
 
-    def __init__(
-        self,
-        is_counted: Callable[[ServiceKey], bool],
-        read_states: Callable[[Endpoint], list[str]] | None = None,
-    ) -> None:
-        """`is_counted`: whether all real servers of a service use NAT. `read_states` replaces the connection table."""
-        self._read_states = read_states
+    def __init__(self, is_counted: Callable[[ServiceKey], bool]) -> None:
+        """`is_counted`: whether all real servers of a service use NAT."""
         self._is_counted = is_counted
         self._seen: dict[ServiceKey, _Counters] = {}
         self._table, self._table_expires = ClientTable(), 0
         self.missing: dict[ServiceKey, Instant] = {}
-        """The services without answers, and since when. `judge` must still confirm a firewall mark with NAT."""
+        """The services without answers, and since when. A status must still confirm a firewall mark with NAT."""
 
     def observe(self, key: ServiceKey, received: int, sent: int, at: Instant) -> None:
         """Compare the numbers of packets of a service with earlier ones."""
@@ -87,10 +82,6 @@ class UnansweredClients:
             seen.latest, seen.at = received, at
         if received - seen.received >= _PACKETS and at - seen.answered >= _ANSWER_TIMEOUT and self._is_counted(key):
             self.missing.setdefault(key, seen.answered)
-
-    def judge(self, dump: Dump, at: Instant) -> Dump:
-        """Return the same services, with what is known of their answers. Unlike `for_status`, it takes one step."""
-        return {key: entry for part in self.for_status()(dump, at) for key, entry in part.items()}
 
     def for_status(self) -> Judge:
         """Return the function that judges all services of one status. It reads the connection table at most once."""
@@ -133,20 +124,16 @@ class UnansweredClients:
         return key.protocol in (Protocol.TCP, None) and not self._is_counted(key)
 
     def _needs_table(self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState]) -> bool:
-        """IPVS counts a half-open connection as inactive."""
+        """The counters do not show which connections are half-open: IPVS counts those as active."""
         if not self._is_direct(key):
             return bool(key.fwmark) and key in self.missing
-        inactive = sum(destination.inactive_connections for destination in destinations.values())
-        active = sum(destination.active_connections for destination in destinations.values())
-        return inactive >= CONNECTIONS and active + inactive <= _MAX_ROWS
+        entries = sum(server.active_connections + server.inactive_connections for server in destinations.values())
+        return CONNECTIONS <= entries <= _MAX_ROWS
 
     def _count_waiting(
         self, key: ServiceKey, destinations: Mapping[Endpoint, DestinationState], table: ClientTable
     ) -> int:
         """Count the clients that get no answer through DR or TUN. The result is 0 if that cannot be judged."""
-        if self._read_states is not None and key.endpoint is not None:
-            states = self._read_states(key.endpoint)
-            return len(states) if set(states) == {HALF_OPEN} else 0
         if not table.is_complete or not self._needs_table(key, destinations):
             return 0
         return table.waiting_for(destinations) if key.endpoint is None else table.waiting_at(key.endpoint)

@@ -42,9 +42,9 @@ def rows(ports: Iterable[int], state: str = "SYN_RECV") -> list[list[str]]:
     return [["TCP", "C6336464", "9C40", "C000020A", f"{port:04X}", "0A000001", "0050", state, "50"] for port in ports]
 
 
-def counters(port: int, inactive: int) -> Dump:
-    state = ServiceState(service=Service(key=key(port), scheduler="rr"), traffic=Traffic(connections=inactive))
-    return {key(port): (state, {SERVER.endpoint: DestinationState(SERVER, 0, inactive)})}
+def counters(port: int, active: int) -> Dump:
+    state = ServiceState(service=Service(key=key(port), scheduler="rr"), traffic=Traffic(connections=active))
+    return {key(port): (state, {SERVER.endpoint: DestinationState(SERVER, active)})}
 
 
 def test_a_status_reads_the_table_once_and_page_by_page(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -58,10 +58,10 @@ def test_a_status_reads_the_table_once_and_page_by_page(monkeypatch: pytest.Monk
     assert list(watch.missing) == [key(200)]
 
 
-@pytest.mark.parametrize("inactive", [0, 2, 150_000])
-def test_the_counters_make_the_table_needless(inactive: int, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("active", [0, 2, 150_000])
+def test_the_counters_make_the_table_needless(active: int, monkeypatch: pytest.MonkeyPatch) -> None:
     table = fake_connections(monkeypatch)
-    UnansweredClients(lambda _: False).judge(counters(80, inactive), 0)
+    list(UnansweredClients(lambda _: False).for_status()(counters(80, active), 0))
     table.open.assert_not_called()
 
 
@@ -70,7 +70,7 @@ def test_a_small_pool_beside_a_busy_one_is_not_judged(monkeypatch: pytest.Monkey
     monkeypatch.setattr(unanswered_clients, "monotonic", lambda: 0)
     watch = UnansweredClients(lambda _: False)
     for _ in range(3):  # the later ones use the first listing
-        watch.judge(counters(443, 3), 0)
+        list(watch.for_status()(counters(443, 3), 0))
     assert not watch.missing
     assert table.read.call_count < 150
 

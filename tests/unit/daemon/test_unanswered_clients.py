@@ -35,26 +35,32 @@ def test_packets_that_only_come_in(readings: list[tuple[int, int, int]], is_miss
         state = ServiceState(
             service=Service(key=KEY, scheduler="rr"), traffic=Traffic(in_packets=received, out_packets=sent)
         )
-        found = answers.judge({KEY: (state, {})}, second * SECOND)
+        *_, found = answers.for_status()({KEY: (state, {})}, second * SECOND)
     assert (found[KEY][0].unanswered is not None) == is_missing
     assert (KEY in answers.missing) == is_missing
 
 
 @pytest.mark.parametrize(
-    ("states", "active", "is_missing"),
+    ("states", "is_missing"),
     [
-        (3 * ["SYN_RECV"], 0, True),
-        (2 * ["SYN_RECV"], 0, False),
-        ([*3 * ["SYN_RECV"], "FIN_WAIT"], 0, False),
-        ([], 9, False),
+        (3 * ["SYN_RECV"], True),
+        (2 * ["SYN_RECV"], False),
+        ([*3 * ["SYN_RECV"], "CLOSE"], False),  # the latest client was answered
+        ([*3 * ["SYN_RECV"], "TIME_WAIT"], True),  # an earlier one was
+        (9 * ["ESTABLISHED"], False),
     ],
 )
-def test_connections_that_nobody_answers_with_direct_routing(states: list[str], active: int, is_missing: bool) -> None:
-    answers = UnansweredClients(lambda key: False, lambda endpoint: states)
-    state = ServiceState(service=Service(key=KEY, scheduler="rr"), traffic=Traffic(in_packets=9))
+def test_connections_that_nobody_answers_with_direct_routing(
+    states: list[str], is_missing: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    flow = ["TCP", "C6336464", "9C40", "C000020A", "0050", "0A000001", "0050"]
+    fake_connections(monkeypatch, [[*flow, state, "9"] for state in states])
+    service = ServiceState(service=Service(key=KEY, scheduler="rr"), traffic=Traffic(in_packets=9))
     server = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.DR, weight=1)
-    destinations = {server.endpoint: DestinationState(server, active)}
-    assert (answers.judge({KEY: (state, destinations)}, SECOND)[KEY][0].unanswered is not None) == is_missing
+    active = sum(state in ("SYN_RECV", "ESTABLISHED") for state in states)
+    destinations = {server.endpoint: DestinationState(server, active, len(states) - active)}
+    *_, found = UnansweredClients(lambda key: False).for_status()({KEY: (service, destinations)}, SECOND)
+    assert (found[KEY][0].unanswered is not None) == is_missing
 
 
 @pytest.mark.parametrize("is_nat", [True, False])
@@ -72,7 +78,9 @@ def test_a_mark_counts_only_tcp_clients(
     server = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.NAT, weight=1)
     for second in (0, 10):
         service = ServiceState(service=Service(key=key, scheduler="rr"), traffic=Traffic(in_packets=second))
-        found = answers.judge({key: (service, {server.endpoint: DestinationState(server, 0, 3)})}, second * SECOND)
+        *_, found = answers.for_status()(
+            {key: (service, {server.endpoint: DestinationState(server, 3)})}, second * SECOND
+        )
     assert (found[key][0].unanswered is not None) == is_missing
 
 

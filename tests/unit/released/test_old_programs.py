@@ -457,3 +457,18 @@ def test_events_are_found_by_a_namespace_in_another_directory(tmp_path):
     (tmp_path / "base/one/daemon.json").write_text(json.dumps(owner))
     found = find_events(netns="blue", base=str(tmp_path / "base"), sockets=str(tmp_path), namespaces=str(tmp_path))
     assert found == str(tmp_path / "base/one")
+
+
+@pytest.mark.parametrize(("last", "since"), [("SYN_RECV", 7), ("FIN_WAIT", None)])
+def test_unanswered_clients_with_a_reader_of_states(last: str, since: int | None) -> None:
+    from pyvrrp.core.lvs.ipvs_table import DestinationState, Service, ServiceState
+    from pyvrrp.core.lvs.snapshot import Traffic
+    from pyvrrp.daemon.checkers.unanswered_clients import UnansweredClients
+    from pyvrrp.model.endpoint import Endpoint
+    from pyvrrp.model.lvs import Protocol, ServiceKey
+
+    key = ServiceKey.of(Endpoint.parse("192.0.2.10:80"), Protocol.TCP)
+    service = ServiceState(service=Service(key=key, scheduler="rr"), traffic=Traffic())
+    clients = UnansweredClients(lambda key: False, read_states=lambda endpoint: ["SYN_RECV", "SYN_RECV", last])
+    judged = clients.judge({key: (service, {Endpoint.parse("10.0.0.1:80"): DestinationState(Mock())})}, 7)
+    assert judged[key][0].unanswered == since
