@@ -19,11 +19,19 @@ if TYPE_CHECKING:
 
 _MAX_CONNECTIONS: Final = 32
 """The limit for `Port.connections`. A firewall may take more for an attack."""
+_THRESHOLD_DIVISOR: Final = 20
+"""`Port.connections` is at most this part of a uthreshold. IPVS counts ended connections too, so the rounds add up."""
 
 
 def place_of(port: ports.Port) -> Place:
     """Convert a port that `ports.find_ports` has found."""
     return port.address, Port(port.number, port.protocol)
+
+
+def _connection_limit(pool: VirtualServer) -> int:
+    """The lowest uthreshold decides, because the scheduler can give all connections of a test to one real server."""
+    thresholds = (real.upper_threshold for _, real in pool.real_servers.places() if real.weight)
+    return min([_MAX_CONNECTIONS, *(threshold // _THRESHOLD_DIVISOR for threshold in thresholds if threshold)])
 
 
 def _port_of(pool: VirtualServer) -> Port:
@@ -36,7 +44,7 @@ def _port_of(pool: VirtualServer) -> Port:
         is_virtual_server=True,
         nat_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.NAT),
         tunnel_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.TUN),
-        connections=min(connections, _MAX_CONNECTIONS),
+        connections=min(connections, _connection_limit(pool)),
     )
 
 
@@ -46,19 +54,21 @@ class VipMaker:
         """The VIPs of all instances, for the parameter `virtual` of `ask`."""
         self._balanced: dict[tuple[Address, int, str], Port] = {}
         """The virtual servers on VIPs."""
-        marked = []
+        marked, limit = [], _MAX_CONNECTIONS
         for server in config.virtual_servers:
             port = _port_of(server)
             for key in server.services():
                 if key.endpoint is None or key.protocol is None:
                     marked.append(port)
+                    limit = min(limit, _connection_limit(server))
                 elif key.endpoint.address in self.virtual:
                     self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = port
         self._other = Port(
             0,
             nat_servers=frozenset(address for port in marked for address in port.nat_servers),
             tunnel_servers=frozenset(address for port in marked for address in port.tunnel_servers),
-            connections=max((port.connections for port in marked), default=0),
+            connections=min(limit, max((port.connections for port in marked), default=0)),
+            may_be_marked=bool(marked),
         )
         """A firewall mark can lead any other port to a virtual server."""
 

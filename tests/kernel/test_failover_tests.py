@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import shlex
 import socket
 from collections.abc import Iterator
 from functools import partial
@@ -16,7 +17,7 @@ import pytest
 from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.cli.failover import try_failover
 from pyvrrp.config import load
-from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, virtual
+from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
 from tests.topology.lab import CALM, instance
 from tests.topology.net import inside
 from tests.unit.config.files import source
@@ -62,12 +63,12 @@ def test_direct_routing(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> 
     states = {line.split()[2] for line in bed.directors["d2"].run("ipvsadm", "-Lnc").splitlines() if VIP in line}
     assert states <= {"CLOSE"}, "a half-open connection would count for 60 s"
 
-    server = next(iter(bed.servers.values()))
-    server.run_ip(f"address del {VIP}/32 dev lo")
+    host = next(iter(bed.servers.values()))
+    host.run_ip(f"address del {VIP}/32 dev lo")
     status, output = run(bed, capsys)
     assert status == 1, output
     assert "connections got no answer" in output
-    server.run_ip(f"address add {VIP}/32 dev lo")
+    host.run_ip(f"address add {VIP}/32 dev lo")
 
     # The IPVS table of d1 takes the request of a check there.
     check = f"bash -c ': < /dev/tcp/{VIP}/{PORT}' & sleep 1; kill $! 2> /dev/null; true"
@@ -112,3 +113,14 @@ def test_a_check_counts_only_connections_to_its_vips(bed: TrafficBed) -> None:
         for tested, used in product((VIP, VIP6), repeat=2):
             _, seen = asyncio.run(watch_check(partial(connect, used), {ip_address(tested)}, servers))
             assert ("IPVS" in seen) == (tested == used), (tested, used)
+
+
+def test_the_probes_leave_room_below_uthreshold(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
+    bed.answer_through("DR")
+    weights = {"rs1": 17, "rs2": 15}
+    servers = (server(name, method="DR", weight=weight, more="uthreshold 10") for name, weight in weights.items())
+    start(bed, virtual("".join(servers), method="DR", scheduler="wrr"))
+    clients = f"for n in 1 2 3 4 5; do : < /dev/tcp/{VIP}/{PORT} || exit; done"
+    status, output = run(bed, capsys, check=shlex.join(bed.client.command("bash", "-c", clients)), timeout=None)
+    assert status == 0, output
+    assert "the check succeeded" in " ".join(output.split())

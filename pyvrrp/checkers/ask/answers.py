@@ -23,6 +23,8 @@ class Port:
     """Those with TUN."""
     connections: int = field(default=0, compare=False)
     """How many further connections a thorough test opens, so that each real server gets one."""
+    may_be_marked: bool = field(default=False, compare=False)
+    """Whether a firewall mark may lead it to a virtual server."""
 
     @classmethod
     def parse(cls, text: str) -> Port:

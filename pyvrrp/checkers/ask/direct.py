@@ -219,7 +219,7 @@ class _Probe:
             return PortAnswer(port, Result.SILENT, f"rejected by {seen.sender}")
         if seen.source == path.source:
             # The master has chosen this machine as real server, whose kernel drops packets from its own address.
-            may_be_balanced = port.is_virtual_server or port.connections > 0
+            may_be_balanced = port.is_virtual_server or port.may_be_marked
             if may_be_balanced and (port.protocol == "udp" or seen.sequence == self.sequence):
                 self.answer = PortAnswer(port, Result.ANSWERED, "forwarded to this machine")
             return None

@@ -234,8 +234,30 @@ def test_the_gateway_of_a_nat_server_is_named(result: Result, unanswered: int, i
     ("weights", "connections"), [([1], 0), ([1, 0], 0), ([1, 1], 4), ([100, 100, 100], 6), ([9, 1], 10), ([99, 1], 32)]
 )
 def test_each_real_server_gets_a_connection(service: str, weights: list[int], connections: int) -> None:
-    servers = "".join(f"real_server 10.0.0.{n} 80 {{\nweight {weight}\n}}\n" for n, weight in enumerate(weights, 1))
+    assert probed_port({service: [f"weight {weight}" for weight in weights]}).connections == connections
+
+
+@pytest.mark.parametrize("service", [f"{VIP} 80", "fwmark 7"])
+@pytest.mark.parametrize(
+    ("second", "connections"),
+    [("uthreshold 10", 0), ("uthreshold 100", 5), ("uthreshold 9000", 32), ("uthreshold 10\nweight 0", 32)],
+)
+def test_the_lowest_uthreshold_limits_the_connections(service: str, second: str, connections: int) -> None:
+    assert probed_port({service: ["weight 99", second, "uthreshold 5000"]}).connections == connections
+
+
+def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
+    port = probed_port({"fwmark 7": ["uthreshold 10"], "fwmark 8": ["weight 9", "weight 1"]})
+    assert port.connections == 0
+    assert port.may_be_marked
+
+
+def probed_port(pools: dict[str, list[str]]) -> Port:
+    """`pools`: the keywords of each real server, by virtual server."""
     text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}\n}}\n}}\n"
-    config = load(source(f"{text}virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{servers}}}\n")).config
+    for service, keywords in pools.items():
+        servers = "".join(f"real_server 10.0.0.{n} 80 {{\n{more}\n}}\n" for n, more in enumerate(keywords, 1))
+        text += f"virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{servers}}}\n"
+    config = load(source(text)).config
     (vip,) = VipMaker(config).vips(config.vrrp_instances[0], [(VIP, WEB)], is_here=False)
-    assert vip.ports[0].connections == connections
+    return vip.ports[0]
