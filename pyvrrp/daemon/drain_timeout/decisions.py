@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import TYPE_CHECKING, Final, TypeAlias
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.drain.machines import ANSWER_TIMEOUT
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
+from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD
 from pyvrrp.observe.others import Failures, OtherDirector, OtherInstance, Takeover, own_addresses
 from pyvrrp.units import SECOND, Micros, format_seconds
@@ -30,7 +31,17 @@ _RESTART_TIME: Final[Micros] = 15 * SECOND
 _REPORT_DELAY: Final[Micros] = 3 * SECOND // 2
 """How old the status of a connected director may be. The supervisor reads it once a second."""
 _SERVICE_START: Final[Micros] = 5 * SECOND
-"""How long the trackers that failed on a backup may still fail after its takeover: a script may start the service."""
+"""How long a new master may take to start or restart its service."""
+_MAX_RECOVERY: Final[Micros] = 12 * SECOND
+"""This long after its latest takeover, a master gets no more time to recover."""
+
+
+class MasterFailure(NamedTuple):
+    """Why another director cannot serve an instance of which it is master."""
+
+    text: str
+    deadline: Micros
+    """When its time to recover ends."""
 
 
 # The stop
@@ -87,40 +98,57 @@ def is_time_over(group: Group, elapsed: Micros) -> bool:
     return elapsed >= group.timeout + _SLACK
 
 
-def may_recover_as_master(config: Config) -> set[str]:
-    """Return the instances whose trackers may fail only on a backup. The directors usually have the same keywords.
+def recovery_times(config: Config) -> dict[str, Micros]:
+    """Return how long the trackers of each instance may fail on a new master, which usually has the same keywords.
 
-    A notify script or a unit may start the service, and a tracked script may need the VIP.
+    A notify script or a unit may start or restart a service, which other instances may track too. A tracked script may
+    need the VIP. Without any of these, an instance gets no time.
     """
     from pyvrrp.observe.master_actions import master_actions  # a stop without a drain must be quick
 
     actions = master_actions(config, lambda path: None)  # a stop must not wait for the disk
-    return {i.name for i in config.vrrp_instances if i.track_script or actions[i.name].may_start}
+    may_start = any(action.may_start for action in actions.values())
+    delays = {(Tracker.SCRIPT, script.name): script.interval * script.rise for script in config.vrrp_scripts}
+    delays |= {(Tracker.PROCESS, process.name): process.fork_delay for process in config.track_processes}
+    return {
+        i.name: _SERVICE_START + max((delays.get((kind, tracked.name), 0) for kind, tracked in i.tracked), default=0)
+        for i in config.vrrp_instances
+        if i.track_script or may_start
+    }
+
+
+def update_failures(
+    known: Mapping[str, MasterFailure],
+    states: States,
+    others: Iterable[OtherDirector],
+    *,
+    recovery: Mapping[str, Micros],
+    now: Micros,
+) -> dict[str, MasterFailure]:
+    """Return the present failures by instance. Those that are `known` keep their deadline."""
+    own = {name: own_addresses(state) for name, state in states.items() if state.state == "BACKUP"}
+    failures = {}
+    for other in others:
+        takeover = max((theirs.since for theirs in other.instances if theirs.state == "MASTER"), default=0)
+        for name, theirs in other.counterparts(own).items():
+            if text := _cannot_serve(other.address, theirs, states[name]):
+                deadline = known[name].deadline if name in known else now + recovery.get(name, 0)
+                failures[name] = MasterFailure(text, min(deadline, takeover + _MAX_RECOVERY))
+    return failures
 
 
 def find_outage(
-    groups: Iterable[Group], states: States, others: Iterable[OtherDirector], *, impaired: Collection[str], now: Micros
+    groups: Iterable[Group], states: States, failures: Mapping[str, MasterFailure], *, now: Micros
 ) -> tuple[Group, str] | None:
-    """Find a group whose new clients no other director serves, and say why. Then the daemon must stop at once.
-
-    `impaired`: the instances for which something failed on the backup before the handover, and may recover.
-    """
+    """Find a group whose new clients no other director serves, and say why. Then the daemon must stop at once."""
     backups = {name: state for name, state in states.items() if state.state == "BACKUP"}
-    own = {name: own_addresses(state) for name, state in backups.items()}
-    failures = {
-        name: text
-        for other in others
-        for name, theirs in other.counterparts(own).items()
-        if name not in impaired or now - backups[name].since >= _SERVICE_START
-        if (text := _cannot_serve(other.address, theirs, backups[name]))
-    }
     for group in groups:
         # An instance in FAULT receives no advertisements. Its drain ends when the other director is silent.
         if all(i.name in backups and _has_no_master(i, backups[i.name], now) for i in group.instances):
             return group, "no other director is master"
         for name in group.names:
-            if name in failures:
-                return group, failures[name]
+            if name in failures and now >= failures[name].deadline:
+                return group, failures[name].text
     return None
 
 

@@ -8,7 +8,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.drain.machines import connect_timeout
@@ -16,19 +16,21 @@ from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.drain_timeout.decisions import (
+    MasterFailure,
     awaits_backup,
     find_outage,
     is_time_over,
     longest_preparation,
-    may_recover_as_master,
     preparation_timeout,
+    recovery_times,
     stop_obstacle,
+    update_failures,
 )
 from pyvrrp.daemon.drain_timeout.groups import MAX_SEPARATE, Group, all_groups, draining_groups, merged
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.others import Outlook, Takeover, own_addresses, predict_takeovers
+from pyvrrp.observe.others import Takeover, own_addresses, predict_takeovers
 from pyvrrp.units import SECOND, Micros, format_seconds, seconds
 
 if TYPE_CHECKING:
@@ -67,10 +69,6 @@ class StopDrain:
         for group in draining:
             limit = f"up to {format_seconds(group.timeout)} s"
             self._log(group, f"draining for {limit} before the stop; a second SIGTERM stops at once")
-        # A director that has just connected has not reported its trackers yet.
-        impaired = {name for name, takeover in self._takeovers().items() if takeover.outlook is not Outlook.SERVED}
-        if impaired:
-            impaired &= may_recover_as_master(self._running.config)
         try:
             async with asyncio.timeout(seconds(_HANDOVER)):
                 await self._running.reapply()
@@ -78,7 +76,7 @@ class StopDrain:
             for group in draining:
                 self._skip(group, "the VRRP worker does not answer, or a reload is in progress")
         else:
-            await self._wait(draining, impaired)
+            await self._wait(draining)
 
     async def _wait_for_backup(self, groups: Sequence[Group]) -> None:
         """In a rolling restart, the backup has just started, and connects a moment later."""
@@ -149,8 +147,9 @@ class StopDrain:
         self._was_progressing[group.name] = now
         return preparation_timeout(group, elapsed, is_progressing=before or now)
 
-    async def _wait(self, groups: Sequence[Group], impaired: Collection[str]) -> None:
-        began = monotonic()
+    async def _wait(self, groups: Sequence[Group]) -> None:
+        began, failures = monotonic(), dict[str, MasterFailure]()
+        recovery = recovery_times(self._running.config)
         self._daemon.service_manager.extend_timeout(max(group.timeout for group in groups))
         while groups:
             await asyncio.sleep(_POLL_SECONDS)
@@ -165,7 +164,8 @@ class StopDrain:
             groups = remaining
             watched = (g for g in all_groups(self._running.config) if g.name in running or self._may_return(g))
             others = () if self._link is None else self._link.other_directors
-            if groups and (outage := find_outage(watched, self._states, others, impaired=impaired, now=now)):
+            failures = update_failures(failures, self._states, others, recovery=recovery, now=now)
+            if groups and (outage := find_outage(watched, self._states, failures, now=now)):
                 group, reason = outage
                 self._log(group, f"the stop waits no longer: {reason}", Level.WARNING)
                 return

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import replace
 from typing import Any
 
@@ -13,7 +14,7 @@ from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, InstanceTracker, 
 from pyvrrp.daemon.drain_timeout import decisions, preemption, restart, stop
 from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups, merged
 from pyvrrp.model.config import Config
-from pyvrrp.model.vrrp import Failover
+from pyvrrp.model.vrrp import Failover, InstanceOptions
 from pyvrrp.observe.others import predict_takeovers
 from pyvrrp.units import SECOND
 from tests.unit.config.files import source
@@ -75,31 +76,30 @@ def test_how_long_the_stop_waits_for_a_silent_master(
     group: Group, both: dict[str, Any], second: dict[str, Any], ends_at: int | None
 ) -> None:
     seen = states(replace(BACKUP, **both), **second)
-    outages = (now for now in range(60) if decisions.find_outage([group], seen, (), impaired=(), now=now * SECOND))
+    outages = (now for now in range(60) if decisions.find_outage([group], seen, {}, now=now * SECOND))
     assert next(outages, None) == ends_at
 
 
 @pytest.mark.parametrize(
-    ("here", "there", "impaired", "ends_at"),
+    ("here", "there", "is_outage"),
     [
-        ((), {}, "", 0),
-        ((), {}, "ab", 5),  # notify_master may start the service
-        (FAILED, {}, "", None),
-        ((), {"failed_trackers": ()}, "", None),
-        ((), {"state": "BACKUP"}, "", None),
-        ((), {"priority": 101}, "", None),  # it would stay master after the restart
-        ((), {"failed_trackers": LOST}, "", None),  # the hold time
-        ((), {"failed_trackers": LOST, "priority": 3}, "", 0),
+        ((), {}, True),
+        (FAILED, {}, False),
+        ((), {"failed_trackers": ()}, False),
+        ((), {"state": "BACKUP"}, False),
+        ((), {"priority": 101}, False),  # it would stay master after the restart
+        ((), {"failed_trackers": LOST}, False),  # the hold time
+        ((), {"failed_trackers": LOST, "priority": 3}, True),
     ],
 )
-def test_how_long_the_stop_waits_for_a_master_that_cannot_serve(
-    group: Group, here: tuple[InstanceTracker, ...], there: dict[str, Any], impaired: str, ends_at: int | None
+def test_which_master_cannot_serve(
+    group: Group, here: tuple[InstanceTracker, ...], there: dict[str, Any], is_outage: bool
 ) -> None:
     seen = states(replace(BACKUP, last_advert=60 * SECOND, trackers=here, effective_priority=1, resumed_priority=100))
     master = replace(READY, **{"state": "MASTER", "priority": 40, "failed_trackers": FAILED} | there)
     others = [replace(OTHER, instances=(master,))]
-    outages = (n for n in range(60) if decisions.find_outage([group], seen, others, impaired=impaired, now=n * SECOND))
-    assert next(outages, None) == ends_at
+    failures = decisions.update_failures({}, seen, others, recovery={}, now=0)
+    assert bool(decisions.find_outage([group], seen, failures, now=0)) is is_outage
 
 
 @pytest.mark.parametrize(
@@ -245,16 +245,58 @@ async def test_the_vrrp_worker_knows_the_progress(
     assert instance.is_drain_progressing is is_extended
 
 
-@pytest.mark.parametrize(("more", "ends_at"), [("", 0), ("run_unit haproxy.service", 5)])
-async def test_a_new_master_gets_time_only_if_it_may_start_its_service(more: str, ends_at: int) -> None:
+TRACKERS = """
+vrrp_script web {\nscript /bin/true\ninterval 2\nweight -60\n}
+vrrp_script slow {\nscript /bin/true\ninterval 2\nrise 3\nweight -60\n}
+vrrp_track_process web {\nprocess haproxy\nfork_delay 3\nweight -60\n}
+"""
+UNIT = "run_unit haproxy.service"
+
+
+@pytest.mark.parametrize("is_in_group", [False, True])
+@pytest.mark.parametrize(
+    ("more", "fails_at", "ends_at"),
+    [
+        ("", range(99), 0),  # nothing starts the service
+        (UNIT, range(99), 5),
+        (UNIT, range(2, 99), 7),
+        (UNIT, range(2, 6), None),
+        (UNIT, (0, 1, 2, 5, 6, 7), None),
+        (UNIT, range(14, 99), 14),
+        ("track_script {\nweb\n}", range(2, 99), 9),
+        ("track_script {\nweb\nslow\n}", range(2, 11), None),
+        ("track_script {\nslow\n}", range(4, 99), 13),
+        (UNIT + "\ntrack_process {\nweb\n}", range(2, 99), 10),
+    ],
+)
+async def test_how_long_a_new_master_may_take_to_recover(
+    more: str, fails_at: Collection[int], ends_at: int | None, is_in_group: bool
+) -> None:
+    """The other director reports the second 1 as the time of its takeover."""
     daemon = SlowDaemon(MASTER, 60, 99, 0)
-    running, link = daemon.mock.running, daemon.mock.services.link
-    text = f"interface eth0\nvirtual_router_id 1\ndrain_timeout 60\n{more}\nvirtual_ipaddress {{\n192.0.2.10\n}}"
-    running.config = load(source(f"vrrp_instance a {{\n{text}\n}}\n")).config
+    running, text = daemon.mock.running, TRACKERS
+    if is_in_group:
+        text += f"vrrp_sync_group G {{\ngroup {{\na\nb\n}}\nsync_group_tracking_weight\n{more}\n}}\n"
+    for number, name in enumerate("ab", 10):
+        text += f"vrrp_instance {name} {{\ninterface eth0\nvirtual_router_id {number}\ndrain_timeout 60\n"
+        text += f"{'' if is_in_group else more}\nvirtual_ipaddress {{\n192.0.2.{number}\n}}\n}}\n"
+    running.config = load(source(text)).config
     running.workers.read_instances.return_value = (replace(BACKUP, last_advert=99 * SECOND),)
-    failing = replace(READY, state="MASTER", priority=40, failed_trackers=FAILED)
-    link.other_directors, link.drain_snapshots = [replace(OTHER, instances=(failing,))], (DRAIN,)
-    drain = stop.StopDrain(daemon.mock)
-    await daemon.run(drain.run(await daemon.run(drain.prepare(), 0)), 99)
-    assert daemon.second == ends_at
-    assert daemon.mock.log.call_args.args[1].endswith("192.0.2.2 is master, but track_script web fails there")
+    daemon.mock.services.link.drain_snapshots = (replace(DRAIN, name="G" if is_in_group else "a"),)
+    for second in range(16):
+        theirs = replace(READY, state="MASTER", since=SECOND, failed_trackers=FAILED if second in fails_at else ())
+        daemon.link_changes[second] = {"other_directors": [replace(OTHER, instances=(theirs,))]}
+    await daemon.run(stop.StopDrain(daemon.mock).run(draining_groups(running.config)), 15)
+    has_ended = daemon.mock.log.call_args.args[1].endswith("192.0.2.2 is master, but track_script web fails there")
+    assert (daemon.second if has_ended else None) == ends_at
+
+
+def test_a_takeover_may_restart_the_service_of_another_instance() -> None:
+    """The other director has long been master of b. Only a has the unit."""
+    first, second = config(60, 60).vrrp_instances
+    first = replace(first, options=InstanceOptions(run_unit=("haproxy.service",)))
+    recovery, now = decisions.recovery_times(Config(vrrp_instances=(first, second))), 900 * SECOND
+    taken = replace(READY, name="a", state="MASTER", since=now, failed_trackers=FAILED)
+    other = replace(OTHER, instances=(taken, replace(taken, name="b", since=0)))
+    failures = decisions.update_failures({}, states(BACKUP), [other], recovery=recovery, now=now)
+    assert failures["b"].deadline == now + 5 * SECOND
