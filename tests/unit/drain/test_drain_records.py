@@ -1,4 +1,4 @@
-"""The causes that a failed step of a drain reports, and how long its child processes may take."""
+"""The causes that a failed step of a drain reports, its VMAC filter, and how long its child processes may take."""
 
 from __future__ import annotations
 
@@ -6,14 +6,16 @@ import asyncio
 import errno
 import signal
 import time
+from ipaddress import ip_address
 from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
-from pyvrrp.core.drain.machines import NewMaster, OldMaster, Terms
+from pyvrrp.core.drain.machines import NewMaster, OldMaster, Phase, Terms
 from pyvrrp.core.drain.messages import Result, Service
 from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.drain import records
+from pyvrrp.daemon.drain.network import Link, Network
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.units import SECOND
@@ -45,6 +47,21 @@ async def test_a_failed_renewal_logs_the_error_of_nftables(monkeypatch: pytest.M
     all_records.of(drain).table = sample_table()
     all_records.reconcile((), renew=True)
     assert log.call_args.args[1].endswith(f"again, because it could not be renewed: {error}")
+
+
+@pytest.mark.parametrize("vip", ["192.0.2.10", "2001:db8::10"])
+def test_only_a_backup_filters_the_virtual_mac_address(vip: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    kernel, drain = MagicMock(), OldMaster(0, TERMS)
+    monkeypatch.setattr(records, "KernelChanges", lambda: kernel)
+    drain.phase = Phase.ACTIVE
+    all_records = records.Records(MagicMock(), MagicMock())
+    all_records.add(drain)
+    link = Link(device="eth0", virtual_mac="00:00:5e:00:01:33")
+    all_records.of(drain).network = Network(links={ip_address(vip): link})
+    all_records.reconcile((), [vip], renew=False)
+    assert len(kernel.filter_vmacs.call_args.args[0]) == 1
+    all_records.reconcile([vip], renew=False)  # this director is master again
+    assert not kernel.filter_vmacs.call_args.args[0]
 
 
 async def test_a_blocked_child_times_out(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -60,6 +60,13 @@ def test_a_failing_master_hands_over_earlier() -> None:
     assert delay(Schedule(), 0, is_failing=True) == 1
 
 
+def test_the_delay_begins_again_when_the_backup_was_not_ready() -> None:
+    schedule = Schedule()
+    for second, backup in enumerate((PEER, None)):
+        assert not schedule.is_due(second * SECOND, backup, master_since=0, is_failing=False)
+    assert delay(schedule, 60) == 4
+
+
 def test_each_return_gets_one_attempt() -> None:
     schedule = Schedule()
     schedule.handed_over(0, PEER, has_failed=True)
@@ -82,13 +89,14 @@ def test_a_backup_that_fails_after_each_takeover_causes_a_backoff() -> None:
         ("no timeout", [Failover.OFF, Failover.ON]),
         ("drain refused", ["drain", Failover.OFF, Failover.ON]),
         ("drain requested", [Failover.OFF, Failover.ON]),
-        ("resumed meanwhile", ["drain"]),
+        ("resumed meanwhile", ["drain", "abort"]),
+        ("no takeover", ["drain", Failover.OFF, Failover.ON, "abort"]),
         ("failover test", []),
         ("restart", []),
     ],
 )
 async def test_the_steps_of_the_handover(case: str, expected: list[object], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The backup never takes over, so there is one attempt."""
+    """The backup never stays master, so there is one attempt."""
     daemon, steps = SlowDaemon(MASTER, 0 if case == "no timeout" else 60, 0, 0), []
     running, link = daemon.mock.running, daemon.mock.services.link
 
@@ -98,7 +106,7 @@ async def test_the_steps_of_the_handover(case: str, expected: list[object], monk
             raise BadRequestError("the path test failed")
         if case == "resumed meanwhile":
             running.config = config(60)
-        return Mock()
+        return Mock(moved_at=SECOND if case == "usual" else None)
 
     monkeypatch.setattr(failover_return, "monotonic", lambda: daemon.second * SECOND)
     monkeypatch.setattr(failover_return, "_POLL_SECONDS", 0)
@@ -107,6 +115,7 @@ async def test_the_steps_of_the_handover(case: str, expected: list[object], monk
     running.test = Mock() if case == "failover test" else None
     running.reapply.side_effect = lambda: steps.append(running.drain_flags.apply(held).vrrp_instances[0].failover)
     link.drains.hand_over = hand_over
+    link.drains.abort = lambda drain, reason: steps.append("abort")
     link.drains.snapshots = [replace(DRAIN, began=None)] if case == "drain requested" else []
     await daemon.run(LastResort(daemon.mock, link, lambda: case == "restart").run(), 20)
     assert steps == expected
