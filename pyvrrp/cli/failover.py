@@ -17,6 +17,7 @@ from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError
 from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
+from pyvrrp.sentences import listing
 from pyvrrp.tools.failover_client import end_test, run_test
 from pyvrrp.units import Micros, seconds
 
@@ -90,9 +91,11 @@ def failover(
                 say("This director was a backup already, so no VIP has moved.")
             say(f"{result['master']} is master of {name}. This director stays backup {until}")
             print_answers(from_json(tuple[PortRow, ...], result.get("answers", []), lenient=True), result["master"])
-            for other in from_json(tuple[str, ...], result.get("remaining", [])):
-                say(f"This director is still master of {other}. NAT pools without source NAT need both together.")
-                say(f"Move it too, and resume both later: pyvrrp failover {quote(other)}")
+            if remaining := from_json(tuple[str, ...], result.get("remaining", [])):
+                say(f"This director is still master of {listing(remaining)}.")
+                say("Clients may need these VIPs on the new master too, as with the two sides of a NAT gateway.")
+                example = ". For example" if remaining[1:] else ""
+                say(f"If so, move them, and resume them later{example}: pyvrrp failover {quote(remaining[0])}")
         case "no master" if refused:
             say(f"{refused} may be master of {name}. This director stays backup {until}")
         case "no master":

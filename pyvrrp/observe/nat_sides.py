@@ -3,15 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from contextlib import closing, suppress
 from functools import cache
-from ipaddress import ip_network
-from socket import AF_INET6, if_nameindex
+from socket import AF_INET6
 from typing import NamedTuple
 
-from pyvrrp.errors import KernelError
-from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
-from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
@@ -23,18 +18,6 @@ class Sides(NamedTuple):
     """The instance with the address of the virtual server."""
     inner: str
     """The instance with the gateway of the real servers."""
-
-
-def read_subnets() -> dict[str, set[Network]]:
-    """Returns the subnets of each device, as far as they can be read."""
-    found: dict[str, set[Network]] = {}
-    with suppress(KernelError, OSError), closing(Netlink(NETLINK_ROUTE)) as netlink:
-        names = dict(if_nameindex())
-        for entry in dump_addresses(netlink):
-            network = ip_network((entry.address, entry.prefix_length), strict=False)
-            if network.num_addresses > 1:
-                found.setdefault(names.get(entry.index, ""), set()).add(network)
-    return found
 
 
 def separate_sides(config: Config, subnets: Mapping[str, Collection[Network]]) -> dict[Sides, set[Address]]:
