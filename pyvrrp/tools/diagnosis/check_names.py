@@ -47,6 +47,7 @@ CHECKS: Final = {
         "network-manager": "NetworkManager would remove the VIPs after a link failure.",
         "selinux": "SELinux would confine the daemon, so that it cannot open its sockets.",
         "clock": "The clock is not synchronized.",
+        "sequence-number": "A sequence number of `anti_replay monotonic` is ahead of its director's clock.",
         "dhcp-address": "`dhcp_address` lacks an interface, a lease or firewall rules, or another DHCP client runs.",
         "cloud": "The cloud's API would not move the VIP to this director.",
         "cloud-firewall": "The cloud's firewall drops advertisements.",

@@ -82,6 +82,8 @@ def advice_if_heard(case: Case, instance: VrrpInstance, other: Address) -> tuple
     if ours is not None and ours.second_master_address is not None:
         other_master = ours.second_master_address
         hint = f"pyvrrpd receives the advertisements of {other_master}, which does not yield. Run pyvrrp doctor there"
+        if instance.auth_hmac is not None:
+            hint += ": it may refuse our signatures because of a wrong clock or key"
         hint += f". If ours do not arrive there, check {_NETWORK}, and this machine's outgoing firewall rules and tc or"
         hint += " eBPF filters. This lists the tc filters"
         return hint, f"tc filter show dev {quote(name)} egress"

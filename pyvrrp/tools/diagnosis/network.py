@@ -15,6 +15,7 @@ from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.observe.summary import refused_signature
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
@@ -140,18 +141,24 @@ def _places(instance: VrrpInstance) -> list[Place]:
 
 def other_masters(case: Case) -> Iterator[ConfigProblem]:
     """Other directors that advertise for our instances."""
-    mastered = case.mastered
+    mastered, refusals = case.mastered, _refused_signatures(case)
     for instance in case.instances:
         masters = []
         for source, sender in case.host.heard.senders.get(instance.name, {}).items():
             if sender.addresses and not {vip.address for vip in instance.virtual_ipaddress} & set(sender.addresses):
                 yield _no_common_address(case, instance, source, sender.addresses)
-            elif sender.refusal is not None:
-                yield _refused(case, instance, source, sender.refusal)
+            elif refusal := sender.refusal or refusals.get((instance.name, str(source))):
+                yield _refused(case, instance, source, refusal)
             elif sender.adverts >= STEADY:
                 masters.append(source)
                 yield from _other_addresses(case, instance, source, sender.addresses)
         yield from _two_masters(case, instance, masters, is_master=instance.name in mastered)
+
+
+def _refused_signatures(case: Case) -> dict[tuple[str, str | None], str | None]:
+    """Why the daemon refuses signatures, by instance and sender. Only it knows the earlier sequence numbers."""
+    taken = 0 if case.status is None else case.status.taken
+    return {(each.name, each.last_reject_source): refused_signature(each, taken) for each in case.snapshots}
 
 
 def _refused(case: Case, instance: VrrpInstance, source: Address, refusal: str) -> ConfigProblem:
@@ -161,9 +168,14 @@ def _refused(case: Case, instance: VrrpInstance, source: Address, refusal: str) 
     files = [key.file for key in keys if key.file]
     if files and refusal.startswith(Reason.HMAC_INVALID):
         command, hint = f"sha256sum {join(files)}", f"run this on {source} too: the sums must be equal"
-    if refusal.startswith(Reason.HMAC_STALE):
-        command, hint = "timedatectl set-ntp true", f"{refusal}. Run this on {source} too"
     message = f"the advertisements of {source} for {instance.name} are refused"
+    if refusal.startswith((Reason.HMAC_STALE, Reason.HMAC_REPLAY)):
+        message += ", probably because a clock is or was wrong"
+        command, hint = "timedatectl set-ntp true", f"{refusal}. Run this on {source} too"
+        where = "this machine" if refusal.startswith(Reason.HMAC_REPLAY) else "the director whose number is ahead"
+        hint += f". If the clocks are right, reset the sequence numbers: stop and start the daemon on {where}"
+    elif refusal.startswith((Reason.HMAC_INVALID, Reason.HMAC_UNKNOWN_KEY, Reason.HMAC_MISSING)):
+        message += ", because they are not signed with a key of this director"
     return finding("other-master", message, "both directors become master (split brain)", command, hint=hint)
 
 
@@ -243,7 +255,10 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     """Machines that have virtual addresses, although no advertisement of them arrives."""
     unheard = {} if case.status is None else case.status.unheard_masters
     subnets, cloned = case.subnets, {device for device, _ in _duplicates(case)}
+    refusals = _refused_signatures(case)
     for instance in case.instances:
+        if refusals.get((instance.name, unheard.get(instance.name))):
+            continue  # its advertisements arrive
         if instance.interface in dict(misplaced_addresses(case, instance, subnets).values()):
             continue  # `wrong_interfaces` names the cause
         if instance.interface in cloned:

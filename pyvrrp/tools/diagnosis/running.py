@@ -11,11 +11,13 @@ from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import SEE_DOCTOR, summarize
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
 from pyvrrp.tools.diagnosis.weights import small_weights
+from pyvrrp.units import SECOND
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination
@@ -39,6 +41,26 @@ def given_up(case: Case) -> Iterator[ConfigProblem]:
             name, effect = instance.sync_group or instance.name, "this director is master only as a last resort"
             message = f"pyvrrp failover is in effect for {name}"
             yield finding("failover", message, effect, f"pyvrrp resume {quote(name)}", Severity.NOTICE)
+
+
+def numbers_ahead(case: Case) -> Iterator[ConfigProblem]:
+    """Finds sequence numbers of auth_hmac that are ahead of the clock, here and on connected directors."""
+    if case.status is None:
+        return
+    now, others, names = case.status.taken_epoch, case.status.other_directors or (), []
+    clocks = {other.address: now + other.clock_ahead for other in others if other.is_there}
+    signed = {instance.name: instance.auth_hmac for instance in case.instances}
+    for instance in case.snapshots:
+        if hmac := signed.get(instance.name):
+            theirs = [(number, clocks[sender]) for sender, number in instance.auth_marks if sender in clocks]
+            lead = max((number >> 32) - clock // SECOND for number, clock in [(instance.auth_number, now), *theirs])
+            if lead > hmac.time_window and hmac.monotonic:
+                names.append(instance.name)
+    if names:
+        message = f"a sequence number of {listing(names, short=True)} (auth_hmac) is ahead of the clock"
+        effect = "a downgrade, or a change to `anti_replay time`, can cause a split brain"
+        hint = "before such a change, stop the daemons of all directors together. Compare their dates with this command"
+        yield finding("sequence-number", message, effect, "date -u", Severity.NOTICE, hint)
 
 
 def unconnected_masters(case: Case) -> Iterator[ConfigProblem]:
@@ -105,6 +127,7 @@ DAEMON: Final[tuple[Examination, ...]] = (
     not_loaded,
     shown,
     given_up,
+    numbers_ahead,
     unconnected_masters,
     differing_directors,
     small_weights,
