@@ -19,7 +19,7 @@ _THROTTLE: Final = Throttle(factor=2000, minimum=10.0, maximum=300.0)
 _GROWTH: Final = 1.01
 """Growth since the last collection that causes the next one."""
 _FROZEN_GROWTH: Final = 1.1
-"""The same for a collection that includes the frozen objects, which takes much longer."""
+"""Growth after reloads that causes a collection of the frozen objects too, which takes much longer."""
 
 _freezes = 0
 
@@ -38,20 +38,20 @@ class Collector:
     def __init__(self, loop: AbstractEventLoop) -> None:
         freeze()
         self._loop, self._freezes = loop, _freezes
-        self._blocks = self._blocks_after_unfreeze = sys.getallocatedblocks()
+        self._blocks = self._blocks_before_reloads = sys.getallocatedblocks()
         loop.call_later(_THROTTLE.minimum, self._collect)
 
     def _collect(self) -> None:
         timer, blocks = CpuTimer(), sys.getallocatedblocks()  # 0 with PYTHONMALLOC=malloc: then it always collects
-        if self._freezes != _freezes and blocks >= self._blocks_after_unfreeze * _FROZEN_GROWTH:
+        if blocks >= self._blocks * _GROWTH:
+            gc.collect()
+            self._blocks = blocks = sys.getallocatedblocks()
+        if self._freezes != _freezes and blocks >= self._blocks_before_reloads * _FROZEN_GROWTH:
             gc.unfreeze()  # reloads may have frozen garbage
             gc.collect()
             gc.freeze()
-            self._freezes = _freezes
-            self._blocks = self._blocks_after_unfreeze = sys.getallocatedblocks()
-        elif blocks >= self._blocks * _GROWTH:
-            gc.collect()
-            self._blocks = sys.getallocatedblocks()
-        else:
-            self._blocks = min(self._blocks, blocks)
+            self._freezes, blocks = _freezes, sys.getallocatedblocks()
+        if self._freezes == _freezes:
+            self._blocks_before_reloads = blocks
+        self._blocks = min(self._blocks, blocks)
         self._loop.call_later(_THROTTLE.pause(timer.seconds()), self._collect)

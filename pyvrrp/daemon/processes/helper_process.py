@@ -41,6 +41,7 @@ from pyvrrp.daemon.processes.messages import (
 )
 from pyvrrp.daemon.processes.spawn import WORKER_FD
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel import garbage
 from pyvrrp.kernel.child import Program, give_up, start_program
 from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
 from pyvrrp.kernel.system import NOBODY
@@ -96,6 +97,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
         with asyncio.Runner() as runner:
             report = ErrorLog(log).report
             runner.get_loop().set_exception_handler(lambda _, error: report(error.get("exception") or error["message"]))
+            garbage.Collector(runner.get_loop())
             runner.run(work)
     except Exception as error:
         report_bug(log, error)

@@ -37,8 +37,6 @@ from pyvrrp.observe.codec import JSON
 if TYPE_CHECKING:
     from pyvrrp.model.globals import Places
 
-_COLLECTION: Final = 8
-"""Number of reloads between two runs of the garbage collector."""
 _READ_RETRY_SECONDS: Final = 5.0
 """Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
 _FILES: Final = "files"
@@ -126,7 +124,6 @@ class RunningConfig:
         """Callers that wait for the result of the next reload."""
         self._served: list[asyncio.Future[Result]] = []
         """Callers that wait for the result of the reload in progress."""
-        self._reloads = 0
         self._unanswered: str | None = None
         """Why the files of the reload in progress cannot be read."""
         self._task: asyncio.Task[None] | None = None
@@ -281,15 +278,10 @@ class RunningConfig:
             text = f"done, but {reasons}" if reasons else "complete"
         self._report(text, Level.INFO if is_complete else Level.ERROR)
         self._service_manager.notify("READY=1")
-        self._reloads += 1
         if result.applied:
             self._status.count_reload("incomplete" if reasons else "complete")
         else:
             self._status.count_reload("refused")
-        if self._reloads % _COLLECTION == 0:  # configurations are hidden from the collector, but there may be a cycle
-            gc.unfreeze()
-            gc.collect()
-            gc.freeze()
         try:
             self.workers.prepare_cleanup()
             self._configured(is_complete)
