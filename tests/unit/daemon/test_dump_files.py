@@ -6,6 +6,7 @@ import asyncio
 import time
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -71,3 +72,12 @@ async def test_counters_are_cleared(tmp_path: Path, monkeypatch: pytest.MonkeyPa
         path.unlink()
     assert "Became master: 1" in texts[0]
     assert "Became master: 0" in texts[1]
+
+
+async def test_only_the_first_json_dump_is_logged_by_default(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(VrrpDumpFiles, "_write_all", AsyncMock())
+    levels = []
+    files = VrrpDumpFiles(lambda level, _: levels.append(level.name), Mock(), Mock(), None)
+    for request in (Request.DATA, Request.JSON, Request.JSON, Request.DATA, Request.JSON):
+        files.write(request)
+    assert levels == ["INFO", "INFO", "DEBUG", "INFO", "DEBUG"]
