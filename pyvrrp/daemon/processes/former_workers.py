@@ -6,6 +6,7 @@ import json
 import os
 import socket
 from collections.abc import Sequence
+from contextlib import suppress
 from typing import TYPE_CHECKING
 
 from pyvrrp.daemon.processes._former_readers import end_readers, find_scripts
@@ -37,6 +38,9 @@ class FormerWorkers:
             os.set_inheritable(worker["descriptor"], False)
             workers.append(StartedWorker(worker["role"], worker["pid"], socket.socket(fileno=worker["descriptor"])))
         given_up.update(state.get("given_up", ()))
+        # The former program may also have waited for children, such as one that wrote a file.
+        with suppress(OSError), open("/proc/thread-self/children", "rb") as children:
+            given_up.update(set(map(int, children.read().split())) - {worker.pid for worker in workers})
         former = cls(workers, state.get("previous"))
         if state.get("version", "0.2.0") in ("0.1.0", "0.2.0"):
             former._scripts = find_scripts()
