@@ -58,6 +58,8 @@ class History:
         self.directory = directory
         self.changed: Callable[[], None] = lambda: None
         """Called after changes of state were written."""
+        self.closed: Callable[[], None] = lambda: None
+        """Called at a stop or restart, after the last events were written."""
         self.listeners: list[Callable[[Note], None]] = []
         """Called for each note, before it is written."""
         self._log = log
@@ -120,6 +122,7 @@ class History:
         if self._timer is not None:
             self._timer.cancel()
             self._timer = None
+        self.closed()
 
     def _write_in(self, delay: float) -> None:
         if self._loop is None:
