@@ -1,272 +1,226 @@
-"""A long run under load, to find growing memory or delays.
+"""A long run with lasting errors, reloads and failovers, to find processes that grow.
 
-    sudo .venv/bin/python -m tests.faults.soak --minutes 20 [--write]
+    sudo .venv/bin/python -m tests.faults.soak --minutes 60 [--write]
 
-A pair of directors has 255 instances, some of them on an interface that loses its carrier again and again. The master
-also checks 1,000 real servers, and is reloaded 500 times with changing configurations. --write updates the plot and the
-figures in README.md.
+docs/reference/limits.md describes the three directors, and --write updates the result there. The exit status is 1 if a
+process has grown or was replaced, or if one of the errors has not occurred.
 """
 
 from __future__ import annotations
 
 import argparse
-import contextlib
 import os
+import platform
 import re
-import selectors
-import socket
-import statistics
 import sys
 import tempfile
-import threading
 import time
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
 from pathlib import Path
+from typing import NamedTuple
+from unittest.mock import patch
 
-from tests.bench.instances import ETH_P_IP, Listener
-from tests.bench.usage import resident
-from tests.faults.plot import Panel, draw
+from pyvrrp import __version__
+from tests.faults.lasting_errors import DIRECTORS, ERRORS, FLAPPING, ISOLATED, configuration
 from tests.topology.daemons import OURS, Daemon
-from tests.topology.lab import instance
-from tests.topology.net import Host, Net, inside
-from tests.topology.tap import SO_TIMESTAMPNS
+from tests.topology.net import Net
 from tests.waiting import until
 
-HERE = Path(__file__).resolve().parent
-INSTANCES, FLAPPING = 255, 5
-SERVERS, PER_SERVICE = 1000, 8
-RELOADS = 500
-SAMPLES = 120
-REAL_TIME = "global_defs {\n    vrrp_rt_priority 10\n}\n"
-"""Other programs on the machine then do not delay the advertisements."""
-FLAP = 20.0
-"""Seconds between two changes of the flapping interface."""
+PAGE = Path(__file__).resolve().parents[2] / "docs/reference/limits.md"
+ROUND_SECONDS = 3.0
+"""A round has two failovers and a reload. On a busy machine, it takes longer."""
+MIN_ROUNDS = 30
+CLOUDS = "AWS_ENDPOINT_URL_EC2", "AWS_EC2_METADATA_SERVICE_ENDPOINT", "HCLOUD_ENDPOINT", "HCLOUD_METADATA_ENDPOINT"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Sample:
-    minutes: float
-    memory: float
-    """MiB of all processes, shared memory counted in parts."""
+class Usage(NamedTuple):
+    memory: int
+    """KiB."""
     descriptors: int
-    tasks: int
-    """Threads."""
-    processes: int
-    delay: float
-    """Milliseconds by which the latest of a hundred advertisements was late."""
-    reloads: int
+    children: int
+    """Including zombies."""
 
 
-class Adverts(Listener):
-    """How late the advertisements of the master are: more than a second after the last one."""
-
-    def __init__(self, switch: Host) -> None:
-        self._last: dict[int, float] = {}
-        self._late: list[float] = []
-        with inside(switch.namespace):
-            sock = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ETH_P_IP))
-        sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
-        sock.bind(("br0", ETH_P_IP))
-        super().__init__(sock)
-
-    def note(self) -> None:
-        frame, at = self.receive()
-        if frame[23] == 112 and frame[29] == 1:
-            before = self._last.get(frame[35])
-            self._last[frame[35]] = at
-            if before is not None:
-                self._late.append(max(0.0, 1000 * (at - before - 1)))
-
-    def take(self) -> float:
-        """The latest of a hundred since the last call."""
-        late, self._late = self._late, []
-        return statistics.quantiles(late, n=100)[-1] if len(late) > 1 else 0
+ALLOWED_GROWTH = Usage(memory=1024, descriptors=3, children=2)
+"""Work in progress needs a little of each."""
 
 
-def configuration(name: str, variant: int) -> str:
-    """`variant` changes priorities, weights, and the number of virtual servers."""
-    priority = 150 if name == "d1" else 100
-    blocks = [REAL_TIME] + [
-        instance(
-            f"V{number}",
-            priority=priority + variant % 3,
-            vrid=number,
-            device="eth1" if number <= FLAPPING else "eth0",
-            interval=1,
-            vips=(f"10.88.0.{number}/32",),
-        )
-        for number in range(1, INSTANCES + 1)
-    ]
-    if name == "d1":
-        for service in range(SERVERS // PER_SERVICE - variant % 2):
-            blocks.append(
-                f"virtual_server fwmark {service + 1} {{\n    delay_loop 10\n    lb_algo rr\n    lb_kind NAT\n"
+class Sample(NamedTuple):
+    at: float
+    processes: dict[int, Usage]
+    disk: int
+    log: int
+
+
+def process_tree(pid: int) -> Iterator[tuple[int, Usage]]:
+    with suppress(OSError):  # it has ended
+        if memory := re.search(r"Anonymous: *(\d+)", Path(f"/proc/{pid}/smaps_rollup").read_text()):
+            children = Path(f"/proc/{pid}/task/{pid}/children").read_text().split()
+            yield pid, Usage(int(memory[1]), len(os.listdir(f"/proc/{pid}/fd")), len(children))
+            for child in children:
+                yield from process_tree(int(child))
+
+
+class Director:
+    def __init__(self, name: str, net: Net, directory: Path, stack: ExitStack) -> None:
+        self.name, self.directory = name, directory
+        self.samples: list[Sample] = []
+        self._files: dict[Path, os.stat_result] = {}
+        self._written = 0
+        self.host = host = net.add_host(name)
+        net.plug(host, "eth0", "br0")
+        host.run_ip("link add own0 type veth peer own1", "link add wan0 type veth peer wan1")
+        host.set_sysctls("net.ipv6.conf.own0.disable_ipv6=1")
+        for device in ("lo", "eth0", "own0", "own1", "wan0", "wan1"):
+            host.set_link(device, up=True)
+        host.add_address("eth0", f"192.0.2.{DIRECTORS.index(name) + 1}/24")
+        host.add_address("own0", "198.51.100.1/24")
+        rule = "meta l4proto tcp reject with tcp reset" if name == ISOLATED else "ip daddr 203.0.113.9 drop"
+        host.run("nft", f"add table ip soak; add chain ip soak out {{ type filter hook output priority 0; {rule}; }}")
+        (directory / "state").mkdir(parents=True)
+        self.set_broken(False)
+        os.mkfifo(directory / "fifo")
+        fifo = os.open(directory / "fifo", os.O_RDWR | os.O_NONBLOCK)
+        stack.callback(os.close, fifo)
+        os.write(fifo, b"\n" * (1 << 20))  # as much as fits
+        environment = dict.fromkeys(CLOUDS, "http://127.0.0.1:1") | {
+            "DBUS_SYSTEM_BUS_ADDRESS": f"unix:path={directory}/bus",
+            "STATE_DIRECTORY": str(directory / "state"),
+        }
+        with patch.dict(os.environ, environment):
+            self.daemon = stack.enter_context(Daemon(OURS, host, directory, configuration(name, str(directory))))
+
+    def set_broken(self, is_broken: bool) -> None:
+        (self.directory / "broken").write_text(f"{is_broken:d}\n")
+
+    def count_writes(self) -> None:
+        """The daemon either appends to a file, or replaces it."""
+        for path in self.directory.glob("state/*/[!.]*"):
+            with suppress(FileNotFoundError):
+                now, before = path.stat(), self._files.get(path)
+                if before is None or now.st_mtime_ns != before.st_mtime_ns:
+                    is_appended = before and before.st_ino == now.st_ino and before.st_size < now.st_size
+                    self._written += now.st_size - (before.st_size if is_appended else 0)
+                self._files[path] = now
+
+    def sample(self) -> None:
+        log = (self.directory / f"{self.name}.log").stat().st_size
+        self.samples.append(Sample(time.monotonic(), dict(process_tree(self.daemon.pid)), self._written, log))
+
+    def _process_name(self, pid: int) -> str:
+        if found := re.search(rf"Starting (\w+) worker, pid={pid}\b", self.daemon.log()):
+            return found[1]
+        with suppress(OSError):
+            command = Path(f"/proc/{pid}/cmdline").read_text()
+            for word, name in (
+                ("kernel.starter", "script starter"),
+                ("notify.smtp", "mail"),
+                ("\0bfd\0", "bfd standby"),
+            ):
+                if word in command:
+                    return name
+        return "supervisor" if pid == self.daemon.pid else "file reader"
+
+    def compare(self) -> Iterator[tuple[str, Usage, Usage]]:
+        """Each lasting process, with its lowest usage at the beginning and at the end of the second half."""
+        half = [sample.processes for sample in self.samples[len(self.samples) // 2 :]]
+        count = min(len(half) // 4, 60)
+        for pid in sorted(set(half[0]).intersection(*half)):
+            first, last = (
+                Usage(*map(min, *(processes[pid] for processes in part))) for part in (half[:count], half[-count:])
             )
-            blocks += [
-                f"    real_server 10.50.{service}.{number} 80 {{\n        weight {1 + variant % 5}\n"
-                "        TCP_CHECK {\n            connect_timeout 3\n        }\n    }\n"
-                for number in range(1, PER_SERVICE + 1)
-            ]
-            blocks.append("}\n")
-    return "".join(blocks)
+            yield self._process_name(pid), first, last
+
+    def missing_errors(self) -> list[str]:
+        seen = self.daemon.log()
+        return [error.name for error in ERRORS if error.director == self.name and not re.search(error.proof, seen)]
+
+    def problems(self) -> Iterator[str]:
+        yield from (f"this error has not occurred: {name}" for name in self.missing_errors())
+        yield from (line for line in self.daemon.log().splitlines() if re.search(r"Traceback|starting a new one", line))
+        for name, first, last in self.compare():
+            for what, before, after, allowed in zip(Usage._fields, first, last, ALLOWED_GROWTH, strict=True):
+                if after - before > allowed:
+                    yield f"{name}: {what} grew from {before} to {after}"
 
 
-class Servers:
-    """Accepts the connections of the health checks."""
+def play_round(directors: dict[str, Director], number: int) -> None:
+    def wait(condition: Callable[[], bool], what: str) -> None:
+        def poll() -> bool:
+            for director in directors.values():
+                director.count_writes()
+            return condition() or bool(time.sleep(0.1))
 
-    def __init__(self, host: Host) -> None:
-        host.run("ip", "route", "add", "local", "10.50.0.0/16", "dev", "lo")
-        with inside(host.namespace):
-            self._listener = socket.create_server(("0.0.0.0", 80), backlog=1024)
-        self._open = True
-        self._thread = threading.Thread(target=self._run, daemon=True)
-        self._thread.start()
+        until(poll, what, within=120, describe=lambda: flapping.daemon.log()[-5000:])
+        for director in directors.values():
+            director.sample()
 
-    def _run(self) -> None:
-        with selectors.DefaultSelector() as selector:
-            selector.register(self._listener, selectors.EVENT_READ)
-            while self._open:
-                if selector.select(0.2):
-                    with contextlib.suppress(OSError):
-                        self._listener.accept()[0].close()
+    def holders() -> list[str]:
+        return [name for name in (FLAPPING, ISOLATED) if directors[name].host.holds("10.88.1.1")]
 
-    def close(self) -> None:
-        self._open = False
-        self._thread.join()
-        self._listener.close()
+    end, flapping = time.monotonic() + ROUND_SECONDS, directors[FLAPPING]
+    flapping.set_broken(True)
+    wait(lambda: holders() == [ISOLATED], "the backup takes over")
+    flapping.set_broken(False)
+    wait(lambda: holders() == [FLAPPING], "the master returns")
+    flapping.daemon.reload(configuration(FLAPPING, str(flapping.directory), number))
+    wait(lambda: len(re.findall("Reload (?:complete|done)", flapping.daemon.log())) >= number, "the reload ends")
+    wait(lambda: time.monotonic() >= end, "the round ends")
 
 
-@contextlib.contextmanager
-def pair(directory: Path) -> Iterator[tuple[Net, Daemon, Adverts]]:
-    """The directors and their surroundings; the daemon of the master."""
-    with contextlib.ExitStack() as stack:
+def tables(directors: list[Director]) -> Iterator[str]:
+    yield "| director | process | memory, KiB | descriptors | children |\n|---|---|---|---|---|"
+    for director in directors:
+        for name, first, last in director.compare():
+            cells = (f"{a:,}" if a == b else f"{a:,} to {b:,}" for a, b in zip(first, last, strict=True))
+            yield f"| `{director.name}` | {name} | {' | '.join(cells)} |"
+    yield "\n| director | written to `/var/lib/pyvrrp`, MB a day | log, MB a day |\n|---|---|---|"
+    for director in directors:
+        first, last = director.samples[len(director.samples) // 2], director.samples[-1]
+        scale = 86400 / (last.at - first.at) / 1e6
+        yield f"| `{director.name}` | {(last.disk - first.disk) * scale:.1f} | {(last.log - first.log) * scale:.1f} |"
+
+
+def run(minutes: float, directory: Path) -> tuple[str, list[str]]:
+    """Returns the report and the problems."""
+    with ExitStack() as stack:
         net = Net()
         stack.callback(net.close)
-        for bridge in ("br0", "br1"):
-            net.add_bridge(bridge)
-        servers = net.add_host("servers")
-        net.plug(servers, "eth0", "br0")
-        servers.set_link("eth0", up=True)
-        servers.add_address("eth0", "192.0.2.9/24")
-        stack.callback(Servers(servers).close)
-        daemons = []
-        for number, name in enumerate(("d1", "d2"), 1):
-            host = net.add_host(name)
-            for segment, prefix in enumerate(("192.0.2", "198.51.100")):
-                net.plug(host, f"eth{segment}", f"br{segment}")
-                host.set_link(f"eth{segment}", up=True)
-                host.add_address(f"eth{segment}", f"{prefix}.{number}/24")
-            host.run("ip", "route", "add", "10.50.0.0/16", "via", "192.0.2.9")
-            daemons.append(Daemon(OURS, host, directory, configuration(name, 0)))
-            stack.callback(daemons[-1].kill)
-        wire = Adverts(net.switch)
-        stack.callback(wire.close)
-        yield net, daemons[0], wire
-
-
-def sample(host: Host, wire: Adverts, began: float, reloads: int) -> Sample:
-    pids = host.processes()
-    descriptors = tasks = 0
-    for pid in pids:
-        with contextlib.suppress(OSError):
-            descriptors += len(os.listdir(f"/proc/{pid}/fd"))
-            tasks += len(os.listdir(f"/proc/{pid}/task"))
-    return Sample(
-        minutes=(time.monotonic() - began) / 60,
-        memory=resident(host),
-        descriptors=descriptors,
-        tasks=tasks,
-        processes=len(pids),
-        delay=wire.take(),
-        reloads=reloads,
-    )
-
-
-def run(minutes: float, directory: Path) -> list[Sample]:
-    samples = []
-    with pair(directory) as (net, daemon, wire):
-        host = daemon.host
-        until(lambda: len(host.addresses()) > INSTANCES, "the master has all addresses", within=60, describe=daemon.log)
-        wire.take()
-        began = time.monotonic()
-        next_reload, next_sample, next_flap, up, reloads = began, began, began + FLAP, True, 0
-        while (now := time.monotonic()) < began + 60 * minutes:
-            if now >= next_flap:
-                up, next_flap = not up, now + FLAP
-                net.set_cable(host, "eth1", up=up)
-            if now >= next_sample:
-                next_sample += 60 * minutes / SAMPLES
-                samples.append(sample(host, wire, began, reloads))
-            if now >= next_reload and reloads < RELOADS:
-                done = daemon.log().count("Reload complete")
-                if done >= reloads:
-                    reloads, next_reload = reloads + 1, next_reload + 58 * minutes / RELOADS
-                    daemon.reload(configuration("d1", reloads))
-            time.sleep(0.1)
-        samples.append(sample(host, wire, began, daemon.log().count("Reload complete")))
-        problems = {line[30:] for line in daemon.log().splitlines() if re.search(r"bug|Traceback|killed|exited", line)}
-        for problem in sorted(problems):
-            print("log:", problem)
-    return samples
-
-
-def figures(samples: list[Sample]) -> list[str]:
-    """The table of the page: the first and the last fifth of the run."""
-    part = max(1, len(samples) // 5)
-    lines = ["| | first fifth | last fifth |", "|---|---|---|"]
-    for text, name, digits in (
-        ("memory of all processes, MiB", "memory", 1),
-        ("file descriptors", "descriptors", 0),
-        ("threads", "tasks", 0),
-        ("processes", "processes", 0),
-        ("the latest of a hundred advertisements is late by, ms", "delay", 1),
-    ):
-        first, last = (
-            statistics.median(getattr(sample, name) for sample in some)
-            for some in (samples[1 : part + 1], samples[-part:])
+        net.add_bridge("br0")
+        directors = {name: Director(name, net, directory / name, stack) for name in DIRECTORS}
+        for daemon in (director.daemon for director in directors.values()):
+            until(
+                lambda daemon=daemon: "Startup complete" in daemon.log(), "it starts", within=120, describe=daemon.log
+            )
+        began, rounds = time.monotonic(), 0
+        while rounds < MIN_ROUNDS or time.monotonic() < began + 60 * minutes:
+            rounds += 1
+            play_round(directors, rounds)
+        title = (
+            f"pyvrrp {__version__} with Python {platform.python_version()} on {platform.machine()} ran for "
+            f"{(time.monotonic() - began) / 60:.0f} minutes, with {len(ERRORS)} lasting errors, {rounds:,} reloads and "
+            f"{2 * rounds:,} failovers:\n"
         )
-        lines.append(f"| {text} | {first:.{digits}f} | {last:.{digits}f} |")
-    return lines
-
-
-def plot(samples: list[Sample]) -> str:
-    def line(name: str) -> list[float]:
-        return [getattr(sample, name) for sample in samples]
-
-    title = f"{INSTANCES} instances, {SERVERS:,} checked servers, {samples[-1].reloads} reloads"
-    panels = [
-        Panel("Memory, MiB", {"all processes": line("memory")}),
-        Panel("Number", {"descriptors": line("descriptors"), "threads": line("tasks"), "processes": line("processes")}),
-        Panel("Advertisement late by, ms", {"latest of a hundred": line("delay")}),
-    ]
-    return draw(title, line("minutes"), panels)
-
-
-def write(samples: list[Sample]) -> None:
-    (HERE / "soak.svg").write_text(plot(samples))
-    page = HERE / "README.md"
-    before, rest = page.read_text().split("<!-- soak -->\n", 1)
-    after = rest.split("<!-- end -->", 1)[1]
-    page.write_text("\n".join([f"{before}<!-- soak -->", *figures(samples), f"<!-- end -->{after}"]))
+        report = "\n".join((title, *tables(list(directors.values()))))
+        return report, [f"{name}: {text}" for name, director in directors.items() for text in director.problems()]
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=float, default=20)
-    parser.add_argument("--write", action="store_true", help="update README.md")
-    parser.add_argument("--plot", type=Path, metavar="FILE", help="write the SVG image to this file")
+    parser.add_argument("--minutes", type=float, default=60)
+    parser.add_argument("--write", action="store_true", help="update the manual")
+    parser.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep the logs in this new directory")
     options = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     with tempfile.TemporaryDirectory() as directory:
-        samples = run(options.minutes, Path(directory))
-    print("\n".join(figures(samples)))
-    print(f"{samples[-1].reloads} reloads")
-    if options.plot:
-        options.plot.write_text(plot(samples))
+        report, problems = run(options.minutes, (options.keep or Path(directory)).resolve())
+    print(report, "", *problems or ["No problem found."], sep="\n")
     if options.write:
-        write(samples)
+        before, rest = PAGE.read_text().split("<!-- soak -->\n", 1)
+        PAGE.write_text(f"{before}<!-- soak -->\n{report}\n{rest[rest.index('<!-- end -->') :]}")
+    sys.exit(bool(problems))
 
 
 if __name__ == "__main__":
