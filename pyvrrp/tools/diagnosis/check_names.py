@@ -9,6 +9,7 @@ CHECKS: Final = {
     "The configuration and the daemon": {
         "configuration": "The file has a mistake that `pyvrrp check` reports too.",
         "not-loaded": "The running daemon does not use the changes in the file.",
+        "replaced-files": "The daemon still uses a Python or an OpenSSL that an upgrade has replaced.",
         "differing-settings": "The other director has other settings or VIPs.",
         "service": "pyvrrpd or a tracked service does not start at boot, or no service runs where one is needed.",
         "stop-order": "A shutdown stops a service before its drain (`drain_timeout`).",

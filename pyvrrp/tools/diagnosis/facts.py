@@ -94,6 +94,8 @@ class Daemon:
     """The systemd unit that has started it; empty if none."""
     starts_at_boot: bool | None = None
     """Of a unit with another name than the usual ones. None: see `Host.starts_at_boot`."""
+    replaced: tuple[str, ...] = ()
+    """`OpenSSL` and `Python`, if its processes use deleted files of them. Only root can see that."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

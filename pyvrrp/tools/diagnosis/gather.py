@@ -289,6 +289,7 @@ def _daemons() -> list[Daemon]:
                     routers=routers,
                     unit=(unit := _daemon_unit(status.daemon.pid)),
                     starts_at_boot=None if unit.partition(".")[0] in ("", *UNITS) else _is_wanted_at_boot(unit),
+                    replaced=replaced_software(status.daemon.pids),
                 )
             )
     except NotAllowedError:
@@ -296,6 +297,19 @@ def _daemons() -> list[Daemon]:
     except ControlError as error:
         raise UnreadableError(str(error), "pyvrrp show") from error
     return found
+
+
+def replaced_software(pids: list[int]) -> tuple[str, ...]:
+    """Names OpenSSL and Python if a daemon has mapped deleted files of them. The first pid is its supervisor."""
+    children: list[str] = []
+    with suppress(OSError):  # the status does not list the helpers
+        children = Path(f"/proc/{pids[0]}/task/{pids[0]}/children").read_text().split()
+    found: set[bytes] = set()
+    for pid in {*pids, *map(int, children)}:
+        with suppress(OSError):
+            maps = Path(f"/proc/{pid}/maps").read_bytes()
+            found.update(re.findall(rb"(?m)/(?:lib)?(python|ssl\.so|crypto\.so)[^/\n]* \(deleted\)$", maps))
+    return tuple(sorted({"Python" if name == b"python" else "OpenSSL" for name in found}))
 
 
 def _own_pids() -> set[int]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import Successor
+from pyvrrp.observe.replaced_python import python_problem
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import SEE_DOCTOR, summarize
 from pyvrrp.sentences import listing
@@ -32,6 +33,20 @@ def not_loaded(case: Case) -> Iterator[ConfigProblem]:
     elif case.plan is not None and case.plan.get("changes"):
         message, effect = f"the daemon does not use the changes in {case.file} yet", "clients are served as before"
         yield finding("not-loaded", message, effect, "pyvrrp reload", hint="pyvrrp reload --plan shows the changes")
+
+
+def replaced_files(case: Case) -> Iterator[ConfigProblem]:
+    """needrestart ignores the daemon, so nothing else reminds the operator after an upgrade of the system."""
+    if case.status is None:
+        return
+    command, hint = "pyvrrp restart", "this causes no failover"
+    if problem := python_problem(case.status.daemon):
+        yield finding("replaced-files", problem, "", command, hint=hint)
+        return
+    for daemon in case.host.daemons:
+        if daemon.replaced and daemon.pid == case.status.daemon.pid:
+            message = f"pyvrrpd still uses the {' and the '.join(daemon.replaced)} from before an upgrade"
+            yield finding("replaced-files", message, "it may lack security fixes", command, Severity.NOTICE, hint)
 
 
 def given_up(case: Case) -> Iterator[ConfigProblem]:
@@ -125,6 +140,7 @@ def successor(status: Status | None) -> Successor | None:
 
 DAEMON: Final[tuple[Examination, ...]] = (
     not_loaded,
+    replaced_files,
     shown,
     given_up,
     numbers_ahead,
