@@ -67,6 +67,13 @@ def test_only_open_connections_with_nat_are_decoded(
         assert ports(with_marked=True) == [1, 2, 3, 4, 5]
 
 
+def test_an_empty_table_is_not_listed(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    with closing(conntrack.Conntrack()) as table:
+        assert table.read() == []  # it loads the module
+        monkeypatch.setattr(conntrack, "_dump", lambda *_: pytest.fail("the table is listed"))
+        assert list(table.read_in_parts()) == []
+
+
 def test_ended_connections_are_not_read(host: Host) -> None:
     client, server = ip_address("192.0.2.50").packed, ip_address("192.0.2.21").packed
     connections = [
