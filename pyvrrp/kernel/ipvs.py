@@ -11,7 +11,7 @@ from itertools import chain, repeat
 from sys import byteorder
 from typing import Final
 
-from pyvrrp.core.lvs.ipvs_settings import Settings, StopSync
+from pyvrrp.core.lvs.ipvs_settings import Settings, StartSync, StopSync
 from pyvrrp.core.lvs.ipvs_table import (
     AddDestination,
     AddService,
@@ -34,8 +34,28 @@ from pyvrrp.kernel import ipvs_messages as ip_vs
 from pyvrrp.kernel.child import NoProcessError, wait_for
 from pyvrrp.kernel.netlink import NETLINK_GENERIC, Message, Monitor, Netlink, attribute, attributes
 from pyvrrp.kernel.netns import visit
+from pyvrrp.kernel.saved_settings import SYNC, read_saved
+from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
+
+REFRESH_SECONDS: Final = 60
+"""The sync daemon of `ipvs_stream` reports a connection again at the first packet after this time."""
+STREAM_SYSCTLS: Final = {
+    "net/ipv4/vs/sync_threshold": "0\t0",  # by default, a connection without data is never reported
+    "net/ipv4/vs/sync_refresh_period": str(REFRESH_SECONDS),
+    "net/ipv4/vs/sync_persist_mode": "0",
+    "net/ipv4/vs/sync_version": "1",
+    "net/ipv4/vs/sync_ports": "1",
+}
+
+
+def restore_sync_sysctls(originals: Mapping[str, str]) -> None:
+    """Undo `STREAM_SYSCTLS`. A value that somebody else has set meanwhile stays. Raises KernelError."""
+    for path, value in STREAM_SYSCTLS.items():
+        if path in originals and LinuxSysctls().read(path) == value != originals[path]:
+            LinuxSysctls().write(path, originals[path])
+
 
 # ---- Finds the IPVS services that have changed since they were last read.
 #
@@ -172,6 +192,9 @@ class LinuxIpvs:
 
     def apply(self, operations: Sequence[Operation]) -> list[tuple[Operation, KernelError]]:
         """See `kernel.api.Ipvs`. Removing an entry that does not exist succeeds; adding one that exists changes it."""
+        if any(isinstance(operation, StartSync) and operation.daemon.interface != "lo" for operation in operations):
+            with suppress(OSError, KernelError):  # lvs_sync_daemon cannot wait until the connections helper does this
+                restore_sync_sysctls(read_saved(SYNC))
         self._changes.forget(operations)
         refused: list[tuple[Operation, KernelError]] = []
         again: list[Operation] = []

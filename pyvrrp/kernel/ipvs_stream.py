@@ -24,26 +24,17 @@ from pyvrrp.core.lvs.ipvs_settings import StartSync, StopSync, SyncRole
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
-from pyvrrp.kernel.ipvs import LinuxIpvs
+from pyvrrp.kernel.ipvs import STREAM_SYSCTLS, LinuxIpvs, restore_sync_sysctls
 from pyvrrp.kernel.ipvs_connections import is_loaded
 from pyvrrp.kernel.nftables import LinuxFirewall
-from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, read_saved
+from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.kernel.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
 
-REFRESH_SECONDS: Final = 60
-"""The kernel reports a connection again at the first packet after this time."""
 _GROUP: Final = IPv4Address("224.0.0.82")
 _LOOPBACK: Final = "lo"
 _PORTS: Final = "net/ipv4/vs/sync_ports"
-_SYSCTLS: Final = {
-    "net/ipv4/vs/sync_threshold": "0\t0",  # by default, a connection without data is never reported
-    "net/ipv4/vs/sync_refresh_period": str(REFRESH_SECONDS),
-    "net/ipv4/vs/sync_persist_mode": "0",
-    "net/ipv4/vs/sync_version": "1",
-    _PORTS: "1",
-}
 _DATAGRAM_BYTES: Final = 1024
 """The kernel holds a datagram back for up to 3 s unless it is full."""
 _BUFFER_BYTES: Final = 8 << 20
@@ -83,7 +74,8 @@ class Stream:
             )
             for _, error in self._ipvs.apply([StartSync(SyncRole.MASTER, daemon)]):
                 raise error.copy()
-            _restore_sysctl(saved, _PORTS)  # each daemon reads it only at its start
+            restore_sync_sysctls({_PORTS: saved.entries.get(_PORTS, "1")})  # each daemon reads it only at its start
+            saved.forget(_PORTS)
             self._source, source_port = _find_sender(port)
             bpf.attach(self._socket, _source_filter(self._source, source_port))
             self._cleanup = stack.pop_all()
@@ -157,38 +149,17 @@ def stop_stream(saved: SavedSettings) -> None:
         _try_nftables(_REMOVAL)
         with suppress(KernelError):
             saved.forget(_TABLE)
-    for path in _SYSCTLS:
-        with suppress(KernelError):  # the entry stays for the next attempt
-            _restore_sysctl(saved, path)
-
-
-def restore_sysctls() -> None:
-    """Restore the sysctls from another process, which is about to replace our sync daemon."""
-    with suppress(OSError, KernelError):  # the helper tries again
-        saved = read_saved(SYNC)
-        for path in _SYSCTLS.keys() & saved.keys():
-            _write_back(path, saved[path])
+    with suppress(KernelError):  # the entries stay for the next attempt
+        restore_sync_sysctls(saved.entries)
+        saved.update(dict.fromkeys(STREAM_SYSCTLS))
 
 
 def _change_sysctls(saved: SavedSettings) -> None:
     sysctls = LinuxSysctls()
-    for path, value in _SYSCTLS.items():
+    for path, value in STREAM_SYSCTLS.items():
         if (original := sysctls.read(path)) != value:
             saved.save(path, original or value)
             sysctls.write(path, value)
-
-
-def _restore_sysctl(saved: SavedSettings, path: str) -> None:
-    if path in saved.entries:
-        _write_back(path, saved.entries[path])
-        saved.forget(path)
-
-
-def _write_back(path: str, original: str) -> None:
-    """A value that somebody else has set meanwhile stays."""
-    sysctls = LinuxSysctls()
-    if sysctls.read(path) == _SYSCTLS[path]:
-        sysctls.write(path, original)
 
 
 def _find_sender(port: int) -> tuple[int, int]:

@@ -14,7 +14,8 @@ from typing import Final
 from pyvrrp.daemon.connections.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.daemon.connections.open_connections import OpenConnections
 from pyvrrp.errors import KernelError, WireError
-from pyvrrp.kernel.ipvs_stream import REFRESH_SECONDS, ForgedReportError, Stream
+from pyvrrp.kernel.ipvs import REFRESH_SECONDS
+from pyvrrp.kernel.ipvs_stream import ForgedReportError, Stream
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _STEP_DATAGRAMS: Final = 100
