@@ -69,20 +69,20 @@ def test_keepalived_takes_over_until_resume(lab: Lab, run: Run) -> None:
 
 
 @pytest.mark.keepalived
-def test_it_names_the_instance_with_the_gateway_of_a_nat_pool(lab: Lab, run: Run) -> None:
+def test_it_names_the_instance_that_stays_master(lab: Lab, run: Run) -> None:
     def sides(priority: int) -> str:
         inner = instance("inner", vrid=52, priority=priority, interval=CALM).replace(VIP, "10.0.0.10")
         return instance("web", priority=priority, interval=CALM) + inner
 
-    pool = f"virtual_server {VIP} 80 {{\nlb_kind NAT\nprotocol TCP\nreal_server 10.0.0.5 80 {{\n}}\n}}\n"
     lab.hosts["d1"].add_address("eth0", "10.0.0.1/24")
-    lab.start("d1", OURS, sides(150) + pool)
+    lab.start("d1", OURS, sides(150))
     lab.until_master("d1")
     lab.until(lambda: lab.daemons["d1"].instance("inner")["state"] == "MASTER", what="d1 is master of inner")
     lab.start("d2", KEEPALIVED, sides(100))
     lab.until(lambda: lab.daemons["d2"].log().count("Entering BACKUP") >= 2, what="d2 is backup of both")
     status, output, _ = run(failover, "web")
     assert status == 0
+    assert "This director is still master of inner.\n" in output
     assert output.endswith(": pyvrrp failover inner\n")
     status, output, _ = run(failover, "inner")
     assert status == 0
