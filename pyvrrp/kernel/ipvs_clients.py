@@ -21,6 +21,7 @@ from pyvrrp.kernel.rtnetlink import IFADDRMSG, RTM_GETADDR, parse_address
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Address
+from pyvrrp.wire.ipvs_connections import MAX_SECONDS
 
 HALF_OPEN: Final = "SYN_RECV"
 """State of a TCP connection whose client has not confirmed an answer."""
@@ -78,6 +79,8 @@ class ClientTable:
         if len(row) < 9 or row[0] not in ("TCP", "UDP") or row[2] == "0000":
             return
         client, key, state, expires = row[1], tuple(row[3:7]), row[7], int(row[8])
+        if expires > MAX_SECONDS:
+            expires = 0
         if state not in (HALF_OPEN, "CLOSE"):
             clients = self._served.setdefault((row[0], row[3], row[4]), set())
             if len(clients) < _MAX_CLIENTS:

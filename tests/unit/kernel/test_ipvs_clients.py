@@ -24,6 +24,7 @@ WAITING = 3 * [("SYN_RECV", 55, CLIENT, 4000)]
         ([*WAITING, ("ESTABLISHED", 298, CLIENT, 1)], 0),
         ([*WAITING, ("FIN_WAIT", 10, CLIENT, 1), ("TIME_WAIT", 100, CLIENT, 2)], 3),
         ([*WAITING, ("ESTABLISHED", 10, CLIENT, 1), ("CLOSE", 9, CLIENT, 2)], 0),
+        ([*WAITING, ("ESTABLISHED", 2**64 // 1000, CLIENT, 1)], 3),  # a late timer on Linux 4.18
         ([*WAITING, ("NEW_STATE", 1, CLIENT, 1)], 0),
         ([*WAITING, ("NONE", 359, CLIENT, 0)], 3),  # persistence
         ([*3 * [("SYN_RECV", 59, CLIENT, 4000)], ("ESTABLISHED", 10, CLIENT, 1)], 0),  # the answers are on their way
