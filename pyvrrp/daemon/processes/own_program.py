@@ -25,7 +25,7 @@ _NOT_NEEDED: Final = ("cli", "tools")
 """Subpackages of the commands."""
 _MAIN: Final = f"""import runpy, sys
 del sys.argv[0]
-if sys.argv[0] in ("pyvrrp.daemon.snmp.agent", "pyvrrp.daemon.web.program"):
+if sys.argv[0] in ("pyvrrp.daemon.connections.program", "pyvrrp.daemon.snmp.agent", "pyvrrp.daemon.web.program"):
     sys.modules["ssl"] = None  # asyncio imports it if it can, and it needs 4 MB
 try:
     runpy.run_module(sys.argv[0], run_name="__main__", alter_sys=True)
