@@ -27,7 +27,7 @@ from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing, count_buckets,
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
-from pyvrrp.wire.ipvs_connections import Services, encode, is_template, message, taken_over, uncertain
+from pyvrrp.wire.ipvs_connections import Services, detached, encode, is_template, message, taken_over, uncertain
 
 _GROUP: Final = IPv4Address("224.0.0.81")
 _PORT: Final = 8848
@@ -66,8 +66,8 @@ def is_empty() -> bool:
     return not read_connections(max_rows=1, max_seconds=0.1).lines
 
 
-def _list() -> Listing:
-    return read_connections(max_rows=50_000, max_seconds=0.5)
+def _list(*, with_origin: bool = False) -> Listing:
+    return read_connections(max_rows=50_000, max_seconds=0.5, with_origin=with_origin)
 
 
 def templates() -> list[bytes]:
@@ -240,6 +240,10 @@ class Receiver:
         reaches only a part. The first complete list of the master corrects the others.
         """
         self.add(list(filter(None, (uncertain(line.split()) for line in _list().lines))))
+
+    def detach(self, stale: list[bytes]) -> None:
+        """Allow these templates to expire. See `detached`."""
+        self.add(list(detached(map(bytes.split, _list(with_origin=True).lines), stale, services().methods)))
 
     def close(self) -> None:
         self._socket.close()

@@ -105,6 +105,24 @@ def test_a_director_needs_no_ipv4_address(bed: TrafficBed) -> None:
         bed.until(lambda: stream.read(1), what="the connection is reported")
 
 
+@pytest.mark.parametrize("family", ["inet", "inet6"])
+def test_a_former_master_can_end_a_template_that_has_connections(bed: TrafficBed, family: str) -> None:
+    host, server = bed.directors["d1"], public("rs1", family)
+    service, server = (f"{VIP}:80", server) if family == "inet" else (f"[{VIP6}]:80", f"[{server}]")
+    bed.hold_vip()
+    bed.answer_through("DR")
+    host.run("ipvsadm", "-A", "-t", service, "-s", "rr", "-p", "600")
+    host.run("ipvsadm", "-a", "-t", service, "-r", f"{server}:80")
+    bed.connect(family).close()
+    with closing(bed.connect(family)) as kept, inside(host.namespace), closing(ipvs_connections.Receiver()) as receiver:
+        answer = kept.ask()
+        (template,) = ipvs_connections.templates()
+        receiver.detach([template])
+        receiver.add([wire.ended(template)])
+        bed.until(lambda: len(rows()) == 1, what="only the open connection is left")
+        assert kept.ask() == answer
+
+
 def test_the_loss_of_the_source_address_is_noticed(bed: TrafficBed) -> None:
     host = bed.directors["d1"]
     host.run_ip("address add 203.0.113.9/32 dev lo")
