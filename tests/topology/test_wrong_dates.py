@@ -31,7 +31,6 @@ def start(lab: Lab, name: str, behind: int = 0, mode: str = "monotonic", key: st
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
         lab.start(name, OURS, instance(priority=150 if name == "d1" else 100, interval=0.2, more=signed))
-    lab.until_started(name)
 
 
 def counter(lab: Lab, name: str) -> int:

@@ -12,6 +12,7 @@ import pytest
 
 from pyvrrp.core.vrrp.messages import Reconfigured, SendAdvert, WallClock
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.daemon.takeover_time import without_expired
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import SyncGroup
@@ -200,6 +201,22 @@ def test_a_raised_number_survives_a_reload_a_crash_and_a_recording() -> None:
     site.set_date("a", TODAY)
     site.assert_settled("a")
     assert site.raised == ""
+
+
+@pytest.mark.parametrize("link", ["up", "down"])
+def test_a_new_worker_that_does_not_resume_skips_the_used_numbers(link: str) -> None:
+    """It comes too late to keep the addresses, and starts as BACKUP or in FAULT."""
+    site = Site(signed(150), signed(100))
+    site.reboot("a", 0)
+    a, refused = site.directors["a"], site.view("b").stats.auth_ext_replay
+    outdated = without_expired(a.router.snapshot(), {"V": 0}, site._local(a))
+    site.play()
+    site.play("crash a", f"link a eth0 {link}")
+    site._start_daemon(a, outdated)
+    assert not site.view("a").resuming
+    site.play("link a eth0 up")
+    assert site.holders == "a"
+    assert site.view("b").stats.auth_ext_replay == refused
 
 
 @pytest.mark.parametrize(("before", "after"), [(0, TODAY + 20 * YEAR), (2**32 - 15, 2**32 - 15), (TODAY, 0)])
