@@ -20,17 +20,22 @@ _UNITS = {
 }
 
 
-def boot_pair(stack: ExitStack, net: Net, directory: Path) -> list[Director]:
-    """Return 192.0.2.1 and 192.0.2.2, on the bridge br0. pyvrrp is installed, but does not run."""
+def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = None) -> list[Director]:
+    """Return 192.0.2.1 and 192.0.2.2, on the bridge br0. pyvrrp is installed, but does not run.
+
+    `files`: a directory with the Debian package, which they find as /tmp/files. Without it, they install as pip does.
+    """
     directors = []
     for number in (1, 2):
-        director = stack.enter_context(closing(Director(directory / f"copy{number}")))
+        director = stack.enter_context(closing(Director(directory / f"copy{number}", files=files)))
         director.move_cable(net.switch.namespace, f"d{number}")
         net.switch.run_ip(f"link set d{number} master br0 up")
         director(f"ip -4 address flush dev eth0; ip address add 192.0.2.{number}/24 dev eth0")
-        install_as_pip(director)
+        if files is None:
+            install_as_pip(director)
+        install = "dpkg --force-unsafe-io -i /tmp/files/*.deb" if files else "/opt/pyvrrp/bin/pyvrrp install --yes"
         for name, text in _UNITS.items():
             director.write(f"/etc/systemd/system/{name}", text)
-        director("rm -rf /var/lib/pyvrrp; /opt/pyvrrp/bin/pyvrrp install --yes; systemctl enable --now cable")
+        director(f"rm -rf /var/lib/pyvrrp /var/lib/man-db/auto-update; {install}; systemctl enable --now cable")
         directors.append(director)
     return directors
