@@ -105,5 +105,5 @@ def configuration(director: str, directory: str, variant: int = 0) -> str:
         blocks.append(block("track_file broken", "file $DIR/broken"))
         blocks.append(instance("service", priority=priority, vips=("10.88.1.1/32",), more=more))
     if variant % 2:
-        blocks.append(_alone(f"added{variant}", 20, ""))
+        blocks.append(_alone("added", 20, ""))
     return "".join(blocks).replace("$DIR", directory).replace("$WEIGHT", str(1 + variant % 5))

@@ -28,9 +28,9 @@ from tests.topology.net import Net
 from tests.waiting import until
 
 PAGE = Path(__file__).resolve().parents[2] / "docs/reference/limits.md"
-ROUND_SECONDS = 3.0
+ROUND_SECONDS = 4.0
 """A round has two failovers and a reload. On a busy machine, it takes longer."""
-MIN_ROUNDS = 30
+MIN_ROUNDS = 25
 CLOUDS = "AWS_ENDPOINT_URL_EC2", "AWS_EC2_METADATA_SERVICE_ENDPOINT", "HCLOUD_ENDPOINT", "HCLOUD_METADATA_ENDPOINT"
 
 

@@ -221,12 +221,9 @@ class EventWriter:
         oldest = monotonic() - _MAX_CAUSE_AGE
         self._latest = {key: found for key, found in self._latest.items() if found[0] >= oldest}
 
-    def _log(self, level: Level, text: str) -> None:
-        self.lines.append((level, text))
-
     def _open(self, notes: list[tuple[Micros, Note]], owner: DaemonSnapshot) -> EventFiles:
         """Open the files. If the last daemon was killed, its end is added to the notes."""
-        files = self._files = EventFiles(self._directory, owner, self._log)
+        files = self._files = EventFiles(self._directory, owner, partial(_add_line, self.lines))
         now, epoch = monotonic(), time.time_ns() // 1000
         former = files.former(_FORMER)
         with suppress(OSError, ControlError):
@@ -275,6 +272,11 @@ class EventWriter:
         last = self._latest.get((note.kind.value, note.subject))
         is_new = last is None or last[0] <= at
         return is_new and has_priority_risen(cause.text) is (note.state == State.MASTER.name)
+
+
+def _add_line(lines: list[tuple[Level, str]], level: Level, text: str) -> None:
+    """A method of `EventWriter` would form a reference cycle in each copy that a child process returns."""
+    lines.append((level, text))
 
 
 def _read_tests(directory: str) -> dict[str, FailoverTestSnapshot]:

@@ -6,6 +6,7 @@ import json
 import os
 import socket
 import traceback
+import weakref
 from collections.abc import Callable
 from pathlib import Path
 from types import SimpleNamespace
@@ -13,15 +14,17 @@ from unittest.mock import Mock
 
 import pytest
 
+from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.daemon.cloud.hetzner import Hetzner
 from pyvrrp.daemon.cloud.provider import CloudError
 from pyvrrp.daemon.connections import pair
 from pyvrrp.daemon.connections.this_director import ThisDirector
-from pyvrrp.daemon.events.history import History
+from pyvrrp.daemon.events.history import EventWriter, History
 from pyvrrp.daemon.processes.former_workers import FormerWorkers
 from pyvrrp.kernel import child
 from pyvrrp.observe.known_directors import FILE, read_known_directors
 from tests.unit.daemon.directors import B
+from tests.unit.observe.example_status import DAEMON
 
 
 class Master:
@@ -90,6 +93,16 @@ async def test_delayed_events_are_saved(master: Master, cause: str) -> None:
     else:
         await master.wait(360)
     assert master.last_saved() == "news"
+
+
+def test_a_replaced_event_writer_is_freed_at_once(tmp_path: Path) -> None:
+    """The supervisor gets a new one for each change of state."""
+    with pause_gc():
+        writer = EventWriter(str(tmp_path))
+        writer.save([], {}, lambda: DAEMON, ending=False)
+        reference = weakref.ref(writer)
+        del writer
+        assert reference() is None
 
 
 def test_a_new_program_reaps_all_inherited_children_except_the_workers() -> None:
