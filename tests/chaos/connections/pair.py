@@ -10,17 +10,18 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from pathlib import Path
 
-from pyvrrp import api
+from pyvrrp.observe.control import run_command
 from tests.chaos.connections.clients import Clients, Connection
 from tests.chaos.connections.settings import BRIEF_SECONDS, KINDS, Settings
 from tests.chaos.connections.site import Site
 from tests.kernel.traffic_bed import FAMILIES, NAMES, VIP
 from tests.logs import new_tracebacks
-from tests.waiting import until
+from tests.waiting import stretched, until
 
 _ENTRIES = {"large": 1280, "huge": 40_000}
 """The master polls a large table beside the stream. A huge one takes too long for that, at least on Linux 6.1."""
 _COPY_SECONDS = 15
+_HELPER_STARTS = "Starting connections worker"
 _TRUE_LINES = re.compile(r"copied (to|from) |[\d,]+ continue|not copied from ")
 """What the helper may log. A backup cannot reach a master that has just failed, or that restarts."""
 
@@ -146,7 +147,7 @@ class Pair:
                 site.boot(director)
             self._until_balancing(director)
             self._until(lambda: site.directors[self.master].holds(VIP), f"{self.master} is master")
-        self._until(self._is_following, "the backup follows the master")
+        self._until_following()
 
     def reload(self, role: str) -> None:
         director = self._director(role)
@@ -156,20 +157,22 @@ class Pair:
 
     def restart(self, role: str) -> None:
         """Do what `pyvrrp restart` does."""
-        api.restart(socket=f"/run/pyvrrp/{self._site.daemons[self._director(role)].pid}.sock")
-        self._until(self._is_following, "the backup follows the master")
+        daemon = self._site.daemons[self._director(role)]
+        starts = daemon.log().count(_HELPER_STARTS)
+        run_command(f"/run/pyvrrp/{daemon.pid}.sock", "restart", {}, stretched(60))
+        self._until(lambda: daemon.log().count(_HELPER_STARTS) > starts, "the new program runs")
+        self._until_following()
 
     def lose_backup(self, how: str) -> None:
         self._lose(self._backup, how)
 
     def takeover(self, how: str) -> None:
         """Let the master fail as soon as the backup has its copies, and check what the clients get."""
-        self._until(self._is_following, "the backup follows the master")
+        self._until_following()
         waited = self._until_copied()
         self._lose(self.master, how)
         self.master, self._backup, self._paused = self._backup, self.master, []
-        self._until(lambda: self._site.directors[self.master].holds(VIP), "the backup takes over")
-        self._until(lambda: self._status(self.master).get("sent"), "the helper of the new master runs")
+        self._until(self._has_taken_over, "the backup takes over with its copies")
         persistent = self._check_persistence()
         self.talk()
         self._until_none(self._wrongly_active, "only open connections are active")
@@ -205,12 +208,13 @@ class Pair:
 
     # Checks
 
-    def _status(self, director: str) -> dict[str, object]:
-        return self._site.daemons[director].show()["connections"] or {}
+    def _has_taken_over(self) -> bool:
+        """The log is much cheaper than a status."""
+        since = self._site.log(self.master).rpartition("Entering ")[2]
+        return since.startswith("MASTER") and re.search(r"connections: [\d,]+ continue", since) is not None
 
-    def _is_following(self) -> bool:
-        status = self._status(self._backup)
-        return bool(status.get("directors") and not status["sent"])
+    def _until_following(self) -> None:
+        self._until(lambda: self._site.is_following(self._backup), "the backup follows the master")
 
     def _until(self, condition: Callable[[], object], what: str, within: float = 60) -> None:
         until(lambda: condition() or self._pause(), what, within=within)

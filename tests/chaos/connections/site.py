@@ -127,6 +127,11 @@ class Site(TrafficBed):
         group = f"{int.from_bytes(ip_address('224.0.0.82').packed, sys.byteorder):08X}"
         return any(line.split()[2].startswith(group) for line in self._read(director, "udp").splitlines())
 
+    def is_following(self, director: str) -> bool:
+        """Whether it is a backup, and connected to port 3780 of the master."""
+        is_backup = self.daemons[director].states() == {"VI": "BACKUP"}
+        return is_backup and f":{3780:04X} 01 " in self._read(director, "tcp")
+
     def log(self, director: str) -> str:
         path = self.directory / f"{director}.log"
         return path.read_text(errors="replace") if path.exists() else ""
