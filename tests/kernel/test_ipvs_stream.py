@@ -266,25 +266,6 @@ def test_the_sync_daemon_and_its_sysctls_are_cleaned_up(bed: TrafficBed) -> None
         assert saved_files(suffix=SYNC) == []
 
 
-def test_a_stop_keeps_the_servers_until_the_last_connections_are_copied(bed: TrafficBed) -> None:
-    """With expire_nodest_conn, IPVS drops the connections together with their servers."""
-    host = bed.directors["d1"]
-    for server in bed.servers.values():
-        server.run_ip(f"route replace {CLIENT}/32 via {INSIDE}")
-    daemon = bed.start(configuration(150), "d1")
-    bed.until(lambda: host.holds(VIP) and len(bed.table("d1")) == 12, what="d1 balances")
-    bed.start(configuration(100, adverts=100), "d2")
-    with closing(bed.connect()):
-        bed.until(lambda: copied(bed, "d2") == 1, what="d2 copies the connections")
-    with inside(host.namespace):
-        LinuxSysctls().write("net/ipv4/vs/expire_nodest_conn", "1")
-    with closing(bed.connect()) as newest:
-        answer = newest.ask()
-        daemon.stop()
-        bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")
-        assert newest.ask() == answer, bed.describe()
-
-
 def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
     bed.answer_through("DR")
     for server in bed.servers.values():

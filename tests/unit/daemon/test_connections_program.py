@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import dataclass
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from pyvrrp.daemon.connections import program
+from pyvrrp.daemon.processes.traits import traits_of
+from pyvrrp.daemon.processes.workers import Workers
 
 
 @dataclass
@@ -81,6 +84,24 @@ async def test_the_uplink_comes_first_at_a_takeover_and_goes_last(play) -> None:
         ["stop", "release", "Backup"],
         ["stop", "remove", "restore"],
     ]
+
+
+async def test_the_checkers_stop_after_the_last_connections_are_copied(monkeypatch: pytest.MonkeyPatch) -> None:
+    """With expire_nodest_conn, IPVS drops the connections when that worker removes their servers."""
+    for name in ("SpareDescriptors", "SessionLines", "SharedStarter"):
+        monkeypatch.setattr(f"pyvrrp.daemon.processes.workers.{name}", Mock())
+    workers = Workers(Mock(), {}, Mock(), Mock(), Mock(), fail=Mock(), mail=Mock(), changed=Mock())
+    running = {
+        role: Mock(role=role, traits=traits_of(role), state=Mock(configs=()))
+        for role in ("checkers", "vrrp", "connections")
+    }
+    workers._workers.update(running)
+    stop = asyncio.create_task(workers.stop())
+    await asyncio.sleep(0)
+    assert [role for role, worker in running.items() if worker.stop.called] == ["vrrp", "connections"]
+    workers.ended(running["connections"])
+    assert running["checkers"].stop.called
+    stop.cancel()
 
 
 async def test_a_new_message_does_not_restart_the_role(play) -> None:
