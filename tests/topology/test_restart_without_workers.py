@@ -14,6 +14,7 @@ from tests.topology.bfd_blocks import bfd
 from tests.topology.commands import insert, program, restart, watched_address
 from tests.topology.daemons import OURS
 from tests.topology.lab import Lab, instance
+from tests.topology.metrics import ADDRESS, serves
 
 __all__ = ["program"]
 pytestmark = pytest.mark.root
@@ -29,6 +30,8 @@ def start(lab: Lab, program: Path, python: str, conf: str) -> None:
     insert(program, f"import sys; sys.executable = {str(wrapper)!r}")
     lab.start("d1", OURS, conf)
     lab.until_master("d1")
+    if ADDRESS in conf:
+        lab.until(lambda: serves(lab.hosts["d1"]), what="the helper runs")
     program.write_text(original)
     wrapper.unlink()
     wrapper.symlink_to(python)
@@ -72,3 +75,11 @@ def test_a_change_that_needs_another_worker_is_refused(lab: Lab, program: Path) 
         assert "Undo the change" in restart(lab, status=1)
         lab.daemons["d1"].conf.write_text(instance())
         assert restart(lab).endswith("No state has changed.\n")
+
+
+def test_a_helper_that_cannot_be_replaced_is_no_obstacle(lab: Lab, program: Path) -> None:
+    conf, other = f"global_defs {{\nmetrics_address {ADDRESS}\n}}\n{instance()}", "127.0.0.1:9166"
+    start(lab, program, "/bin/false", conf)
+    lab.daemons["d1"].conf.write_text(conf.replace(ADDRESS, other))
+    restart(lab)
+    lab.until(lambda: serves(lab.hosts["d1"], other), what="a new helper serves the new port")
