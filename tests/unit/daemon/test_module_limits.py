@@ -1,0 +1,52 @@
+"""Each module adds start time and memory, so the number that a process imports has a limit.
+
+If a test fails, first try to import less. Raise a limit only if the process really needs the new modules.
+"""
+
+import subprocess
+import sys
+
+import pytest
+
+PLAIN = "vrrp_instance V {\ninterface lo\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
+SUPERVISOR = """
+import pyvrrp.daemon.start, pyvrrp.daemon.main_process, pyvrrp.daemon.conflicts
+from pyvrrp.daemon.configuration import read
+from pyvrrp.daemon.options import Options
+from pyvrrp.daemon.processes.messages import Start, order_frame
+options = Options(config_file=sys.argv[1])
+config = read(options).config
+assert config.vrrp_instances
+order_frame(Start(options, None, config, None))
+"""
+WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
+LIMITS = {
+    "supervisor": (SUPERVISOR, 194, 166),
+    "vrrp": (WORKER.format("vrrp"), 118, 152),
+    "checkers": (WORKER.format("checkers"), 101, 154),
+    "bfd": (WORKER.format("bfd"), 67, 153),
+    "starter": ("import pyvrrp.kernel.starter", 6, 36),
+    "connections": ("import pyvrrp.daemon.connections.program", 112, 159),
+    "neighborhood": ("import pyvrrp.daemon.neighborhood", 35, 85),
+    "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
+    "units": ("import pyvrrp.daemon.units.program", 63, 194),
+    "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
+    "web": ("import pyvrrp.daemon.web.program", 82, 158),
+    "mail": ("import pyvrrp.notify.smtp", 20, 188),
+}
+"""For each process: what it imports at its start, the limit for our modules, and that for all others.
+
+The number of others depends on the version of Python, so its limit has more slack."""
+
+
+@pytest.mark.parametrize("process", LIMITS)
+def test_a_process_imports_no_more_modules_than_its_limit(process, tmp_path) -> None:
+    code, own_limit, other_limit = LIMITS[process]
+    (file := tmp_path / "keepalived.conf").write_text(PLAIN)
+    # The name of the program tells the import hook to leave out the names of earlier releases.
+    program = f"import sys; sys.argv[0] = 'pyvrrp.daemon'; before = set(sys.modules)\n{code}\n"
+    program += "print(*sys.modules.keys() - before)"
+    loaded = set(subprocess.check_output([sys.executable, "-c", program, file], text=True).split())
+    own = {name for name in loaded if name.startswith("pyvrrp")}
+    assert len(own) <= own_limit, " ".join(sorted(own))
+    assert len(loaded - own) <= other_limit, " ".join(sorted(loaded - own))
