@@ -196,7 +196,10 @@ class Pair:
             case "power":
                 site.lose_power(director)
             case "stop":
-                assert site.daemons.pop(director).stop() == 0
+                process = site.daemons.pop(director).process
+                process.terminate()
+                self._until(lambda: process.poll() is not None, f"{director} has stopped")
+                assert process.returncode == 0, f"{director} has exited with status {process.returncode}"
             case "fault":
                 site.set_failed(director, "fault", is_failed=True)
             case "servers":
