@@ -8,7 +8,7 @@ import sys
 
 import pytest
 
-PLAIN = "vrrp_instance V {\ninterface lo\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
+PLAIN = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
 SUPERVISOR = """
 import pyvrrp.daemon.start, pyvrrp.daemon.main_process, pyvrrp.daemon.conflicts
 from pyvrrp.daemon.configuration import read

@@ -10,6 +10,7 @@ from contextlib import ExitStack
 import pytest
 
 from pyvrrp.daemon.processes import remaining_processes
+from pyvrrp.daemon.processes.own_program import memory_file
 from pyvrrp.daemon.processes.remaining_processes import end_remaining_processes
 
 
@@ -21,7 +22,7 @@ def start(monkeypatch):
     monkeypatch.setenv("SERVICE_RESULT", "signal")
 
     def start(*, open_file="pyvrrp-program", name="worker", service="pyvrrp.service", first=":"):
-        file = os.memfd_create(open_file)
+        file = memory_file(open_file)
         command = ["sh", "-c", f"{first}; echo; read line; exit 0", name]
         process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, pass_fds=[file])
         cleanup.enter_context(process)

@@ -18,6 +18,7 @@ def supervisor(monkeypatch, tmp_path):
     supervisor.services.link.reports = {"drains": ()}
     supervisor.services.leave = AsyncMock()
     supervisor.running.reload = AsyncMock(return_value=Mock(applied=True))
+    supervisor.running.workers = [Mock(is_outdated=False)]
     monkeypatch.setattr(restart, "own_command", lambda: COMMAND)
     monkeypatch.setattr(restart, "test_command", Mock(return_value=None))
     monkeypatch.setattr(restart, "in_child", AsyncMock(side_effect=lambda work, timeout: work()))
