@@ -133,7 +133,7 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
         fixtures = {id(value): value for value in getattr(item, "funcargs", {}).values()}
         for stage in fixtures.values():
             if isinstance(stage, Stage):
-                report.sections.append(("What happened", stage.describe()))
+                report.sections.append(("What happened", str(stage.describe())))  # a Mock also passes for a Stage
     if report.failed and (junit := item.config.getoption("--junitxml")):
         _save_failure(
             report, item.config.invocation_params.dir / Path(junit).parent, item.stash.get(LOGS, watched_logs())
