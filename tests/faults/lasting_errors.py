@@ -88,6 +88,13 @@ ERRORS = (
 )
 
 
+def large_site() -> str:
+    """200 more instances, and 1,000 real servers whose checks fail."""
+    servers = [block(f"real_server 127.0.0.1 {port}", block("TCP_CHECK")) for port in range(2000, 3000)]
+    pool = block("virtual_server fwmark 100", "delay_loop 5", "lb_algo rr", "lb_kind NAT", *servers)
+    return pool + "".join(_alone(f"site{vrid}", vrid, "") for vrid in range(55, 255))
+
+
 def configuration(director: str, directory: str, variant: int = 0) -> str:
     """`variant` changes weights, and adds or removes an instance."""
     errors = () if director == ISOLATED else ERRORS

@@ -1,6 +1,6 @@
 """A long run with lasting errors, reloads and failovers, to find processes that grow.
 
-    sudo .venv/bin/python -m tests.faults.soak --minutes 60 [--write]
+    sudo .venv/bin/python -m tests.faults.soak --minutes 60 [--write | --large]
 
 docs/reference/limits.md describes the three directors, and --write updates the result there. The exit status is 1 if a
 process has grown or was replaced, or if one of the errors has not occurred.
@@ -22,7 +22,7 @@ from typing import NamedTuple
 from unittest.mock import patch
 
 from pyvrrp import __version__
-from tests.faults.lasting_errors import DIRECTORS, ERRORS, FLAPPING, ISOLATED, configuration
+from tests.faults.lasting_errors import DIRECTORS, ERRORS, FLAPPING, ISOLATED, configuration, large_site
 from tests.topology.daemons import OURS, Daemon
 from tests.topology.net import Net
 from tests.waiting import until
@@ -145,7 +145,7 @@ class Director:
                     yield f"{name}: {what} grew from {before} to {after}"
 
 
-def play_round(directors: dict[str, Director], number: int) -> None:
+def play_round(directors: dict[str, Director], number: int, more: str) -> None:
     def wait(condition: Callable[[], bool], what: str) -> None:
         def poll() -> bool:
             for director in directors.values():
@@ -164,7 +164,7 @@ def play_round(directors: dict[str, Director], number: int) -> None:
     wait(lambda: holders() == [ISOLATED], "the backup takes over")
     flapping.set_broken(False)
     wait(lambda: holders() == [FLAPPING], "the master returns")
-    flapping.daemon.reload(configuration(FLAPPING, str(flapping.directory), number))
+    flapping.daemon.reload(configuration(FLAPPING, str(flapping.directory), number) + more)
     wait(lambda: len(re.findall("Reload (?:complete|done)", flapping.daemon.log())) >= number, "the reload ends")
     wait(lambda: time.monotonic() >= end, "the round ends")
 
@@ -182,8 +182,8 @@ def tables(directors: list[Director]) -> Iterator[str]:
         yield f"| `{director.name}` | {(last.disk - first.disk) * scale:.1f} | {(last.log - first.log) * scale:.1f} |"
 
 
-def run(minutes: float, directory: Path) -> tuple[str, list[str]]:
-    """Returns the report and the problems."""
+def run(minutes: float, directory: Path, more: str = "") -> tuple[str, list[str]]:
+    """Returns the report and the problems. The first reload adds `more` to the configuration."""
     with ExitStack() as stack:
         net = Net()
         stack.callback(net.close)
@@ -196,7 +196,7 @@ def run(minutes: float, directory: Path) -> tuple[str, list[str]]:
         began, rounds = time.monotonic(), 0
         while rounds < MIN_ROUNDS or time.monotonic() < began + 60 * minutes:
             rounds += 1
-            play_round(directors, rounds)
+            play_round(directors, rounds, more)
         title = (
             f"pyvrrp {__version__} with Python {platform.python_version()} on {platform.machine()} ran for "
             f"{(time.monotonic() - began) / 60:.0f} minutes, with {len(ERRORS)} lasting errors, {rounds:,} reloads and "
@@ -209,13 +209,17 @@ def run(minutes: float, directory: Path) -> tuple[str, list[str]]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--minutes", type=float, default=60)
-    parser.add_argument("--write", action="store_true", help="update the manual")
+    kinds = parser.add_mutually_exclusive_group()
+    kinds.add_argument("--large", action="store_true", help=large_site.__doc__)
+    kinds.add_argument("--write", action="store_true", help="update the manual")
     parser.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep the logs in this new directory")
     options = parser.parse_args()
     if os.geteuid() != 0:
         sys.exit("needs root, for network namespaces")
     with tempfile.TemporaryDirectory() as directory:
-        report, problems = run(options.minutes, (options.keep or Path(directory)).resolve())
+        report, problems = run(
+            options.minutes, (options.keep or Path(directory)).resolve(), options.large * large_site()
+        )
     print(report, "", *problems or ["No problem found."], sep="\n")
     if options.write:
         before, rest = PAGE.read_text().split("<!-- soak -->\n", 1)
