@@ -33,7 +33,6 @@ SHOWN = (
     "server-memory",
     "slow-advert",
     "slow-garp",
-    "moves-1000-vip",
     "moves-1000-memory",
     "vips-stop",
     "trackers",
