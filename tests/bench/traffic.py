@@ -38,8 +38,10 @@ FIN_TIMEOUT = 120
 """Seconds for which IPVS keeps an ended connection by default."""
 REAL = 20
 """The number of real connections of each age."""
-SETTLE, BUSY, BURST, NEWEST = 4, 12, 4, 5
-"""Seconds: the pause before a measurement, the two measurements, and the age of the newest connections."""
+SETTLE, BUSY, BURST, NEWEST = 4, 60, 4, 5
+"""Seconds: the pause before a measurement, the two measurements, and the age of the newest connections.
+
+A master polls a large table about twice a minute, so a shorter average of its CPU time would depend on chance."""
 
 ROWS = {
     "busy-rate": ("new connections a second", "", 0),
@@ -132,7 +134,9 @@ def measure(pair: BusyPair, program: str, entries: int, open_count: int) -> dict
         found = watch(pair)
         found["memory-kernel"] = kernel_memory() - empty
         for name, host in pair.directors.items():
-            found |= {f"entries-{name}": pair.entries(name), f"memory-{name}": resident(host) - idle[name]}
+            found[f"entries-{name}"] = pair.entries(name)
+            if open_count > OPEN:  # with few open connections, the growth is no larger than the noise
+                found[f"memory-{name}"] = resident(host) - idle[name]
         if program == OURS:
             found |= {"show": duration(pair, "show"), "doctor": duration(pair, "doctor", "--listen", "0")}
     progress("full load")
@@ -170,8 +174,9 @@ def table(columns: Mapping[str, Sequence[Mapping[str, float]]]) -> str:
     """`columns` has the values of each run."""
     lines = [["what", *columns], ["---"] * (1 + len(columns))]
     for name, (what, unit, places) in ROWS.items():
-        values = ([run[name] for run in runs if name in run] for runs in columns.values())
-        lines.append([what, *(figure(cell, unit, places) for cell in values)])
+        values = [[run[name] for run in runs if name in run] for runs in columns.values()]
+        if any(values):
+            lines.append([what, *(figure(cell, unit, places) for cell in values)])
     return "".join(f"| {' | '.join(cells)} |\n" for cells in lines)
 
 

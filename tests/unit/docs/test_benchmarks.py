@@ -78,6 +78,7 @@ def test_the_pair_under_traffic_replaces_only_its_table() -> None:
     table = traffic.table({"theirs": [{"peak": 12345.6}], "ours": [{"peak": n, "show": 0.52} for n in (2000, 9000, 1)]})
     assert "| forwarded connections a second at full load | 12,346 | 2,000 (1 to 9,000) |\n" in table
     assert "| time of `pyvrrp show` |  | 0.5 s |\n" in table
+    assert "doctor" not in table
     before, after = page.partition(traffic.BEGIN)[0], page.partition(traffic.END)[2]
     assert traffic.rewritten(traffic.rewritten(page, "Old."), table) == before + traffic.BEGIN + table + END + after
 
