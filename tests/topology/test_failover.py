@@ -95,9 +95,9 @@ def test_on_a_full_disk_and_without_a_name(lab: Lab, run: Run, monkeypatch: pyte
     subprocess.run(["mount", "-t", "tmpfs", "-o", "nr_inodes=1", "tmpfs", disk], check=True)
     try:
         monkeypatch.setenv("STATE_DIRECTORY", str(disk))
-        lab.start("d1", OURS, instance(priority=150, interval=CALM))
+        lab.start("d1", OURS, instance(priority=150))
         lab.until_master("d1")
-        lab.start("d2", OURS, instance(priority=100, interval=CALM))
+        lab.start("d2", OURS, instance(priority=100))
         lab.until_backup("d2")
         status, output, errors = run(failover, None, force=False)
         assert (status, output.split(".")[:4]) == (0, ["192", "0", "2", "2 is master of VI_1"])

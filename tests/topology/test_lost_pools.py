@@ -8,7 +8,7 @@ import socket
 import pytest
 
 from tests.topology.daemons import OURS, pyvrrp, show
-from tests.topology.lab import CALM, VIP, Lab, instance
+from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import inside
 
 pytestmark = pytest.mark.root
@@ -34,9 +34,9 @@ def test_both_directors_print_a_command_that_moves_the_vip(lab: Lab) -> None:
 
     with listen("d2", 80), listen("d2", 81):
         with listen("d1", 81):
-            lab.start("d1", OURS, GROUP, instance("main", priority=150, interval=CALM, more="keep_connections"), POOLS)
+            lab.start("d1", OURS, GROUP, instance("main", priority=150, more="keep_connections"), POOLS)
             lab.until_master("d1")
-            lab.start("d2", OURS, instance("www", interval=CALM, more="keep_connections"), POOLS)
+            lab.start("d2", OURS, instance("www", more="keep_connections"), POOLS)
             text = f"This machine cannot serve {VIP}:80, but {lab.address('d2')} can. Run: pyvrrp failover web."
             lab.until(lambda: text in shown("d1"), within=60, what=text)
             assert "track_virtual_servers" not in shown("d1")

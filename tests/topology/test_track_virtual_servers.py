@@ -112,7 +112,7 @@ def test_ipv6_and_firewall_marks(lab: Lab, service: str) -> None:
         .replace("192.0.2.3", "2001:db8::21")
         .replace("TCP_CHECK {", "TCP_CHECK {\nconnect_ip 127.0.0.1")
     )
-    text = instance(interval=CALM, vips=("fe80::100/64", f"{vip}/64"), more="nopreempt\ntrack_virtual_servers")
+    text = instance(vips=("fe80::100/64", f"{vip}/64"), more="nopreempt\ntrack_virtual_servers")
     with closing(Listeners()) as listeners:
         for name in ("d1", "d2"):
             listeners.tcp(lab.hosts[name], 80)
