@@ -66,10 +66,11 @@ def test_an_incomplete_run_gives_no_table() -> None:
         rewritten(PAGE.read_text(), "New.", found)
 
 
-def test_the_page_has_one_table_that_names_its_version() -> None:
+def test_the_benchmarks_have_one_table_that_names_its_version() -> None:
     page, found = PAGE.read_text(), results()
     assert re.search(rf"{BEGIN}pyvrrp [\d.]+ and keepalived", page)
-    rows = [text.split("|")[1].strip() for text in page.splitlines() if text.startswith("|")]
+    before, _ = page.split("\n## On a small machine\n")  # that section has its own method
+    rows = [text.split("|")[1].strip() for text in before.splitlines() if text.startswith("|")]
     assert rows == ["what", "---", *(found[name].what for name in SHOWN)]
 
 
