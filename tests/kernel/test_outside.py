@@ -15,6 +15,8 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.daemon.checkers.role import EARLY
+from pyvrrp.units import SECOND
 from tests.outside import differences, kernel_state, probe_directory, scripts, until_same
 from tests.topology.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.net import Net, inside
@@ -175,7 +177,7 @@ def test_the_pool_looks_the_same(directors: list[Director]) -> None:
     delays = []
     for _ in range(3):  # a busy machine may delay one daemon once
         left = switch_servers(directors, up=False)
-        assert min(left[1]) >= INTERVAL, "a server leaves only after the retry"
+        assert min(left[1]) >= INTERVAL - EARLY / SECOND, "a server leaves only after the retry"
         until_same(theirs.state, ours.state, "kernel without the servers")
         entered = switch_servers(directors, up=True)
         delays.append([round(times[1][-1] - times[0][-1], 1) for times in (left, entered)])
