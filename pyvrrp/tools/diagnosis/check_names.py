@@ -57,6 +57,7 @@ CHECKS: Final = {
         "two-masters": "Split brain: an instance has several masters.",
         "no-master": "No director has the VIP.",
         "other-master": "Another director's advertisements are refused, or another cluster has the same router id.",
+        "short-gaps": "This director has repeatedly taken over during short gaps in the master's advertisements.",
         "sync-group": "One member of a sync group does not receive the master's advertisements.",
         "address-in-use": "A machine that does not advertise has a VIP.",
         "duplicate-address": "Another machine has this machine's own address.",

@@ -23,6 +23,7 @@ from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.observe.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
+from pyvrrp.tools.diagnosis.down_timer import slow_takeovers
 from pyvrrp.tools.diagnosis.drain_timeout import impossible_drains
 from pyvrrp.tools.diagnosis.evidence import uncontradicted
 from pyvrrp.tools.diagnosis.facts import Host
@@ -88,6 +89,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     failover.gateways,
     failover.untracked_providers,
     failover.quick_takeovers,
+    slow_takeovers,
     failover.units,
     failover.copied_connections,
     failover.cloud_settings,

@@ -14,6 +14,7 @@ from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import SEE_DOCTOR, summarize
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.down_timer import short_gaps
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
@@ -146,6 +147,7 @@ DAEMON: Final[tuple[Examination, ...]] = (
     numbers_ahead,
     unconnected_masters,
     differing_directors,
+    short_gaps,
     small_weights,
     shell_errors,
 )
