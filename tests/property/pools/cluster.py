@@ -40,6 +40,7 @@ class Settings:
 
     instance: str = "nopreempt"
     """More lines of each instance."""
+    timers: str = ""
     members: int = 1
     weight: int = -60
     """Of the tracked file."""
@@ -57,7 +58,7 @@ class Settings:
             text += f"vrrp_sync_group G {{\ngroup {{\n{names}\n}}\nsync_group_tracking_weight\n}}\n"
         for number in range(self.members):
             text += f"vrrp_instance V{number} {{\ninterface eth0\nvirtual_router_id {number + 1}\npriority {priority}\n"
-            text += f"{self.instance}\n{'' if number else 'track_virtual_servers'}\n"
+            text += f"{self.instance}\n{self.timers}\n{'' if number else 'track_virtual_servers'}\n"
             text += f"track_file {{\nuplink weight {self.weight}\n}}\n"
             text += f"virtual_ipaddress {{\n192.0.2.10{number}\n}}\n}}\n"
         urls = "".join(f"url {{\npath /{number}\n}}\n" for number in reversed(range(self.urls)))

@@ -65,6 +65,19 @@ def test_the_failover_names_the_lost_virtual_servers(instance: str) -> None:
     assert not status(b).other_failures  # it cannot know whether the other one has recovered
 
 
+@pytest.mark.parametrize("members", [1, 2])
+@pytest.mark.parametrize("instance", ["nopreempt", ""])
+def test_down_timer_adverts_does_not_delay_the_failover(instance: str, members: int) -> None:
+    cluster, a, b = pair(instance=instance, members=members, timers="version 3\nadvert_int 0.2\ndown_timer_adverts 15")
+    a.set_servers(Server.SILENT)
+    for _ in range(200):
+        cluster.run(0.1)
+        if a.view.track_virtual_servers.is_lowered:
+            break
+    cluster.run(0.5)
+    assert cluster.master is b
+
+
 @pytest.mark.slow
 def test_the_backoff_doubles_up_to_its_limit_and_is_reset() -> None:
     cluster, a, b = pair()

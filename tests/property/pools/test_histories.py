@@ -20,10 +20,11 @@ from tests.property.pools.cluster import Cluster, Director, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)
 PREEMPT_DELAY = 3
+TIMERS_OF_INIT = "version 3\nadvert_int 0.2\ndown_timer_adverts 15"
 
 
 class History:
-    def __init__(self, seed: int) -> None:
+    def __init__(self, seed: int, timers: str = "") -> None:
         self.random = random = Random(seed)
         self.warmup = loop = random.randint(1, 6)
         timing = f"delay_loop {loop}\nconnect_timeout {random.randint(1, 3)}\nretry {random.randint(0, 3)}\n"
@@ -32,6 +33,7 @@ class History:
         pools = random.choice((((1,),), ((1, 2),), ((1,), (2,)), ((1, 2), (2, 3))))
         self.settings = Settings(
             instance=random.choice(("nopreempt", "nopreempt", "", f"preempt_delay {PREEMPT_DELAY}")),
+            timers=timers,
             members=random.choice((1, 1, 2)),
             weight=random.choice((-10, -60)),
             pools=pools,
@@ -204,6 +206,12 @@ def play(seeds: range) -> Counter[str]:
 def test_random_histories() -> None:
     counts = play(range(150))
     assert counts["takeovers"] > 50
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", range(10))
+def test_histories_with_the_timers_of_init(seed: int) -> None:
+    assert History(seed, TIMERS_OF_INIT).play()["changes"]
 
 
 @pytest.mark.parametrize(
