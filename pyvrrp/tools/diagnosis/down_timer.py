@@ -43,7 +43,7 @@ def slow_takeovers(case: Case) -> Iterator[ConfigProblem]:
             reported.add(place)
             message = f"with {word} {count} and advert_int {format_seconds(interval)}, a takeover takes {_text(time)}"
             effect = f"if the master loses power, nobody has the VIPs of {instance.name} for this time"
-            fix = f"if that is too long, write `{word} {max(DOWN_TIMER, _USUAL_WAIT // interval)}`"
+            fix = f"if that is too long, write `{word} {max(DOWN_TIMER, _USUAL_WAIT // interval)}` on all directors"
             yield case.problem(line, message, effect, fix, Severity.NOTICE)
 
 
