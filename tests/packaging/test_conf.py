@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import socket
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -13,7 +14,7 @@ import pytest
 from pyvrrp.daemon.exit_status import ExitStatus
 from tests.packaging.checkout import CONF, ROOT, run
 from tests.topology.daemons import BIN
-from tests.topology.net import Host, Net
+from tests.topology.net import Host, Net, inside
 
 EXPOSURE = 2.7
 """What `systemd-analyze security` may say at most about the hardened service."""
@@ -83,6 +84,20 @@ WITHOUT_NAMES = "[ ! -e /etc/protocols ] || mount --bind /dev/null /etc/protocol
 """A minimal installation lacks the package netbase, which has the names of protocols."""
 
 
+def assert_ipvs_changes_arrive(host: Host) -> None:
+    """Send a datagram as the kernel does for `keep_connections`."""
+    host.set_link("lo", up=True)
+    group, loopback = "224.0.0.82", socket.inet_aton("127.0.0.1")
+    with inside(host.namespace), socket.socket(type=socket.SOCK_DGRAM) as own:
+        own.settimeout(10)
+        own.bind((group, 0))
+        own.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, socket.inet_aton(group) + loopback)
+        own.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, loopback)
+        own.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_LOOP, 0)
+        own.sendto(b"change", own.getsockname())
+        assert own.recv(100) == b"change"
+
+
 @pytest.mark.root
 def test_nftables_takes_the_openings(host: Host, tmp_path: Path) -> None:
     rules = tmp_path / "rules.nft"
@@ -99,6 +114,7 @@ def test_nftables_takes_the_openings(host: Host, tmp_path: Path) -> None:
         "3784, 4784",
     ):
         assert wanted in said
+    assert_ipvs_changes_arrive(host)
 
 
 ICMPV6_TYPES = {
@@ -125,6 +141,9 @@ def test_iptables_takes_the_openings(host: Host, program: str, rules: str) -> No
         names = {name.strip() for line in accepted for name in line.split(",")}
         assert names == ICMPV6_TYPES.keys()
         assert set(re.findall(r"--icmpv6-type (\d+)", listed)) == set(ICMPV6_TYPES.values())
+    else:
+        host.run("iptables-nft", "-P", "INPUT", "DROP")
+        assert_ipvs_changes_arrive(host)
 
 
 @pytest.mark.root
