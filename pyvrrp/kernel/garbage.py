@@ -22,6 +22,17 @@ _FROZEN_GROWTH: Final = 1.1
 """Growth after reloads that causes a collection of the frozen objects too, which takes much longer."""
 
 _freezes = 0
+is_collecting = False
+"""Whether this module frees garbage now. An error that a finalizer then reports is old, and nothing waits for it."""
+
+
+def _free_cycles() -> None:
+    global is_collecting
+    is_collecting = True
+    try:
+        gc.collect()
+    finally:
+        is_collecting = False
 
 
 def freeze() -> None:
@@ -44,11 +55,11 @@ class Collector:
     def _collect(self) -> None:
         timer, blocks = CpuTimer(), sys.getallocatedblocks()  # 0 with PYTHONMALLOC=malloc: then it always collects
         if blocks >= self._blocks * _GROWTH:
-            gc.collect()
+            _free_cycles()
             self._blocks = blocks = sys.getallocatedblocks()
         if self._freezes != _freezes and blocks >= self._blocks_before_reloads * _FROZEN_GROWTH:
             gc.unfreeze()  # reloads may have frozen garbage
-            gc.collect()
+            _free_cycles()
             gc.freeze()
             self._freezes, blocks = _freezes, sys.getallocatedblocks()
         if self._freezes == _freezes:
