@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import argparse
 import contextlib
+import csv
 import getpass
 import gzip
 import os
@@ -18,6 +19,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -89,6 +91,12 @@ def add_files(build: Build, places: Mapping[str, str], python: str, minors: rang
     add_manual(build.stage)
     for page in (build.stage / "usr/share/man").glob("*/*"):
         compress(page)
+
+
+def set_times(build: Build) -> None:
+    """Give all files of the stage the time of the build. dpkg-deb and rpmbuild only correct later times."""
+    for path in (build.stage, *build.stage.rglob("*")):
+        os.utime(path, (build.now, build.now), follow_symlinks=False)
 
 
 def fill(template: Path, values: Mapping[str, str]) -> str:
@@ -188,8 +196,7 @@ def add_programs(build: Build, python: str, minors: range) -> None:
     (stage / "usr/bin").mkdir(parents=True)
     # The files are in /usr/bin, because SELinux confines a service whose program is in /usr/lib.
     for name in PROGRAMS:
-        _, _, script = (packages / "bin" / name).read_text().partition("\n")
-        (stage / "usr/bin" / name).write_text(f"#!{PACKAGE}/bin/python3\n{script}")
+        (stage / "usr/bin" / name).write_text(script(name))
         (stage / "usr/bin" / name).chmod(0o755)
         (prefix / "bin" / name).symlink_to(os.path.relpath(f"/usr/bin/{name}", f"{PACKAGE}/bin"))
     shutil.rmtree(packages / "bin")
@@ -201,6 +208,26 @@ def add_programs(build: Build, python: str, minors: range) -> None:
     for path in (packages / "pyvrrp/conf").rglob("*"):
         if path.is_file() and not any(map(path.match, (*NAME_FILES, "pyvrrp.service"))):
             path.unlink()
+    remove_builder_paths(packages)
+
+
+def script(name: str) -> str:
+    """The text of a program. The one that pip writes depends on pip's version, and on the path of its Python."""
+    module, function = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["scripts"][name].split(":")
+    return (
+        f"#!{PACKAGE}/bin/python3\nimport sys\n\nfrom {module} import {function}\n\n"
+        f'if __name__ == "__main__":\n    sys.exit({function}())\n'
+    )
+
+
+def remove_builder_paths(packages: Path) -> None:
+    """pip records the path of the checkout, and the hashes of scripts that contain the path of its Python."""
+    for record in packages.glob("*.dist-info/RECORD"):
+        record.with_name("direct_url.json").unlink(missing_ok=True)
+        rows = csv.reader(record.read_text().splitlines())
+        kept = sorted(row for row in rows if not row[0].startswith("../") and (packages / row[0]).exists())
+        with record.open("w", newline="") as file:
+            csv.writer(file).writerows(kept)
 
 
 def add_system_files(stage: Path, places: Mapping[str, str], kill_mode: str) -> None:
@@ -223,7 +250,6 @@ def add_manual(stage: Path) -> None:
         "docs/images/*",
         "examples/*/*.md",
         "tests/faults/README.md",
-        "tests/faults/*.svg",
         "vagrant/*.md",
         "examples/lvs-nat/*/*",
         "examples/ecmp/*/*",

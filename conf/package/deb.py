@@ -24,9 +24,10 @@ def main() -> int:
     with contents.begin("Debian package", "dpkg-deb", "dpkg") as build:
         python, minors, dependency = choose_python()
         contents.add_files(build, DEBIAN, python, minors, kill_mode="control-group")
-        shutil.copy(SOURCES / "copyright", build.stage / MANUAL)
+        shutil.copyfile(SOURCES / "copyright", build.stage / MANUAL / "copyright")
         add_changelog(build)
         add_control_files(build, dependency)
+        contents.set_times(build)
         package = build.directory / f"pyvrrp_{build.version}_all.deb"
         options = ("--root-owner-group", "-Zxz", "-z3")
         contents.run("dpkg-deb", *options, "--build", build.stage, package, environment=build.environment)

@@ -51,6 +51,8 @@ def check_checkout() -> None:
         fail(f"git cannot read the status of {ROOT}. Install git, and make the release in a clone of the repository")
     if changes := status.splitlines()[1:]:
         fail("the checkout is not clean. Commit or remove these changes:\n" + "\n".join(changes))
+    if git(ROOT, "rev-parse", "--is-shallow-repository").strip() == "true":
+        fail("the clone is shallow, but the version of a package counts all commits. Run: git fetch --unshallow")
 
 
 def check_changelog() -> None:
@@ -97,13 +99,21 @@ def download(python: str, libraries: Path, tools: Path) -> None:
 
 
 def build_environment(libraries: Path) -> dict[str, str]:
-    """Return variables with which pip finds only the files in `libraries`, whatever this machine has configured."""
+    """Return the variables of the builds. pip finds only the files in `libraries`, whatever is configured here."""
     return {name: value for name, value in os.environ.items() if not name.startswith("PIP_")} | {
         "PIP_CONFIG_FILE": os.devnull,
         "PIP_NO_INDEX": "1",
         "PIP_NO_CACHE_DIR": "1",
         "PIP_FIND_LINKS": libraries.as_uri(),
+        **commit_environment(),
     }
+
+
+def commit_environment() -> dict[str, str]:
+    """Return variables that give the packages the time and the committer of the commit, whoever builds them."""
+    seconds, name, address = git(ROOT, "log", "-1", "--format=%ct%n%cn%n%ce").splitlines()
+    maintainer = {} if "DEBEMAIL" in os.environ else {"DEBFULLNAME": name, "DEBEMAIL": address}
+    return {"SOURCE_DATE_EPOCH": seconds, **maintainer}
 
 
 def write_checksums(directory: Path) -> None:

@@ -28,6 +28,7 @@ def main() -> int:
         contents.add_files(build, RPM, PYTHON, range(MINOR, MINOR + 1), kill_mode="process")
         (build.stage / LICENSES).mkdir(parents=True)
         shutil.copyfile(ROOT / "LICENSE", build.stage / LICENSES / "LICENSE")
+        contents.set_times(build)
         spec = build.work / "pyvrrp.spec"
         spec.write_text(specification(build))
         places = {"stage": build.stage, "_topdir": build.work / "rpm", "_dbpath": build.work / "database"}

@@ -7,6 +7,10 @@
 %global _rpmformat 4
 %global _binary_payload w3.xzdio
 %global _binary_filedigest_algorithm 8
+# Two builds with the same SOURCE_DATE_EPOCH give the same file.
+%global use_source_date_epoch_as_buildtime 1
+%global clamp_mtime_to_source_date_epoch 1
+%global _buildhost reproducible
 
 Name: pyvrrp
 Version: @VERSION@

@@ -57,9 +57,15 @@ dpkg --force-unsafe-io -i /tmp/files/pyvrrp_*.deb
 calls installed
 getent group pyvrrp
 pyvrrp check
+# A new file has the time and the size of one that was compiled during the upgrade.
+module=/usr/lib/pyvrrp/lib/python3/site-packages/pyvrrp/__init__.py
+touch -r $module /tmp/time
+sed -i '1s/^\("\{3\}\).../\1NEW/' $module
+touch -r /tmp/time $module
 ln -s /usr/bin/pyvrrp /usr/local/bin/pyvrrp # as pip would have installed it
 sh /var/lib/dpkg/info/pyvrrp.postinst configure "" 2>&1 | grep 'hides this package'
 rm /usr/local/bin/pyvrrp
+/usr/lib/pyvrrp/bin/python3 -P -c 'import pyvrrp; print(pyvrrp.__doc__)' | grep ^NEW
 
 pyvrrp install --as-keepalived --yes
 keepalived --version

@@ -72,6 +72,26 @@ def test_files_without_a_repository(checkout: Path) -> None:
     assert "git cannot read the status" in refusal(checkout)
 
 
+def test_a_shallow_clone(checkout: Path, tmp_path: Path) -> None:
+    commit(checkout, "CHANGELOG.md", "")
+    run("git", "clone", "--depth=1", checkout.as_uri(), clone := tmp_path / "clone")
+    run("env", "-C", clone, *refusal(clone).split("Run: ")[1].split())
+    assert "CHANGELOG.md" in refusal(clone), "the next check"
+
+
+def test_time_and_maintainer_are_those_of_the_commit(checkout: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in (("DATE", "1700000000 +0200"), ("NAME", "committer"), ("EMAIL", "committer@example.com")):
+        monkeypatch.setenv(f"GIT_COMMITTER_{name}", value)
+    commit(checkout, "new.md", "")
+    monkeypatch.setattr(release, "ROOT", checkout)
+    monkeypatch.setenv("SOURCE_DATE_EPOCH", "1")
+    monkeypatch.delenv("DEBEMAIL", raising=False)
+    wanted = {"SOURCE_DATE_EPOCH": "1700000000", "DEBFULLNAME": "committer", "DEBEMAIL": "committer@example.com"}
+    assert {name: release.build_environment(checkout).get(name) for name in wanted} == wanted
+    monkeypatch.setenv("DEBEMAIL", "team@example.com")
+    assert release.build_environment(checkout)["DEBEMAIL"] == "team@example.com"
+
+
 @pytest.mark.parametrize("heading", ["0.1.0 - 2027-01-16", f"{__version__}1 - 2027-01-16", f"{__version__} - soon"])
 def test_version_and_changelog_differ(checkout: Path, heading: str) -> None:
     commit(checkout, "CHANGELOG.md", f"# Changelog\n\n## {heading}\n\n## {__version__} - 2027-01-15\n")
@@ -89,7 +109,10 @@ def test_a_library_without_the_right_hash(checkout: Path, library: Path, option:
     assert hashlib.sha256(library.read_bytes()).hexdigest() in refusal(checkout), "pip names the hash that it found"
 
 
-def test_a_build_finds_only_the_checked_libraries(library: Path, tmp_path: Path) -> None:
+def test_a_build_finds_only_the_checked_libraries(
+    checkout: Path, library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(release, "ROOT", checkout)
     (checked := tmp_path / "checked").mkdir()
     command = [sys.executable, "-m", "pip", "download", "--dest", tmp_path / "found", "library"]
     environment = release.build_environment(checked)
