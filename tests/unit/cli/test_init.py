@@ -15,9 +15,10 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.tools.diagnosis.check import against_other
+from pyvrrp.tools.init import Options, choose
 from pyvrrp.units import SECOND
 from tests.topology.daemons import KEEPALIVED, PROGRAMS
-from tests.unit.cli.commands import COMMAND, VIP, in_namespace, init
+from tests.unit.cli.commands import COMMAND, VIP, in_namespace, init, run
 from tests.unit.config.files import source
 
 
@@ -37,14 +38,83 @@ def test_a_pair(tmp_path: Path) -> None:
     one, other = written(first), written(second)
     assert [instance.priority for instance in (one, other)] == [100, 90]
     assert one.authentication is other.authentication is None
-    assert master_down_interval(3, 90, other.advert_int, 3) < SECOND
+    assert round(master_down_interval(3, 90, other.advert_int, other.down_timer_adverts) / SECOND) == 3
+    assert round(master_down_interval(3, 90, other.advert_int, 3) / SECOND, 1) == 0.7  # as the comment says
     assert (one.virtual_router_id, one.preempt) == (10, False)
     assert first.stat().st_mode & 0o777 == 0o640
 
 
+@pytest.mark.parametrize("count", [3, 5])
+def test_more_directors_have_one_key_and_distinct_priorities(tmp_path: Path, count: int) -> None:
+    paths = [tmp_path / name for name in "abcde"[:count]]
+    said = " ".join(init(*paths, *VIP, "--vip", "fd00::10/64", "--service", "nginx").stdout.split())
+    instances = list(map(written, paths))
+    assert [instance.priority for instance in instances] == [100, 90, 80, 70, 60][:count]
+    (key,) = {instance.auth_hmac for instance in instances}
+    assert key is not None
+    assert against_other(str(paths[0]), map(str, paths[1:])) == ()
+    directors = ["this", "the second", "the third", "the fourth", "the fifth"][:count]
+    assert re.findall(r"Copy (\S+) to \S+ on (.*?) director", said) == list(
+        zip(map(str, paths), directors, strict=True)
+    )
+    assert "stop it on all but this one" in said
+    assert "A director has 192.0.2.10 and fd00::10 only" in said
+    assert "net.ipv4.ip_nonlocal_bind=1 net.ipv6.ip_nonlocal_bind=1" in said
+
+
+@pytest.mark.parametrize(
+    ("given", "advertised", "excluded"),
+    [
+        ("192.0.2.11/24 192.0.2.10/24", "192.0.2.11 192.0.2.10", ""),
+        ("192.0.2.10/24 192.0.2.10/24", "192.0.2.10", ""),
+        ("fd00::10/64 192.0.2.10/24 fd00::11/64 192.0.2.11/24", "192.0.2.10 192.0.2.11", "fd00::10 fd00::11"),
+        ("fd00::10/64 fe80::10/64", "fe80::10 fd00::10", ""),
+    ],
+)
+def test_several_vips(tmp_path: Path, given: str, advertised: str, excluded: str) -> None:
+    init(tmp_path / "a", "--interface", "eth0", *(f"--vip={vip}" for vip in given.split()))
+    instance = written(tmp_path / "a")
+    assert [str(vip.address) for vip in instance.virtual_ipaddress] == advertised.split()
+    assert [str(vip.address) for vip in instance.virtual_ipaddress_excluded] == excluded.split()
+
+
+def test_a_program_can_still_pass_one_vip_as_a_string() -> None:
+    assert str(choose(Options(vip="192.0.2.10/24", interface="eth0")).vip) == "192.0.2.10/24"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("password", ["", "--password abc"])
+@pytest.mark.parametrize(
+    "kind",
+    [
+        "",
+        "--preempt",
+        "--vip fd00::10/64",
+        "--service nginx",
+        "--server 192.0.2.21:80",
+        "--server 10.0.0.21:80 --gateway 10.0.0.1/24",
+        "--server 10.0.0.21:80 --method TUN",
+        "--uplink eth1 --vip 192.0.2.11/24",
+    ],
+)
+def test_each_kind_of_file_waits_three_seconds(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, password: str
+) -> None:
+    monkeypatch.setattr("pyvrrp.tools.init.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
+    paths = [tmp_path / name for name in "abc"]
+    said = init(*paths, *VIP, *kind.split(), *password.split()).stdout
+    for path in paths:
+        instance = written(path)
+        assert ("down_timer_adverts 15" in path.read_text()) == (not password)
+        assert instance.down_timer_adverts * instance.advert_int == 3 * SECOND
+    if not password:
+        simulated = run(*re.findall(r"pyvrrp (simulate .*)", said)[0].split())
+        assert simulated.returncode == 0, simulated.stdout
+
+
 @pytest.mark.root
 @pytest.mark.keepalived
-@pytest.mark.parametrize("vip", ["192.0.2.10/24", "fd00::10/64"])
+@pytest.mark.parametrize("vip", ["192.0.2.10/24", "fd00::10/64", "fd00::10/64 --vip 192.0.2.10/24"])
 def test_check_and_keepalived_accept_the_files(tmp_path: Path, vip: str) -> None:
     """In a network namespace with the interface."""
     script = f"""set -e
@@ -228,6 +298,16 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
         (("a.conf", *VIP, "--password", "two words"), 2, "write up to eight letters"),
         (("a.conf", "--interface", "eth0", "--vip", "fd00::1/64", "--password", "x"), 2, "no passwords for IPv6"),
         (("a.conf", "./a.conf", *VIP), 2, "the same file"),
+        (("a", "b", "./b", *VIP), 2, "the same file"),
+        (("a", "b", "none/none/c", *VIP), 1, "there is no directory"),
+        ((*"abcdef", *VIP), 2, "at most five files"),
+        (("a", "b", *VIP, "192.0.2.11/24"), 2, "repeat the option"),
+        (("a", "b", *VIP, "fd00::10/64"), 2, "repeat the option"),
+        (("a", "b", *VIP, "--server", "192.0.2.21:80", "192.0.2.22:80"), 2, "repeat the option"),
+        (("a", "--vip", "192.0.2.11", *VIP), 2, "192.0.2.11: write a free address"),
+        (("a", *VIP, "--vip", "192.0.2.10/32"), 2, "two prefix lengths"),
+        (("a", *VIP, "--vip", "192.0.2.11/24", "--server", "192.0.2.21:80"), 2, "unclear which of the VIPs"),
+        (("a", *VIP, "--vip", "fd00::10/64", "--uplink", "eth1"), 2, "shares only the IPv4 connection"),
         (("none/none/a.conf", *VIP), 1, "there is no directory"),
         (("a.conf", *VIP, "--port", "80"), 2, "need --server"),
         (("a.conf", *VIP, "--server", "192.0.2.21"), 2, "192.0.2.21 is not an address and a port"),
