@@ -1,4 +1,4 @@
-"""Two directors under the real systemd, which can shut down and boot again."""
+"""Directors under the real systemd, which can shut down and boot again."""
 
 from __future__ import annotations
 
@@ -20,13 +20,13 @@ _UNITS = {
 }
 
 
-def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = None) -> list[Director]:
-    """Return 192.0.2.1 and 192.0.2.2, on the bridge br0. pyvrrp is installed, but does not run.
+def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = None, count: int = 2) -> list[Director]:
+    """Return 192.0.2.1, 192.0.2.2 and so on, on the bridge br0. pyvrrp is installed, but does not run.
 
     `files`: a directory with the Debian package, which they find as /tmp/files. Without it, they install as pip does.
     """
     directors = []
-    for number in (1, 2):
+    for number in range(1, count + 1):
         director = stack.enter_context(closing(Director(directory / f"copy{number}", files=files)))
         director.move_cable(net.switch.namespace, f"d{number}")
         net.switch.run_ip(f"link set d{number} master br0 up")

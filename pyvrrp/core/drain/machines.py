@@ -45,6 +45,8 @@ from pyvrrp.units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""
+_BACKUP_TIMEOUT: Final[Micros] = 4 * SECOND
+"""The same for a silent backup, if another one accepts. After a power loss, it still seems connected for a while."""
 _RECENT: Final[Micros] = 3 * SECOND
 """A director sends a message every second. If its last one is older than this, a preparation makes no progress."""
 PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
@@ -136,6 +138,8 @@ class Drain(ABC):
         self._senders: tuple[str, ...] = ()
         self.result: Result | None = None
         self.reason = ""
+        self.silence_cause = ""
+        """Why the messages of the other director cannot arrive, if the caller knows that."""
         self._peer_addresses: set[str] = set()
         """Messages from other addresses are ignored."""
         self._heard_at = at
@@ -244,7 +248,8 @@ class OldMaster(Drain):
         """The offered VIPs with their ports. There are none until `offer` is called."""
         self._segments: tuple[Segment, ...] = ()
         self._is_limited = True
-        self._backups: frozenset[str] = frozenset()
+        self._backups: dict[str, Micros] = {}
+        """When each backup was last heard, or got the offer."""
         self._answers: dict[str, Message] = {}
         """The last answer of each backup to the offer."""
         self._answered_at: Micros | None = None
@@ -301,11 +306,11 @@ class OldMaster(Drain):
         backups: Collection[str],
         successor: str | None,
     ) -> None:
-        """Wait for the answers of these backups. The successor must accept; if it is unknown, any one is enough."""
+        """Wait for the answers of these backups. The successor must accept, unless it is unknown or silent."""
         if self.terms.is_forced:
             services = [replace(service, required=()) for service in services]
         self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
-        self._backups, self.peer, self.since = frozenset(backups), successor or "", at
+        self._backups, self.peer, self.since = dict.fromkeys(backups, at), successor or "", at
         self._heard_at = at
         if not backups:
             self.end(at, Result.ABORTED, "the other director is no longer connected")
@@ -351,6 +356,7 @@ class OldMaster(Drain):
         if message.role is not Role.NEW:
             return
         if self.phase is Phase.OFFERED and peer in self._backups:
+            self._backups[peer] = at
             if self.peer in ("", peer) and message.phase is not Phase.ENDED:
                 self._heard_at = at
             if message.phase in (Phase.READY, Phase.ENDED) or message.probes is not None:
@@ -396,13 +402,18 @@ class OldMaster(Drain):
         if not is_master:
             self.end(at, Result.ABORTED, "this director is no longer master")
             return
+        alive = {peer for peer, heard_at in self._backups.items() if at - heard_at < _BACKUP_TIMEOUT}
+        willing = [peer for peer, answer in self._answers.items() if answer.phase is not Phase.ENDED and peer in alive]
+        awaited = alive if willing else set(self._backups)
         if self.is_checked:
-            has_all_answers = all(answer.phase is not Phase.OFFERED for answer in self._answers.values())
+            has_all_answers = awaited.isdisjoint(peer for peer, a in self._answers.items() if a.phase is Phase.OFFERED)
         else:
-            has_all_answers = self._backups <= self._answers.keys()
+            has_all_answers = awaited <= self._answers.keys()
         if not self._services or not (has_all_answers or at - self.since >= ANSWER_TIMEOUT):
             return
-        willing = (peer for peer, answer in self._answers.items() if answer.phase is not Phase.ENDED)
+        if self.peer in self._backups and self.peer not in awaited and self.peer not in self._answers:
+            self._warn(f"{self.peer} does not answer. If it still runs and takes over, the open connections break")
+            self.peer, self._heard_at = willing[0], at
         self.peer = self.peer or next(iter([*willing, *self._answers, *sorted(self._backups)]))
         if (answer := self._answers.get(self.peer)) is None:
             self.end(at, Result.ABORTED, _NO_ANSWER.format(self.peer))
@@ -449,7 +460,7 @@ class OldMaster(Drain):
         if not self.connections and (is_counted or self._is_peer_silent(at)):
             self.end(at, Result.FINISHED)
         elif self._is_peer_silent(at):
-            self.end(at, Result.ABORTED, f"{self.peer} no longer forwards packets")
+            self.end(at, Result.ABORTED, self.silence_cause or f"{self.peer} no longer forwards packets")
         elif is_settled and self._is_limited and at - self.moved_at >= self.duration:
             self.end(at, Result.TIMEOUT if self.connections else Result.FINISHED)
 
@@ -545,7 +556,7 @@ class NewMaster(Drain):
             if at - self._heard_at >= ANSWER_TIMEOUT:
                 self.end(at, Result.ABORTED, _NO_ANSWER.format(self.peer))
         elif self._is_peer_silent(at):
-            self.end(at, Result.ABORTED, f"{self.peer} no longer answers")
+            self.end(at, Result.ABORTED, self.silence_cause or f"{self.peer} no longer answers")
         elif self.phase is Phase.READY and is_master:
             self._enter(at, Phase.ACTIVE)
             if self.moved_at is None:

@@ -22,7 +22,7 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import describe_failures, fault
 from pyvrrp.observe.pool_tracker import describe_pools, is_ready
-from pyvrrp.units import Micros, seconds
+from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.drain.machines import NewMaster, OldMaster
@@ -62,20 +62,22 @@ def refusing() -> Iterator[None]:
         raise BadRequestError(f"a drain is not possible: {error}. Nothing was changed") from error
 
 
-async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance]) -> Drains:
-    """Return the daemon's drains.
+async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance], *, wait_for_all: bool = False) -> Drains:
+    """Return the daemon's drains. `wait_for_all`: also wait for a director that restarts, because it may be elected.
 
     Raises BadRequestError if the configuration does not allow a drain, or if no other director is connected.
     """
     check_instances(instances)
-    link, loop = daemon.services.link, asyncio.get_running_loop()
+    link, began = daemon.services.link, monotonic()
     if link is None or not link.is_configured:
         raise BadRequestError("the directors must be connected: add keep_connections to the instance on both")
-    end = loop.time() + seconds(connect_timeout(daemon.running.config.vrrp_instances))
-    while not link.directors:
-        if loop.time() >= end:
-            raise BadRequestError("no other director is connected (keep_connections): see pyvrrp show there")
+    end = began + connect_timeout(daemon.running.config.vrrp_instances)
+    while not link.directors or (wait_for_all and link.expects_director(began)):
+        if monotonic() >= end:
+            break
         await asyncio.sleep(_POLL_SECONDS)
+    if not link.directors:
+        raise BadRequestError("no other director is connected (keep_connections): see pyvrrp show there")
     return link.drains
 
 
@@ -165,7 +167,7 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         link = daemon.services.link
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
     with refusing():
-        drains = await connected_drains(daemon, instances)
+        drains = await connected_drains(daemon, instances, wait_for_all=True)
         drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
         result = await failover.run(daemon.running, arguments)

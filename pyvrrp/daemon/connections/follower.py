@@ -30,6 +30,7 @@ from pyvrrp.daemon.state_follower import StateFollower
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.status import ConnectionsSnapshot, DrainSnapshot, InternetSnapshot
+from pyvrrp.units import MINUTE, SECOND, Instant, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.connections.questions import Questions
@@ -40,12 +41,13 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.processes.workers import Workers
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
-    from pyvrrp.observe.others import OtherDirector
-    from pyvrrp.units import Instant
+    from pyvrrp.observe.others import ClosedPort, OtherDirector
 
 
 _MAX_TEXT_BYTES: Final = 1_000_000
 """Maximum length of a message in bytes."""
+_RESTART_TIME: Final[Micros] = 15 * SECOND
+"""A director that has disconnected within this time may be restarting."""
 _FAILED: Final = "the connections worker does not work; see the log"
 
 
@@ -64,6 +66,8 @@ class ConnectionsProcess(StateFollower):
         self._state: ConnectionsSnapshot | None = None
         self.directors_changed_at: Instant | None = None
         """When a director last connected or disconnected."""
+        self._seen_at: dict[str, Instant] = {}
+        """When each director was last connected to this one or to its master, within the last minute."""
         self._internet: InternetSnapshot | None = None
         self._watchdog: Watchdog | None = None
         """It exists with `dhcp_address`."""
@@ -103,6 +107,24 @@ class ConnectionsProcess(StateFollower):
     def other_directors(self) -> Sequence[OtherDirector]:
         """What the other directors have reported about themselves."""
         return self._pair.others
+
+    @property
+    def missing_ports(self) -> Sequence[ClosedPort]:
+        return self._pair.missing_ports
+
+    def expects_director(self, at: Instant) -> bool:
+        """Whether a director that was there shortly before `at` is not connected, and may be restarting."""
+        if self.directors and not self._is_master:  # a backup connects only to the master
+            return False
+        return any(at - self._seen_at[address] < _RESTART_TIME for address in self._seen_at.keys() - self.directors)
+
+    def why_unreachable(self, address: str) -> str:
+        """Say why a running director gets no messages of a drain from this one; empty if it gets them."""
+        is_there = any(other.is_there and other.address == address for other in self.other_directors)
+        if self._instance is None or self._is_master or not (is_there and self.directors) or address in self.directors:
+            return ""
+        cause = f"keep_connections connects both only to {self.directors[0]}, the master of {self._instance.name}"
+        return f"this director has no connection to {address}, because {cause}"
 
     def successor(self, name: str) -> str | None:
         return self._pair.successor(name)
@@ -207,8 +229,10 @@ class ConnectionsProcess(StateFollower):
 
     def reported(self, snapshot: ConnectionsSnapshot) -> None:
         before, self._state = self.directors, snapshot
+        now, seen = monotonic(), (*before, *(other.address for other in self.other_directors if other.is_there))
+        self._seen_at = {key: at for key, at in self._seen_at.items() if now - at < MINUTE} | dict.fromkeys(seen, now)
         if set(before) != set(self.directors):
-            self.directors_changed_at = monotonic()
+            self.directors_changed_at = now
         if self._other_master is not None and self._other_master not in snapshot.directors:
             self._pair.unconnected(self._other_master, "it is master, too" if snapshot.sent else snapshot.problem)
         self._pair.connected(self.directors, is_master=snapshot.sent)

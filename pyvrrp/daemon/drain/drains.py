@@ -53,6 +53,7 @@ class Directors(Protocol):
     @property
     def directors(self) -> Sequence[str]: ...
     def successor(self, name: str) -> str | None: ...
+    def why_unreachable(self, address: str) -> str: ...
     def publish(self, texts: dict[str, str]) -> None: ...
 
 
@@ -86,9 +87,11 @@ class Drains:
         `allow_loss` accepts connections that cannot be kept. `force` also accepts a backup that lacks a port.
         """
         terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
+        successor = self._link.successor(instances[0].name)
+        self._check_reachable(successor)
         drain = OldMaster(monotonic(), terms)
         self._records.add(drain)
-        await self._offer(drain, self._link.directors, self._link.successor(instances[0].name))
+        await self._offer(drain, self._link.directors, successor)
         await self._wait_until(drain, lambda: drain.phase is not Phase.OFFERED)
         return drain
 
@@ -97,9 +100,10 @@ class Drains:
     ) -> NewMaster:
         """Prepare both directors before this backup preempts. See `hand_over`."""
         terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
-        master = self._masters(await self._read_states(), terms.addresses)[0]
+        masters = self._masters(await self._read_states(), terms.addresses)
+        self._check_reachable(*masters)
         drain = NewMaster(monotonic(), terms)
-        drain.request(monotonic(), master)
+        drain.request(monotonic(), masters[0])
         self._records.add(drain)
         self.update()
         await self._wait_until(drain, lambda: drain.is_peer_ready)
@@ -112,6 +116,17 @@ class Drains:
         """
         now, vips = monotonic(), survey.drained_addresses(instances)
         return any(drain.is_progressing(now) and not vips.isdisjoint(drain.addresses) for drain in self._running())
+
+    def is_prepared(self, instances: Sequence[VrrpInstance], duration: Micros) -> bool:
+        """Whether such a drain to the successor is ready, because that director is going to preempt this master."""
+        wanted = Role.OLD, Phase.READY, survey.drained_addresses(instances), self._link.successor(instances[0].name)
+        return any((d.role, d.phase, d.addresses, d.peer) == wanted and d.duration >= duration for d in self._running())
+
+    def endangered(self, instances: Sequence[VrrpInstance]) -> list[NewMaster]:
+        """Return the drains of former masters that would break if this master handed the instances over now."""
+        earlier = self._forwarding(survey.drained_addresses(instances))
+        successor = self._link.successor(instances[0].name) if earlier else None
+        return [drain for drain in earlier if drain.obstacle([successor] if successor else self._link.directors)]
 
     def find_own(self, name: str) -> str | None:
         """Return the id of the running drain of this director's connections."""
@@ -288,11 +303,18 @@ class Drains:
             cause = f"{closed} has open connections on the master, but nothing listens on it on the backup"
             raise BadRequestError(f"{cause}: start its program, or add --force")
 
+    def _check_reachable(self, *peers: str | None) -> None:
+        """Raise BadRequestError if the VIPs would move between two backups of the instance with keep_connections."""
+        for peer in filter(None, peers):
+            if cause := self._link.why_unreachable(peer):
+                raise BadRequestError(f"{cause}. To drain all VIPs, put their instances into one vrrp_sync_group")
+
+    def _forwarding(self, vips: frozenset[str]) -> list[NewMaster]:
+        return [d for d in self._running() if isinstance(d, NewMaster) and not d.addresses.isdisjoint(vips)]
+
     def _check_successors(self, drain: OldMaster, successors: Collection[str]) -> None:
         """Raise BadRequestError if the handover would break an earlier drain of the same VIPs."""
-        for other in self._running():
-            if not isinstance(other, NewMaster) or other.addresses.isdisjoint(drain.addresses):
-                continue
+        for other in self._forwarding(drain.addresses):
             if obstacle := other.obstacle(successors):
                 raise BadRequestError(obstacle)
 
@@ -351,6 +373,7 @@ class Drains:
         now, own_vips = monotonic(), self._read_own_vips()
         self._records.read_probes()
         for drain in self._running():
+            drain.silence_cause = self._link.why_unreachable(drain.peer)
             drain.update(now, is_master=not own_vips.isdisjoint(drain.addresses))
         is_due = now >= self._heartbeat_at and bool(self._running())
         self._records.reconcile(own_vips, self._foreign_vips, renew=is_due)

@@ -10,13 +10,14 @@ from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD
-from pyvrrp.observe.others import Failures, OtherDirector, OtherInstance, Takeover, own_addresses
+from pyvrrp.observe.others import Failures, OtherDirector, OtherInstance, Takeover, closed_port_failures, own_addresses
 from pyvrrp.units import SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.drain_timeout.groups import Group
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
+    from pyvrrp.observe.others import ClosedPort
 
 States: TypeAlias = Mapping[str, InstanceSnapshot]
 """The instances of this director, by name."""
@@ -26,8 +27,7 @@ _PREPARATION: Final[Micros] = ANSWER_TIMEOUT + 2 * SECOND
 """How long a stop waits for a preparation without progress. A drain usually ends earlier, and names the cause."""
 _SLACK: Final[Micros] = SECOND
 """How late the advertisement of a busy master may be."""
-_RESTART_TIME: Final[Micros] = 15 * SECOND
-"""A backup that has disconnected within this time may be restarting."""
+_USUAL_DOWN_TIMER: Final = 3
 _REPORT_DELAY: Final[Micros] = 3 * SECOND // 2
 """How old the status of a connected director may be. The supervisor reads it once a second."""
 _SERVICE_START: Final[Micros] = 5 * SECOND
@@ -66,16 +66,20 @@ def stop_obstacle(
     return ""
 
 
-def awaits_backup(*, is_connected: bool, changed_at: Micros | None, began: Micros, now: Micros, limit: Micros) -> bool:
-    """Whether the stop waits for a backup that is not ready, because it may have been restarted a moment ago.
+def awaits_status(*, changed_at: Micros | None, began: Micros, now: Micros) -> bool:
+    """Whether the stop waits for a backup that is not ready, because its status may be from before its restart.
 
     `changed_at`: when a director last connected or disconnected. `began`: when the stop began.
     """
-    if changed_at is None or now - began >= limit:
-        return False
-    if is_connected:  # its status may be from before its restart
-        return now - max(began, changed_at) < _REPORT_DELAY
-    return began - changed_at < _RESTART_TIME
+    return changed_at is not None and now - max(began, changed_at) < _REPORT_DELAY
+
+
+def own_failure(states: States, takeovers: Mapping[str, Takeover], missing: Iterable[ClosedPort]) -> str:
+    """Say what fails on this master and not on its successor, as when the shutdown has stopped the service."""
+    ready = {name: takeover.director for name, takeover in takeovers.items() if takeover.successor.address}
+    ports = closed_port_failures(port for port in missing if ready.get(port.instance) == port.master)
+    failed = (tracker for name in ready for tracker in (*states[name].failed_trackers, *ports.get(name, ())))
+    return next((f"{tracker.title} {tracker.failure} here" for tracker in failed), "")
 
 
 def longest_preparation(group: Group) -> Micros:
@@ -155,7 +159,9 @@ def find_outage(
 def _has_no_master(instance: VrrpInstance, state: InstanceSnapshot, now: Micros) -> bool:
     """Whether the master has been silent for so long that any other backup would have taken over."""
     silence = instance.down_timer_adverts * state.master_advert_int
-    if state.master_priority == 0 or (state.cause is Cause.STOP_DRAIN and state.master_priority is None):
+    is_handing_over = state.cause is Cause.STOP_DRAIN and state.master_priority is None
+    tolerates_gaps = instance.down_timer_adverts > _USUAL_DOWN_TIMER  # in a gap, the backup misses priority 0
+    if state.master_priority == 0 or (is_handing_over and not tolerates_gaps):
         silence = _SLACK
     limit = silence + handover_time(instance.version, state.master_advert_int)
     return now - max(state.since, state.last_advert or 0) >= limit

@@ -1,6 +1,7 @@
 """Drains the connections of a master before the daemon stops.
 
 1. Both directors prepare a drain for each group, while this one is still master. Without any, the stop goes on.
+   Before that, it waits for directors that restart, and for an earlier drain that the handover would break.
 2. All instances give up mastership for good, also those without a drain. The others see the priority 0 of a stop.
 3. The stop goes on when each drain has ended, or as soon as no other director serves the new clients of any instance.
 """
@@ -17,10 +18,11 @@ from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.drain_timeout.decisions import (
     MasterFailure,
-    awaits_backup,
+    awaits_status,
     find_outage,
     is_time_over,
     longest_preparation,
+    own_failure,
     preparation_timeout,
     recovery_times,
     stop_obstacle,
@@ -58,8 +60,10 @@ class StopDrain:
         """Return the groups that drain already, or whose drains are ready for the handover."""
         groups = draining_groups(self._running.config)
         longest = max(map(longest_preparation, groups), default=0)
-        self._daemon.service_manager.extend_timeout(self._connect_timeout + longest + _HANDOVER)
+        self._daemon.service_manager.extend_timeout(self._connect_timeout)
         await self._wait_for_backup(groups)
+        await self._wait_for_former_masters(groups)
+        self._daemon.service_manager.extend_timeout(longest + _HANDOVER)
         earlier = self._draining_backups(groups)
         ready = await self._prepare([group for group in groups if group.name not in earlier])
         return list((self._draining_backups(groups) | ready).values())
@@ -85,22 +89,43 @@ class StopDrain:
             masters = [name for group in groups if group.is_master(self._states) for name in group.names]
             takeovers = self._takeovers()
             is_ready = self._is_connected and not any(takeovers[name].problem for name in takeovers.keys() & masters)
-            if is_ready or not masters or not self._awaits_backup():
+            if not masters or not self._awaits_backup(is_ready=is_ready):
                 return
             await asyncio.sleep(_POLL_SECONDS)
+
+    async def _wait_for_former_masters(self, groups: Sequence[Group]) -> None:
+        """Stay master while this director forwards for an earlier drain, which a third director could not continue."""
+        link, began, logged = self._link, monotonic(), set[str]()
+        while link is not None and link.drain_snapshots:
+            takeovers = self._takeovers()
+            possible = (group for group in groups if not self._obstacle(group, takeovers))
+            earlier = [(group, drain) for group in possible for drain in link.drains.endangered(group.instances)]
+            if not earlier:
+                return
+            failure = own_failure(self._states, takeovers, link.missing_ports)
+            for group, drain in earlier:
+                if failure or monotonic() - began >= group.timeout:
+                    link.drains.abort(drain, f"the stop waits no longer: {failure or 'drain_timeout is over'}")
+                elif drain.id not in logged:
+                    logged.add(drain.id)
+                    wait = f"up to {format_seconds(group.timeout)} s until the drain of {drain.peer} has ended"
+                    self._log(group, f"the stop waits for {wait}; a second SIGTERM stops at once")
+            self._daemon.service_manager.extend_timeout(self._connect_timeout)
+            await asyncio.sleep(_POLL_SECONDS)
+            self._began = monotonic()  # a director may restart meanwhile
+            await self._wait_for_backup(groups)
 
     @property
     def _is_connected(self) -> bool:
         return bool(self._link and self._link.directors)
 
-    def _awaits_backup(self) -> bool:
-        return awaits_backup(
-            is_connected=self._is_connected,
-            changed_at=None if self._link is None else self._link.directors_changed_at,
-            began=self._began,
-            now=monotonic(),
-            limit=self._connect_timeout,
-        )
+    def _awaits_backup(self, *, is_ready: bool = False) -> bool:
+        """`is_ready`: a connected backup would take over. But one that restarts could still win the election."""
+        link, began, now = self._link, self._began, monotonic()
+        if link is None or now - began >= self._connect_timeout:
+            return False
+        may_be_stale = awaits_status(changed_at=link.directors_changed_at, began=began, now=now)
+        return link.expects_director(began) or (self._is_connected and not is_ready and may_be_stale)
 
     async def _prepare(self, groups: Sequence[Group]) -> dict[str, Group]:
         """Return the groups whose drains are ready for the handover, by name."""
@@ -126,7 +151,8 @@ class StopDrain:
 
         try:
             drains = await connected_drains(self._daemon, group.instances)
-            await drains.hand_over(group.instances, group.timeout, force=True)  # the VIPs move in any case
+            if not drains.is_prepared(group.instances, group.timeout):  # a preemption would interrupt a new one
+                await drains.hand_over(group.instances, group.timeout, force=True)  # the VIPs move in any case
         except BadRequestError as error:
             self._skip(group, str(error))
         else:

@@ -13,6 +13,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
+from pyvrrp.daemon.commands import failover_drain
 from pyvrrp.daemon.drain_timeout import preemption, restart, stop
 from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.drain_timeout.groups import Group
@@ -68,6 +69,8 @@ class SlowDaemon:
         """New attributes of the link, by second."""
         link.drains = Mock(snapshots=(), hand_over=self._prepare, take_over=self._prepare)
         link.drains.is_progressing = lambda instances: self.second < min(stalls_at, ready_at)
+        link.expects_director.return_value = link.drains.is_prepared.return_value = False
+        link.missing_ports = ()
         self.mock.services.run_later = asyncio.create_task
 
     async def _prepare(self, *arguments: object, force: bool) -> None:
@@ -80,7 +83,7 @@ class SlowDaemon:
     async def run(self, work: Coroutine[Any, Any, Any], seconds: int) -> Any:
         """Return the result of the work, or None if it takes longer."""
         with pytest.MonkeyPatch.context() as patch:
-            for module in (stop, preemption, restart):
+            for module in (stop, preemption, restart, failover_drain):
                 patch.setattr(module, "monotonic", lambda: self.second * SECOND)
                 patch.setattr(module, "_POLL_SECONDS", 0)
             task = asyncio.create_task(work)

@@ -48,11 +48,11 @@ class Pair:
         )
         return self
 
-    def accept(self, arrived: int = PROBE) -> Pair:
+    def accept(self, arrived: int = PROBE, time: Micros = 5 * SECOND) -> Pair:
         self.new.take_offer(self.now, OLD, self.old.message, [OLD])
         self.new.answer(probes=[PROBE], senders=(), own_addresses=())
         self.old.receive_probes([arrived])
-        return self.run(5 * SECOND)
+        return self.run(time)
 
     def hand_over(self) -> Pair:
         self.masters = {NEW}
@@ -392,7 +392,7 @@ def test_a_backup_that_becomes_silent_ends_the_preparation() -> None:
 
 
 def test_the_answers_of_another_backup_are_no_progress() -> None:
-    pair = Pair().offer((NEW, STRANGER), STRANGER).accept()
+    pair = Pair().offer((NEW, STRANGER), STRANGER).accept(time=3 * SECOND)
     assert not pair.old.is_progressing(pair.now)
 
 
@@ -402,3 +402,26 @@ def test_the_preparation_has_a_limit(duration: Micros, limit: int) -> None:
     assert not pair.run(limit * MINUTE - pair.now - SECOND).old.has_ended
     assert pair.run(SECOND).old.reason == f"the directors were not ready within {limit}m00s: check their load"
     assert pair.new.has_ended
+
+
+@pytest.mark.parametrize("successor", [NEW, STRANGER, None])
+def test_a_dead_backup_delays_the_drain_by_four_seconds(successor: str | None) -> None:
+    pair = Pair().offer((NEW, STRANGER), successor).accept(time=3 * SECOND)
+    assert pair.old.forwarding is None
+    assert pair.run(SECOND).old.forwarding.peer == NEW
+    assert pair.run(2 * SECOND).old.phase is Phase.READY
+    assert len(pair.old.warnings) == (successor == STRANGER)
+
+
+def test_a_backup_that_exits_during_the_preparation_is_not_awaited() -> None:
+    pair = Pair().offer((NEW, STRANGER))
+    pair.old.receive(0, STRANGER, replace(pair.new.message, probes=(PROBE,)))
+    assert pair.accept().old.phase is Phase.READY
+
+
+def test_a_known_cause_of_silence_replaces_the_blame() -> None:
+    pair = draining()
+    pair.is_connected = False
+    pair.old.silence_cause = pair.new.silence_cause = "both are backups"
+    pair.run(TIMEOUT)
+    assert pair.old.reason == pair.new.reason == "both are backups"

@@ -46,6 +46,7 @@ class Backup:
             name="web", interface="eth0", virtual_router_id=1, virtual_ipaddress=(vip,)
         )
         link = SimpleNamespace(config=Config(vrrp_instances=(instance,)), publish=self.published.update)
+        link.why_unreachable = lambda address: ""
         workers = SimpleNamespace(instances=lambda: states, read_instances=AsyncMock(return_value=states))
         self.drains = drains.Drains(link, workers, MagicMock(), MagicMock(), AsyncMock())
 

@@ -185,6 +185,7 @@ async def test_a_stop_waits_for_a_backup_that_restarts(backup: dict[int, str], e
             "directors": [other.address for other in others],
             "other_directors": others,
             "directors_changed_at": second * SECOND,
+            "expects_director.return_value": word == "gone" and second > -15,
         }
     assert bool(await daemon.run(daemon.prepare_stop(), 99)) is drains
     assert daemon.second == ends_at
