@@ -113,12 +113,15 @@ class Stage:
         self.directory.chmod(0o755)
         self.daemons: dict[str, subprocess.Popen[bytes]] = {}
         self.cables: dict[str, Cable] = {}
+        self.wrappers: dict[str, list[str]] = {}
+        """For each director, a command that executes its programs, for example with a CPU limit."""
         self._stack = contextlib.ExitStack()
         with self._stack:
             self._stack.callback(shutil.rmtree, self.directory, ignore_errors=True)
             self.net = Net()
             self._stack.callback(self.net.close)
             self.net.add_bridge("br0")
+            self.net.add_bridge("br1")
             self.hosts: dict[str, Host] = {}
             for name in PRIORITIES:
                 self.hosts[name] = self.net.add_host(name)
@@ -127,22 +130,7 @@ class Stage:
             self.net.plug(self.client, "eth0", "br0")
             self.client.set_link("eth0", up=True)
             self.client.add_address("eth0", "192.0.2.9/24")
-            self.syslog_hangs = False
-            if needs.syslog:
-                self._start_syslog()
-            self._start_silent_servers()
-            script = self.directory / "script"
-            script.write_text(SCRIPT.replace("DIRECTORY", str(self.directory)))
-            script.chmod(0o755)
-            (self.directory / "far").mkdir()
-            self._held = self._stack.enter_context(contextlib.ExitStack())
-            for name in PRIORITIES:
-                shutil.copy(script, self.directory / "far" / self.address(name))
-            server = self._add_server_network() if needs.reference else None
-            self.watch = Watch(
-                self.hosts, self.client, VIP, SERVER_PORTS if needs.balanced or server else [PORT], server
-            )
-            self._stack.callback(self.watch.close)
+            self._add_services()
             self._stack = self._stack.pop_all()
 
     def close(self) -> None:
@@ -163,6 +151,25 @@ class Stage:
 
     # Setup
 
+    def _add_services(self) -> None:
+        """Provide what the daemons and the client use."""
+        self.syslog_hangs = False
+        if self.needs.syslog:
+            self._start_syslog()
+        self._start_silent_servers()
+        script = self.directory / "script"
+        script.write_text(SCRIPT.replace("DIRECTORY", str(self.directory)))
+        script.chmod(0o755)
+        (self.directory / "far").mkdir()
+        self._held = self._stack.enter_context(contextlib.ExitStack())
+        for name in PRIORITIES:
+            shutil.copy(script, self.directory / "far" / self.address(name))
+        server = self._add_server_network() if self.needs.reference else None
+        self.watch = Watch(
+            self.hosts, self.client, VIP, SERVER_PORTS if self.needs.balanced or server else [PORT], server
+        )
+        self._stack.callback(self.watch.close)
+
     @staticmethod
     def address(name: str) -> str:
         return f"192.0.2.{name.removeprefix('d')}"
@@ -182,7 +189,6 @@ class Stage:
 
     def _add_server_network(self) -> Host:
         """Connect eth1 of the directors to a new host for the real servers."""
-        self.net.add_bridge("br1")
         server = self.net.add_host("server")
         for host, address in ((self.hosts["d1"], "10.0.0.1"), (self.hosts["d2"], "10.0.0.2"), (server, SERVER)):
             self.net.plug(host, "eth1", "br1")
@@ -260,7 +266,7 @@ class Stage:
         environment["KEPT_IN_TMP"] = "\n".join(KEPT_IN_TMP)
         with self._log(name).open("a") as output:
             self.daemons[name] = subprocess.Popen(
-                [*command, *arguments],
+                [*self.wrappers.get(name, ()), *command, *arguments],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

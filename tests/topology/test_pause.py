@@ -1,0 +1,34 @@
+"""A paused virtual machine, with the files of `pyvrrp init`. `python -m tests.faults.gaps` runs all kinds and faults."""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, closing, suppress
+
+import pytest
+
+from tests.faults.gaps import Fault, measure
+from tests.faults.sites import KINDS, Site
+
+pytestmark = pytest.mark.root
+
+
+def pause_each(site: Site) -> None:
+    with ExitStack() as stack:
+        stack.callback(os.sched_setscheduler, 0, os.sched_getscheduler(0), os.sched_getparam(0))
+        with suppress(PermissionError):  # a busy machine must not make the pause longer
+            for pid in (0, *site.pids("d1", "vrrp"), *site.pids("d2", "vrrp")):
+                os.sched_setscheduler(pid, os.SCHED_RR, os.sched_param(10))
+        for name in site.hosts:
+            site.pause(name, 2)
+            site.wait(2)  # otherwise, the backup would see one gap of twice the length
+
+
+@pytest.mark.parametrize("kind", ["plain", "service"])
+def test_a_pause_of_two_seconds_breaks_no_connection(kind: str) -> None:
+    with closing(Site(KINDS[kind])) as site:
+        site.begin()
+        outcome = measure(site, Fault("the master pauses, and then the backup", pause_each))
+        assert outcome.takeovers == 0, site.describe()
+        assert outcome.broken == 0
+        assert outcome.silence > 1, "the clients must have noticed the pause"
