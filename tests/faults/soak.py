@@ -2,7 +2,7 @@
 
     sudo .venv/bin/python -m tests.faults.soak --minutes 60 [--write | --large]
 
-docs/reference/limits.md describes the three directors, and --write updates the result there. The exit status is 1 if a
+README.md describes the three directors, and --write updates the result there. The exit status is 1 if a
 process has grown or was replaced, or if one of the errors has not occurred.
 """
 
@@ -27,7 +27,7 @@ from tests.topology.daemons import OURS, Daemon
 from tests.topology.net import Net
 from tests.waiting import until
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/reference/limits.md"
+PAGE = Path(__file__).with_name("README.md")
 ROUND_SECONDS = 4.0
 """A round has two failovers and a reload. On a busy machine, it takes longer."""
 MIN_ROUNDS = 25
@@ -211,7 +211,7 @@ def main() -> None:
     parser.add_argument("--minutes", type=float, default=60)
     kinds = parser.add_mutually_exclusive_group()
     kinds.add_argument("--large", action="store_true", help=large_site.__doc__)
-    kinds.add_argument("--write", action="store_true", help="update the manual")
+    kinds.add_argument("--write", action="store_true", help="update the tables in README.md")
     parser.add_argument("--keep", type=Path, metavar="DIRECTORY", help="keep the logs in this new directory")
     options = parser.parse_args()
     if os.geteuid() != 0:
