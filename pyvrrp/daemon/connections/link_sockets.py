@@ -15,6 +15,8 @@ from pyvrrp.daemon.connections.place import DirectorPlace
 
 _ROOT_PORTS: Final = range(600, FIRST_FREE_PORT)
 _ATTEMPTS: Final = 20
+_MAX_SEGMENT: Final = 1200
+"""Bytes. Segments of this size also pass a tunnel or switch that silently drops large frames."""
 _HOPS: Final = {
     socket.AF_INET: (socket.IPPROTO_IP, socket.IP_TTL, 21),
     socket.AF_INET6: (socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, 73),
@@ -71,6 +73,7 @@ def _socket(place: DirectorPlace, address: str) -> socket.socket:
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * PEER_TIMEOUT_SECONDS))
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, _MAX_SEGMENT)
     with suppress(PermissionError):  # kernels before 5.7
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
     if not place.peers:  # then all directors are in the network of the interface

@@ -97,7 +97,8 @@ class Record:
 class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
-    instance: str
+    instance: str | None
+    """None: all instances, because another director has connected."""
 
 
 @dataclass(frozen=True, slots=True)

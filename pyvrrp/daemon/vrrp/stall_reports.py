@@ -32,7 +32,7 @@ class StallReports:
             return False
         self._reported_at = due + late
         for machine in machines:
-            # The last advertisement was one interval before. After three, another director takes over.
+            # The last advertisement was one interval before. By default, a backup takes over after three.
             if machine.state is State.MASTER and late > 2 * machine.config.advert_int:
                 text = f"did not run for {rounded_seconds(late)} s while it was MASTER"
                 self._worker.happened(Note(kind=Kind.PAUSE, subject=machine.config.name, text=text))

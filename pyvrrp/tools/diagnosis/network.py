@@ -81,6 +81,8 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                 name, refusal = validator.check(at, device, advert)
                 if name and advert.priority and advert.source not in case.host.own_addresses:
                     sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
+                    if sender.adverts and refusal and refusal.startswith((Reason.HMAC_REPLAY, Reason.AH_REPLAY)):
+                        continue  # a later advertisement has overtaken this one
                     sender.adverts += 1
                     sender.refusal, sender.addresses = refusal, advert.addresses
                 elif name and advert.priority and _is_from_clone(case, name, device, advert):

@@ -461,7 +461,7 @@ def _sessions(graph: _Graph) -> tuple[JSON, Members]:
 
 
 _ROLES: Final[dict[str, tuple[Any, Any, Any]]] = {
-    "vrrp": (Router, _router, vrrp.read),
+    "vrrp": (vrrp.old_router, _router, vrrp.read),
     "checkers": (Balancer, _balancer, checkers.read),
     "bfd": (Sessions, _sessions, bfd.read),
 }

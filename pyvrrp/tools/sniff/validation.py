@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyvrrp.core.vrrp.authenticators import make_authenticator
 from pyvrrp.core.vrrp.messages import DatagramReceived
-from pyvrrp.core.vrrp.receiver import Authenticator, Clock, Rejected, validate
+from pyvrrp.core.vrrp.receiver import DUPLICATE, Authenticator, Clock, Rejected, validate
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import Micros
@@ -41,7 +41,7 @@ class Validator:
             advert.identification,
         )
         result = validate(instance, datagram, self._credentials[instance.name])
-        if isinstance(result, Rejected):
+        if isinstance(result, Rejected) and result is not DUPLICATE:
             return instance.name, f"{result.reason.value}: {result.detail}"
         return instance.name, None
 

@@ -65,7 +65,7 @@ def test_signed_packets_have_the_documented_layout() -> None:
 def test_received_and_sent_packets_share_a_sequence_number() -> None:
     proof = ah()
     assert isinstance(validate(instance(), datagram(7), proof), ReceivedAdvert)
-    assert refused(instance(), datagram(7), proof) is Reason.AH_REPLAY
+    assert refused(instance(), datagram(7), proof) is Reason.DUPLICATE
     assert refused(instance(), datagram(3), proof) is Reason.AH_REPLAY
     assert proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)[8:12] == (8).to_bytes(4)
     proof.skip_one()
