@@ -86,7 +86,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     if "drain" in arguments:
         duration = failover_drain.read_duration(arguments)
         with failover_drain.refusing():
-            connected = await failover_drain.connected_drains(daemon, instances)
+            connected = await failover_drain.connected_drains(daemon, instances, wait_for_all=True)
             drains = failover_drain.RoundTrip(connected, duration, force=arguments.get("force") is True)
             failover_drain.check_way_back()
     _refuse(running, name, await failover.read_states(running, names))
