@@ -25,7 +25,7 @@ from pyvrrp.daemon.connections.place import (
 )
 from pyvrrp.daemon.connections.supervisor_reports import HEARD, INTERNET
 from pyvrrp.daemon.connections.watchdog import Watchdog
-from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient
+from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient, SendGarps
 from pyvrrp.daemon.state_follower import StateFollower
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json
@@ -287,6 +287,8 @@ class ConnectionsProcess(StateFollower):
             super()._received(word, text)
             return
         peer, topic, content = json.loads(text)
+        if topic == DIRECTOR:  # it has just connected, perhaps after a split brain
+            self._workers.send(SendGarps(None), "vrrp")
         if peer in self._virtual_addresses:  # a master that is asked for its own address
             if topic == DIRECTOR and self._pair.find(content):
                 self.status_changed()
