@@ -22,12 +22,12 @@ time.time = lambda: time.time_ns() / 1e9
 PYVRRP = str(Path(sys.executable).with_name("pyvrrp"))
 
 
-def start(lab: Lab, name: str, behind: int = 0, mode: str = "monotonic", key: str = "k") -> None:
+def start(lab: Lab, name: str, behind: int = 0, mode: str = "monotonic", key: str = "k", more: str = "") -> None:
     folder = lab.directory / f"date-{name}"
     folder.mkdir(exist_ok=True)
     (folder / "sitecustomize.py").write_text(HOOK)
     (folder / "behind").write_bytes(bytes(behind))
-    signed = f"auth_hmac {{\n key 1 {32 * key}\n active_key 1\n anti_replay {mode}\n }}"
+    signed = f"auth_hmac {{\n key 1 {32 * key}\n active_key 1\n anti_replay {mode}\n }}\n {more}"
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", str(folder), prepend=os.pathsep)
         lab.start(name, OURS, instance(priority=150 if name == "d1" else 100, interval=0.2, more=signed))
@@ -68,6 +68,20 @@ def test_a_restart_with_an_earlier_date(lab: Lab, other_behind: int) -> None:
     (notice,) = of(doctor(lab.hosts["d1"], "--listen", "0"), "sequence-number")
     assert notice["severity"] == "notice"
     assert "UTC" in lab.hosts["d1"].run("sh", "-c", notice["command"])
+
+
+def test_a_failover_to_a_backup_with_an_earlier_date(lab: Lab) -> None:
+    start(lab, "d1")
+    start(lab, "d2")
+    until_accepted(lab)
+    lab.stop("d1")
+    lab.until_master("d2")
+    start(lab, "d1", 3600, more="nopreempt")
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["master_address"], what="d1 follows d2")
+    assert "192.0.2.1 is master of VI_1" in lab.hosts["d2"].run(PYVRRP, "failover")
+    lab.until_master("d1")
+    assert counter(lab, "auth_ext_replay") > 0
+    assert lab.daemons["d2"].instance("VI_1")["failover"] == "on"
 
 
 def test_a_worker_crashes_after_the_clock_was_set_back(lab: Lab) -> None:

@@ -10,9 +10,12 @@ import pytest
 from pyvrrp.core.vrrp.messages import DatagramReceived, Reconfigured, SendAdvert, TimePassed
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.vrrp import Authentication, AuthType, Failover, SyncGroup, VrrpInstance
+from pyvrrp.observe.prometheus import all_families, render
+from pyvrrp.observe.summary import summarize
 from pyvrrp.record import vrrp as recording
 from pyvrrp.record.object_json import to_graph
 from tests.conformance.play import Director, director, instance, master, us, vip
+from tests.unit.observe.example_status import EXAMPLE_STATUS
 
 HMAC = Hmac(keys=(HmacKey(number=1, value=bytes(32)),), active_key=1, time_window=5)
 AH = Authentication(type=AuthType.AH, password=b"secret")
@@ -185,3 +188,15 @@ def test_repeated_elections_are_no_split_brain() -> None:
         for answer in range(7 if number % 5 == 0 else 1):
             hear(d, number / 5 + answer / 100, source=sources[(number // 5 + answer) % 2])
             assert d.view().second_master is None
+
+
+def test_show_and_the_metric_of_a_backup_name_two_masters() -> None:
+    d = backup()
+    for number in range(2, 20):
+        hear(d, number / 10, source=f"192.0.2.{2 + number % 2}")
+    status = replace(EXAMPLE_STATUS, vrrp=d.router.snapshot(), taken=d.now, lvs=None, cloud=())
+    assert summarize(status)[0].text.startswith("Two masters: 192.0.2.3 and 192.0.2.2 both have 192.0.2.100")
+    metrics = render(all_families(status), openmetrics=False).decode()
+    (line,) = (line for line in metrics.splitlines() if line.startswith("pyvrrp_vrrp_two_masters"))
+    assert 'master="192.0.2.3",other_master="192.0.2.2"' in line
+    assert line.endswith(" 1")

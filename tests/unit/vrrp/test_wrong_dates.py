@@ -145,6 +145,23 @@ def test_each_director_fails_and_returns_after_the_reboot(priorities: tuple[int,
         site.assert_settled(site.holders)
 
 
+@pytest.mark.parametrize("cure", ["none", "correct the clock", "stop all daemons"])
+def test_each_start_after_a_raised_number_is_refused_until_the_cure(cure: str) -> None:
+    site = Site(signed(150), signed(100))
+    site.reboot("a", TODAY - HOUR)
+    if cure == "correct the clock":
+        site.set_date("a", TODAY)
+    elif cure == "stop all daemons":
+        site.play("stop a", "stop b")
+        site.play("start a", "start b")
+    for _ in range(2):
+        refused = site.view("b").stats.auth_ext_replay
+        site.play("stop a")
+        site.play("start a")
+        assert site.view("b").stats.auth_ext_replay - refused in ((3, 4, 5) if cure == "none" else (0,))
+    assert (site.holders, site.raised) == ("a", "a" if cure == "none" else "")
+
+
 def test_three_masters_at_once() -> None:
     site = Site(signed(150), signed(100), signed(50), a=TODAY + YEAR)
     site.play("crash a")
