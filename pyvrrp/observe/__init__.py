@@ -18,7 +18,7 @@
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
 | who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
 | **Reloads** | |
-| comparing two configurations; predicting the states of instances | `reload_changes`, `reload_forecast` |
+| what changes; risks of a split brain; predicted states | `reload_changes`, `reload_risks`, `reload_forecast` |
 | the output of a dry run; what a reload has restored | `reload_plan`, `reload_repairs` |
 | **Ports and failovers** | |
 | the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |

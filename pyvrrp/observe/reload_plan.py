@@ -16,6 +16,10 @@ if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.observe.status import Status
 
+TWO_MASTERS: Final = "more than one is MASTER"
+SAFE_ORDER: Final = "safe order: "
+_STOP_BACKUPS: Final = "stop the daemon on each backup, reload the master, then start the backups with their new files"
+
 
 class How(StrEnum):
     ADDED = "added"
@@ -33,6 +37,16 @@ class Setting:
     """Running value; null if there is none, and for passwords and keys."""
     new: str | None
     """Value in the file; null as for `old`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Risk:
+    """How a change can cause a split brain."""
+
+    text: str
+    """When more than one director is MASTER."""
+    safe_order: str = _STOP_BACKUPS
+    """The steps that avoid it."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -53,6 +67,8 @@ class Change:
     """The instance becomes another virtual router and starts again."""
     effect: str | None = None
     """What happens to mastership or connections; null if nothing does."""
+    risks: tuple[Risk, ...] | None = None
+    """How the change of an instance can cause a split brain; null for other blocks."""
 
     @property
     def new_name(self) -> str:
@@ -114,31 +130,35 @@ class ReloadReport:
     """Addresses, routes and rules that were missing or different in the kernel. Empty for a plan."""
 
 
-_MUST_BE_EQUAL: Final = frozenset(
-    {"virtual_router_id", "version", "mcast_dst_ip", "v3_checksum_as_v2"}
-    | {"authentication", "auth_type", "auth_pass", "auth_hmac"}
+OLD_KEEPALIVED: Final = Risk(
+    f"if another director runs keepalived before 2.4, {TWO_MASTERS} until all have the same virtual_ipaddress"
 )
-"""Keywords of an instance that must be the same on all its directors."""
+_RISKY: Final = frozenset(
+    {"virtual_router_id", "version", "advert_int", "interface", "mcast_dst_ip", "unicast_peer", "v3_checksum_as_v2"}
+    | {"authentication", "auth_type", "auth_pass", "auth_hmac", "keys", "active_key"}
+)
+"""The keywords that get a general warning if the daemon is older than 0.8.0, and so reports no risks."""
 _ADDRESSES_LEAVE: Final = "its addresses leave this director, and a backup takes over"
-_NONE: Final = (None, "none")
-"""The value of a setting without a value."""
 
 
 def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterable[Forecast] = ()) -> tuple[Change, ...]:
     """The changes, with what they mean for the masters and connections of this status."""
     instances = {instance.name: instance for instance in status.instances}
     services = {service_name(service): service for service in status.virtual_servers}
-    replaced = {name for name, instance in instances.items() if _has_other_addresses(instance, changes)}
+    with_new_vips = {change.within[0] for change in changes if change.what == "virtual_ipaddress"}
+    connected = {other.address for other in status.other_directors or () if other.is_there}
     predicted = {forecast.name: forecast for forecast in forecasts}
     found = []
     for change in changes:
         if change.what != "vrrp_instance":
             found.append(replace(change, effect=_effect(change, instances, services)))
             continue
-        effects = list(_instance_effects(change, instances.get(change.name), predicted.get(change.new_name)))
-        if change.name in replaced:
-            effects.append(_two_masters("virtual_ipaddress"))
-        found.append(replace(change, effect="; ".join(effects) or None))
+        instance = instances.get(change.name)
+        risks = _risks(change, instance, connected, has_new_vips=change.name in with_new_vips)
+        effects = [*_instance_effects(change, instance, predicted.get(change.new_name)), *(risk.text for risk in risks)]
+        if orders := {risk.safe_order for risk in risks}:
+            effects.append(SAFE_ORDER + (orders.pop() if len(orders) == 1 else _STOP_BACKUPS))
+        found.append(replace(change, effect="; ".join(effects) or None, risks=risks))
     return tuple(found)
 
 
@@ -153,16 +173,26 @@ def side_effects(report: ReloadReport, status: Status) -> Iterator[tuple[str, st
                 yield forecast.name, effect
 
 
-def _two_masters(keyword: str) -> str:
-    return f"until all directors have the same {keyword}, more than one is MASTER"
+def must_be_equal(keyword: str) -> Risk:
+    return Risk(f"until all directors have the same {keyword}, {TWO_MASTERS}")
 
 
-def _has_other_addresses(instance: InstanceSnapshot, changes: tuple[Change, ...]) -> bool:
-    """Whether none of the advertised addresses is left. The other directors then ignore the advertisements."""
-    ours = [change for change in changes if change.what == "virtual_ipaddress" and change.within == (instance.name,)]
-    added, removed = ({_host(change.name) for change in ours if change.how is how} for how in (How.ADDED, How.REMOVED))
-    before = {_host(vip.address) for vip in instance.addresses if vip.advertised}
-    return bool(added and before) and before <= removed - added
+def new_source(address: str | None) -> Risk:
+    return Risk(f"if another director does not have {address} in unicast_peer, {TWO_MASTERS}", "first add it there")
+
+
+def _risks(
+    change: Change, instance: InstanceSnapshot | None, connected: set[str], *, has_new_vips: bool
+) -> tuple[Risk, ...]:
+    """The risks that the status does not rule out. The `connected` directors run pyvrrp."""
+    if instance is None or change.how is not How.CHANGED:
+        return change.risks or ()
+    if change.risks is None and (has_new_vips or any(setting.keyword in _RISKY for setting in change.settings)):
+        return (Risk("this change may cause a split brain: the running daemon is too old to check that"),)
+    ruled_out = {new_source(instance.source_address)}
+    if connected and (instance.seen_priority is None or instance.seen_priority.address in connected):
+        ruled_out.add(OLD_KEEPALIVED)
+    return tuple(risk for risk in change.risks or () if risk not in ruled_out)
 
 
 def _host(address: str) -> str:
@@ -211,8 +241,8 @@ def _instance_effects(change: Change, instance: InstanceSnapshot | None, forecas
         yield from _state_effects(change, instance, forecast)
     if forecast is not None:
         yield from _untested_effects(forecast)
-    if instance is not None:
-        yield from _settings_effects(change, instance)
+    if any(setting.keyword == "accept" and setting.new == "off" for setting in change.settings):
+        yield "its addresses no longer answer connections or pings"
 
 
 def _state_effects(change: Change, instance: InstanceSnapshot, forecast: Forecast | None) -> Iterator[str]:
@@ -241,28 +271,6 @@ def _untested_effects(forecast: Forecast) -> Iterator[str]:
     for trackers, effect in ((forecast.may_fault, outcome), (forecast.may_change_priority, "may change its priority")):
         if trackers:
             yield f"not tested yet: {', '.join(trackers)}, which {effect}"
-
-
-def _settings_effects(change: Change, instance: InstanceSnapshot) -> Iterator[str]:
-    for setting in change.settings:
-        if setting.keyword in _MUST_BE_EQUAL or (setting.keyword == "advert_int" and instance.version == 2):
-            yield _two_masters(setting.keyword)
-        elif setting.keyword in ("keys", "active_key"):
-            yield "while another director does not have the active key of auth_hmac, more than one is MASTER"
-        elif setting.keyword == "accept" and setting.new == "off":
-            yield "its addresses no longer answer connections or pings"
-        elif setting.keyword == "unicast_peer":
-            yield from _peers_effect(setting)
-        elif setting.keyword == "interface":
-            yield f"if {setting.old} and {setting.new} are in different networks, {_two_masters('interface')}"
-
-
-def _peers_effect(setting: Setting) -> Iterator[str]:
-    if setting.old in _NONE or setting.new in _NONE:
-        way = "multicast" if setting.new in _NONE else "unicast"
-        yield f"until all directors use {way}, more than one is MASTER"
-    elif lost := sorted(set((setting.old or "").split(", ")) - set((setting.new or "").split(", "))):
-        yield f"no more advertisements go to {' and '.join(lost)}: a director there becomes MASTER, too"
 
 
 def _election_effect(

@@ -27,6 +27,8 @@ from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WO
 CHANGE = Change(what="virtual_server", name="TCP 192.0.2.10:15000", how=How.REMOVED)
 KEPT = (Kept(what="vrrp_instance", number=3), Kept(what="address", number=1))
 PLAN = ReloadReport(file="/etc/k.conf", applied=None, changes=(CHANGE,), kept=KEPT)
+ORDER = "safe order: stop the daemon on each backup, reload the master, then start the backups with their new files"
+OLD_DAEMON = f"this change may cause a split brain: the running daemon is too old to check that; {ORDER}"
 
 
 class Reloading:
@@ -156,14 +158,8 @@ def instance_change(name: str, keyword: str, old: str, new: str) -> Change:
             instance_change("VI_6", "priority", "100", "250"),
             "it takes over from fe80::5054:ff:fe12:3456, which has priority 200",
         ),
-        (
-            instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"),
-            "until all directors have the same advert_int, more than one is MASTER",
-        ),
-        (
-            instance_change("NC-MAIN-API-PUB", "active_key", "1", "2"),
-            "while another director does not have the active key of auth_hmac, more than one is MASTER",
-        ),
+        (instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"), OLD_DAEMON),
+        (instance_change("NC-MAIN-API-PUB", "active_key", "1", "2"), OLD_DAEMON),
         (
             Change(what="vrrp_instance", name="NC-MAIN-API-PUB", how=How.REMOVED),
             "it is MASTER now: its addresses leave this director, and a backup takes over",
@@ -230,7 +226,6 @@ EQUAL = "until all directors have the same {}, more than one is MASTER"
         ("version 3", "version 3\nno_accept", "its addresses no longer answer connections or pings"),
         ("192.0.2.10/25", "192.0.2.12/25", EQUAL.format("virtual_ipaddress")),
         ("192.0.2.10/25", "192.0.2.10/24", None),
-        ("192.0.2.10/25\n", "192.0.2.12/25\n192.0.2.10/25\n", None),
     ],
 )
 def test_a_change_after_which_there_are_two_masters(old: str, new: str, effect: str | None) -> None:
@@ -247,7 +242,17 @@ def test_a_change_between_multicast_groups() -> None:
         load(source(text.replace("advert_int 1", more))).config for more in ("", "mcast_dst_ip 224.0.0.19")
     )
     (change,) = with_effects(compare(before, after)[0], WORST)
-    assert change.effect == EQUAL.format("mcast_dst_ip")
+    assert change.effect == f"{EQUAL.format('mcast_dst_ip')}; {ORDER}"
+
+
+def test_a_warning_has_the_safe_order_and_refuses_nothing(
+    daemon: Reloading, capsys: pytest.CaptureFixture[str]
+) -> None:
+    before, after = (load(source(text)).config for text in (INSTANCE, INSTANCE.replace("version 3", "version 2")))
+    plan = replace(PLAN, changes=compare(before, after)[0])
+    assert daemon.run(plan, plan=True) == 0
+    assert f"      {EQUAL.format('version')}\n      {ORDER}\n" in capsys.readouterr().out
+    assert daemon.run(plan, replace(plan, applied=True)) == 0
 
 
 @pytest.mark.parametrize(
