@@ -69,6 +69,7 @@ def late_port(site: Site, seconds: float) -> None:
     site.stop("d1")
     with site.blocked("d1"):
         site.boot("d1")
+        site.until(lambda: site.states("d1")[-1] != "FAULT", "d1 listens")
         site.wait(seconds)
 
 

@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
+from pyvrrp.kernel.libc import real_time_priority, set_scheduler
 from tests.faults.stage import PRIORITIES, Needs, Stage
 from tests.topology import provider
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
@@ -62,6 +63,18 @@ KINDS = {
     "dr": Kind("`--server`, DR", "", "DR"),
     "uplink": Kind("`--uplink`", "--uplink eth1", "uplink"),
 }
+
+
+@contextlib.contextmanager
+def _real_time() -> Iterator[None]:
+    """This thread ends a fault on time also on a busy machine."""
+    before = os.sched_getscheduler(0), real_time_priority()
+    with contextlib.suppress(PermissionError):
+        set_scheduler(os.SCHED_RR, 10)
+    try:
+        yield
+    finally:
+        set_scheduler(*before)
 
 
 class Site(Stage):
@@ -251,13 +264,13 @@ class Site(Stage):
             switch.netlink.link("set", index=port, master=switch.index(bridge))
 
     def gap(self, name: str, seconds: float) -> None:
-        with self.blocked(name):
+        with _real_time(), self.blocked(name):
             self.wait(seconds)
 
     def pause(self, name: str, seconds: float) -> None:
         """Imitate a paused virtual machine: its processes stop, its frames are lost, and its clock continues."""
         pids = self.pids(name)
-        with self.blocked(name):
+        with _real_time(), self.blocked(name):
             for number, delay in ((signal.SIGSTOP, seconds), (signal.SIGCONT, 0)):
                 for pid in pids:
                     with contextlib.suppress(ProcessLookupError):

@@ -1,9 +1,9 @@
-"""A paused virtual machine, with the files of `pyvrrp init`. `python -m tests.faults.gaps` runs all kinds and faults."""
+"""A paused virtual machine, with the files of `pyvrrp init`. `python -m tests.faults.gaps` runs more faults."""
 
 from __future__ import annotations
 
 import os
-from contextlib import ExitStack, closing, suppress
+from contextlib import closing, suppress
 
 import pytest
 
@@ -14,14 +14,12 @@ pytestmark = pytest.mark.root
 
 
 def pause_each(site: Site) -> None:
-    with ExitStack() as stack:
-        stack.callback(os.sched_setscheduler, 0, os.sched_getscheduler(0), os.sched_getparam(0))
-        with suppress(PermissionError):  # a busy machine must not make the pause longer
-            for pid in (0, *site.pids("d1", "vrrp"), *site.pids("d2", "vrrp")):
-                os.sched_setscheduler(pid, os.SCHED_RR, os.sched_param(10))
-        for name in site.hosts:
-            site.pause(name, 2)
-            site.wait(2)  # otherwise, the backup would see one gap of twice the length
+    with suppress(PermissionError):  # a busy machine must not make the pause longer
+        for pid in (*site.pids("d1", "vrrp"), *site.pids("d2", "vrrp")):
+            os.sched_setscheduler(pid, os.SCHED_RR, os.sched_param(10))  # noqa: TID251
+    for name in site.hosts:
+        site.pause(name, 2)
+        site.wait(2)  # otherwise, the backup would see one gap of twice the length
 
 
 @pytest.mark.parametrize("kind", ["plain", "service"])
