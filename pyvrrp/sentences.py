@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
@@ -21,3 +22,9 @@ def listing(words: Iterable[object], others: int = 0, *, short: bool = False) ->
     if others:
         shown.append(f"{others} more")
     return " and ".join(filter(None, (", ".join(shown[:-1]), *shown[-1:])))
+
+
+def repeated_options(names: Iterable[str]) -> list[str]:
+    """Warnings for the options with one value that a command line has several times. Values can be secret."""
+    repeated = (name for name, count in Counter(names).items() if count > 1)
+    return [f"warning: {name} is given more than once, and only its last value is used" for name in repeated]
