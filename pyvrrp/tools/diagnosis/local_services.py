@@ -214,12 +214,14 @@ def _not_running(case: Case, service: LocalService, target: Target, works: Obser
         return
     # A script can also look for a process that only the primary of a database has.
     is_installed = bool(host.settings.get(name)) and not isinstance(target, Container)
-    setting = f"net/ipv{vips[0].version}/ip_nonlocal_bind"
+    settings = {f"net/ipv{vip.version}/ip_nonlocal_bind": vip for vip in reversed(vips)}
     unit = quote(f"{name}.service")
     hint, command = None, f"systemctl status {unit}" if unit in host.unit_files else f"pgrep -a {quote(name)}"
-    if host.sysctls.get(setting) == 0:
-        hint = f"start it. If it binds the VIP {vips[0]}, a backup needs this first, on both directors"
-        command = set_sysctls((setting, 1))
+    if off := {setting: str(vip) for setting, vip in sorted(settings.items()) if host.sysctls.get(setting) == 0}:
+        hint = (
+            f"start it. If it binds the VIP {' or '.join(off.values())}, a backup needs this first, on both directors"
+        )
+        command = set_sysctls(*((setting, 1) for setting in off))
     if is_installed:
         message, effect = f"{name} does not run", "this director cannot serve clients"
         yield finding("service-down", message, effect, command, hint=hint, contradicted_by=works)

@@ -24,6 +24,7 @@ from pyvrrp.tools.diagnosis.pool_packets import check_openings, client_drops
 MLD_QUERY: Final = 130
 NEIGHBOR_SOLICITATION: Final = 135
 NEIGHBOR_ADVERTISEMENT: Final = 136
+_ETHERNET_KINDS: Final = ("", "veth", "bond", "team", "bridge", "vlan", "vxlan", "macvlan", "ipvlan", "openvswitch")
 UNREADABLE: Final = "unless a rule that pyvrrp does not understand accepts them"
 
 
@@ -82,8 +83,14 @@ def _director_drops(case: Case, rules: Firewall) -> Iterator[tuple[Opening, Drop
     def neighbors(device: str, family: str) -> tuple[Network, ...]:
         return _networks((*devices[device].addresses, *virtual), family) if device in devices else ()
 
+    needed = list(openings(case.config))
+    parents = {vmac.name: vmac.parent for instance in case.instances for vmac in instance.vmacs}
+    for name in dict.fromkeys(vip.dev for one in case.instances for vip in one.addresses if vip.address.version == 6):
+        device = devices.get(parents.get(name, name))
+        if device is not None and not device.loopback and device.kind in _ETHERNET_KINDS:
+            needed += _neighbor_discovery(name, device.name)
     # All instances on an interface need the same packets.
-    different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in openings(case.config)}
+    different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in needed}
     for listed in different.values():
         near = neighbors(listed.neighbors_on, str(listed.packet["family"]))
         opening = replace(listed, context={"saddr": near}) if near else listed
@@ -227,11 +234,16 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
         return
     mld = _packet(version, ICMPV6, type=MLD_QUERY, state="untracked", **here)
     yield replace(membership, what="MLD queries of switches", packet=mld)
+    yield from _neighbor_discovery(instance.advert_dev, instance.interface)
+
+
+def _neighbor_discovery(device: str, neighbors_on: str) -> Iterator[Opening]:
     effect = "other machines cannot find the IPv6 addresses of this machine"
-    question = _packet(version, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here)
-    yield replace(received, what="neighbor solicitations", effect=effect, packet=question)
-    answer = {**_packet(version, ICMPV6, type=NEIGHBOR_ADVERTISEMENT, **there), "state": "untracked"}
-    yield replace(sent, what="neighbor advertisements", effect=effect, packet=answer)
+    here, there = ({key: device} if device else {} for key in ("iifname", "oifname"))
+    question = _packet(6, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here)
+    yield Opening("neighbor solicitations", effect, "input", question, neighbors_on)
+    answer = _packet(6, ICMPV6, type=NEIGHBOR_ADVERTISEMENT, state="untracked", **there)
+    yield Opening("neighbor advertisements", effect, "output", answer, neighbors_on)
 
 
 def _copies(instance: VrrpInstance) -> Iterator[Opening]:
