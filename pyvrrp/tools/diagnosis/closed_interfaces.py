@@ -29,12 +29,16 @@ def judge_interfaces(case: Case, opening: Opening, drop: Drop, *, is_settled: bo
     if rules is None or drop.extent is not Extent.SOME or opening.direction != "input" or opening.only_flags:
         return drop
     names = [name for name, one in host.devices.items() if one.up and not one.loopback and not host.find_bridge(name)]
+    admitted = Blocker(rules, drop.chain, "input", opening.known, opening.guess).admitted_interfaces
     for name in names:
-        drops = find_drops(rules, "input", {**opening.known, "iifname": name}, opening.guess)
+        packet = {**opening.known, "iifname": name}
+        drops = find_drops(rules, "input", packet, opening.guess)
         if not any(found.chain is drop.chain and not found.extent.is_guess for found in drops):
             return drop
+        # Hosts that may reach everything can be the clients, unless a rule for the port says where the clients are.
+        if not admitted and Blocker(rules, drop.chain, "input", packet, opening.guess).admits_hosts:
+            return drop
     text = f" on every interface that is up ({listing(names, short=True)})"
-    admitted = Blocker(rules, drop.chain, "input", opening.known, opening.guess).admitted_interfaces
     if missing := sorted(name for name in admitted if not matching(host.devices, name)):
         text += f"; the port is open on {listing(missing, short=True)}, which this machine does not have"
     return Drop(drop.chain, Extent.INTERFACES if is_settled else Extent.SOME, text) if names else drop

@@ -147,6 +147,12 @@ class Blocker:
         conditions = (c for match in opening for c in match.conditions if c.key == "iifname" and not c.negated)
         return {str(name) for condition in conditions for name in condition.wanted}
 
+    @property
+    def admits_hosts(self) -> bool:
+        """Whether rules before the blocker let the packets of certain hosts pass."""
+        passing = (match for match in self.earlier(self._known) if match.rule.verdict == "accept")
+        return any(self._unknown(match.conditions, _HOST_KEYS) for match in passing)
+
     @cached_property
     def selects_clients(self) -> bool:
         """Whether the blocker is for some clients only, or other rules open this very port to some."""

@@ -16,6 +16,7 @@ from tests.unit.cli.pool_directors import director, names, without_traffic  # no
 from tests.unit.observe.example_status import EXAMPLE_STATUS, MASTER
 from tests.unit.observe.listeners import listener
 
+CLIENT = "INPUT -s 192.0.2.9/32 -j ACCEPT"
 REST = "INPUT -p tcp -j DROP"
 ONLY_VPN = f"INPUT -i vpn0 -p tcp --dport 80 -j ACCEPT; {REST}"
 NOT_ETH0 = "INPUT -i eth0 -p tcp -j DROP"
@@ -47,6 +48,10 @@ def findings(
         (f"{NOT_ETH0}; {NOT_ETH0.replace('eth0', 'eth1')}", [Device(name="eth1")]),
         (ONLY_VPN, [Device(name="docker0")]),
         (f"INPUT -s 192.0.2.9/32 -j ACCEPT; {ONLY_VPN}", []),
+        (f"{NOT_ETH0}; {CLIENT}", []),
+        (f"INPUT -s 192.0.2.9/32 -p tcp --dport 22 -j ACCEPT; {NOT_ETH0}", []),
+        (f"INPUT -i vpn0 -s 192.0.2.9/32 -j ACCEPT; {NOT_ETH0}", []),
+        (f"INPUT -s 192.0.2.9/32 -j DROP; {NOT_ETH0}", []),
         ("INPUT ! -i vpn0 -p tcp --dport 80 -j DROP", []),
     ],
 )
@@ -56,6 +61,23 @@ def test_a_master_that_no_client_can_reach_has_a_problem(rules: str, devices: li
     for one in found:
         assert "on every interface that is up (eth0" in one.message
         assert ("open on vpn0, which this machine does not have" in one.message) == (ONLY_VPN in rules)
+
+
+@pytest.mark.parametrize("version", [4, 6])
+@pytest.mark.parametrize("rest", [NOT_ETH0, "INPUT -i eth0 -j REJECT", "INPUT -i eth+ -j DROP"])
+@pytest.mark.parametrize(
+    "clients",
+    [
+        CLIENT,
+        CLIENT.replace("-s", "-i eth0 -s"),
+        "INPUT -m mac --mac-source 02:00:00:00:00:09 -j ACCEPT",
+        "INPUT -m set --match-set clients src -j ACCEPT",
+    ],
+)
+def test_clients_that_are_accepted_by_address_are_a_notice(clients: str, rest: str, version: int) -> None:
+    found = findings(f"{clients}; {rest}", version=version)
+    assert names(found) == "(firewall) (firewall)"
+    assert all("except for some hosts" in one.message for one in found)
 
 
 @pytest.mark.parametrize("rules", [NOT_ETH0, ONLY_VPN, ONLY_VPN.replace("vpn0", "vpn+ -s 10.8.0.2/32")])
