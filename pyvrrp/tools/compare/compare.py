@@ -15,6 +15,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair, difference
 from pyvrrp.tools.compare.equal_settings import differing_settings, lost_advertisements
 from pyvrrp.tools.compare.own_settings import own_settings
+from pyvrrp.tools.compare.unicast_peers import missing_peers
 from pyvrrp.tools.compare.virtual_servers import compare_virtual_servers, problems_on_all
 from pyvrrp.tools.diagnosis.case import Case
 
@@ -33,6 +34,7 @@ def compare_all(directors: Sequence[Case]) -> tuple[ConfigProblem, ...]:
     for left, right in combinations(others, 2):
         found += own_settings(Pair(left, right), _partners(left, right))
     found += [problem for director in directors for problem in problems_on_all(director)]
+    found += missing_peers(directors)
     merged: dict[object, ConfigProblem] = {}
     for problem in found:
         span = problem.span

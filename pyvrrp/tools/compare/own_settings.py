@@ -67,7 +67,8 @@ def _one_way(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[Co
         message = f"tracks {listing(found)}, a BFD session with the other director"
         yield pair.differs(left, right, Severity.ERROR, message, GIVES_UP, "track_bfd")
     source, peers = right.mcast_src_ip, left.unicast_peer
-    if source is None or source in peers or not (peers and right.unicast_peer) or peers == right.unicast_peer[:1]:
+    is_copy = len(peers) == 1 and peers == right.unicast_peer  # `_senders` reports that
+    if source is None or source in peers or not (peers and right.unicast_peer) or is_copy:
         return
     message = f"the other director sends from {source}, which is not a unicast_peer"
     if left.check_unicast_src:

@@ -60,6 +60,7 @@ from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, w
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
+from pyvrrp.tools.diagnosis.lost_adverts import unlisted_directors
 from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
 from pyvrrp.tools.diagnosis.openings import firewall
@@ -425,6 +426,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     other_prefixes,
     hidden_own_addresses,
     return_paths,
+    unlisted_directors,
     load_balancing.forwarding,
     forwarding_at_boot,
     load_balancing.ipvs,

@@ -14,11 +14,37 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device
+from pyvrrp.tools.diagnosis.finding import edit, finding
 
+UNLISTED: Final = "when this director is master, a director that it does not list becomes master too (split brain)"
 _THIS_MACHINE: Final = "this machine: tc or eBPF filters (bpftool net), the firewall, rp_filter and IPsec policies"
 _NETWORK: Final = "IP protocol 112 (VRRP) in the switch, hypervisor or security group"
+
+
+def unlisted_directors(case: Case) -> Iterator[ConfigProblem]:
+    """Finds directors that are connected by `keep_connections`, but that `unicast_peer` does not list."""
+    if case.status is None:
+        return
+    vips = {instance.name: [str(vip.address) for vip in instance.addresses] for instance in case.instances}
+    shared = {other.address: other.counterparts(vips) for other in case.status.other_directors or () if other.is_there}
+    keeping = (one for one in case.instances if one.options and one.options.keep_connections)
+    linked = max(keeping, key=lambda one: bool(one.options and one.options.dhcp_address), default=None)  # has the link
+    own = case.host.own_addresses
+    for instance in (instance for instance in case.instances if instance.unicast_peer):
+        peers = {str(peer) for peer in instance.unicast_peer if peer not in own}
+        others = [address for address, names in shared.items() if instance.name in names]
+        if instance is linked and (missing := [address for address in others if address not in peers]):
+            lack = f"lacks {listing(missing)}, where the same instance runs"
+        elif 0 < len(peers) < len(others):  # in the network of this instance, they can have other addresses
+            lack = f"has only {len(peers)} of the {len(others)} other directors ({listing(others)})"
+        else:
+            continue
+        place, hint = case.place(instance, "unicast_peer"), "list all other directors, and then run pyvrrp reload"
+        command = edit(place.file or case.file, place.line)
+        yield finding("differing-settings", f"unicast_peer of {instance.name} {lack}", UNLISTED, command, hint=hint)
 
 
 def unicast_interfaces(case: Case) -> Iterator[ConfigProblem]:
