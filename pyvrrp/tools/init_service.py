@@ -45,7 +45,7 @@ _DATABASES: Final = {
     **dict.fromkeys(("mongod", "mongodb"), ("mongod",)),
     "mariadb": ("mariadbd", "mysqld"),
 }
-_PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _DATABASES
+PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _DATABASES
 """The names that the process of a well-known service can have, the most common one first."""
 _UNITS: Final = {
     "bind": "named",
@@ -103,15 +103,15 @@ def parse_service(text: str) -> LocalService:
     known = name.lower()
     if known in ("pyvrrp", "pyvrrpd", "keepalived"):
         raise ValueError(f"{name} moves the address: write the service that clients use, such as haproxy")
-    if known in _PROCESSES:
+    if known in PROCESSES:
         name = this_distribution().apache if known == "apache" else _UNITS.get(known, known)
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
-    if unit and known not in _PROCESSES:
+    if unit and known not in PROCESSES:
         return LocalService(name=name, process=None, warnings=(*_unit_warnings(name, unit), *_advice(name)))
     # An instance of a template, such as redis-server@cache, runs the program of the template.
     program = name.partition("@")[0]
-    candidates = _PROCESSES.get(known) or _PROCESSES.get(program) or (program[:_PROCESS_NAME_MAX],)
+    candidates = PROCESSES.get(known) or PROCESSES.get(program) or (program[:_PROCESS_NAME_MAX],)
     names = set(map(processlist.process_name, processlist.process_ids()))
     running = [process for process in candidates if process.encode() in names]
     installed = [process for process in candidates if which(process) or which(process, path="/usr/sbin")]
@@ -119,8 +119,8 @@ def parse_service(text: str) -> LocalService:
     warnings = []
     if not running:
         warning = f"The process `{process}` does not run on this machine now."
-        if known not in _PROCESSES:
-            similar = get_close_matches(known, _PROCESSES, n=1, cutoff=0.75)
+        if known not in PROCESSES:
+            similar = get_close_matches(known, PROCESSES, n=1, cutoff=0.75)
             warning += f" Did you mean {similar[0]}?" if similar else " If `ps -e` shows another name, use that one."
         warnings.append(warning)
     return LocalService(name=name, process=process, warnings=(*warnings, *_advice(name)))

@@ -304,6 +304,7 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
         (("a", "b", *VIP, "192.0.2.11/24"), 2, "repeat the option"),
         (("a", "b", *VIP, "fd00::10/64"), 2, "repeat the option"),
         (("a", "b", *VIP, "--server", "192.0.2.21:80", "192.0.2.22:80"), 2, "repeat the option"),
+        (("a", "b", *VIP, "--service", "haproxy", "nginx"), 2, "repeat the option"),
         (("a", "--vip", "192.0.2.11", *VIP), 2, "192.0.2.11: write a free address"),
         (("a", *VIP, "--vip", "192.0.2.10/32"), 2, "two prefix lengths"),
         (("a", *VIP, "--vip", "192.0.2.11/24", "--server", "192.0.2.21:80"), 2, "unclear which of the VIPs"),
