@@ -48,7 +48,7 @@ def pair(package: Path, tmp_path: Path) -> Iterator[list[Director]]:
         first(f"pyvrrp init --force {CONF} /run/second.conf --interface eth0 --vip {VIP}/24 --service haproxy")
         second.write(CONF, first("cat /run/second.conf") + "\n")
         for director in (first, second):
-            director(f"chmod 600 {CONF}; sed -i 's/advert_int .*/advert_int 1/' {CONF}")
+            director(f"chmod 600 {CONF}")
             director.write("/etc/haproxy/haproxy.cfg", PROXY)
             director("systemctl daemon-reload; systemctl enable --now haproxy pyvrrp")
             first.until(HAS_VIP)

@@ -45,7 +45,7 @@ def set_up(first: Director, second: Director) -> None:
     for name, director in (("first", first), ("second", second)):
         director.write("/etc/haproxy/haproxy.cfg", PROXY.format(name))
         director.write(f"{SYSTEM}/pyvrrp.service.d/short.conf", "[Service]\nTimeoutStopSec=5\n")
-        director(f"chmod 600 {CONF}; sed -i -e /nopreempt/d -e 's/advert_int .*/advert_int 1/' {CONF}")
+        director(f"chmod 600 {CONF}; sed -i /nopreempt/d {CONF}")
         director(f"systemctl daemon-reload; systemctl enable --now haproxy pyvrrp\n{STEPS}")
 
     first.write(f"{SYSTEM}/late.target", "[Unit]\nAfter=pyvrrp.service\n")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.lab import CALM, URGENT
+from tests.topology.lab import URGENT
 from tests.topology.machines import Machines, commands
 from tests.waiting import until
 
@@ -172,12 +172,6 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     machines.run(SECOND, failover)
     until_served_by(FIRST)
     machines.run(SECOND, resume)
-    until_standby(FIRST)
-
-    # With 0.2 s, a stall of the new master would bring the VIP back to a proxy that no longer listens.
-    slow_down = f"sed -i 's/advert_int 0.2/advert_int {CALM}/' /etc/keepalived/keepalived.conf; pyvrrp reload"
-    machines.play([SECOND, FIRST], slow_down)
-    until_served_by(FIRST, lasting=1)
     until_standby(FIRST)
 
     # Maintenance. The client reads its download only after the soft stop.
