@@ -293,4 +293,6 @@ class ConnectionsProcess(StateFollower):
             if topic == DIRECTOR and self._pair.find(content):
                 self.status_changed()
         elif topic in self.listeners:
+            if topic == DIRECTOR and self._is_master:  # `directors` has it up to a second later
+                self._seen_at[peer] = monotonic()
             self.listeners[topic](peer, content)

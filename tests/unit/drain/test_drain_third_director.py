@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import replace
 from typing import Any
 from unittest.mock import Mock
@@ -40,6 +41,14 @@ def test_a_master_expects_a_director_for_15_seconds(was_master: bool, monkeypatc
     pair.others = [OTHER, replace(OTHER, address=THIRD, is_there=False)]
     assert expects(15, OTHER.address)
     assert not expects(16, OTHER.address)
+
+
+def test_a_master_expects_a_director_that_has_just_introduced_itself() -> None:
+    """`pyvrrp show` may already say that it would take over."""
+    link = follower.ConnectionsProcess(Mock(), Mock(), Mock())
+    link._is_master = True
+    link._received(follower.HEARD, json.dumps((THIRD, follower.DIRECTOR, "{}")))
+    assert link.expects_director(follower.monotonic())
 
 
 @pytest.mark.parametrize("returns_at", [2, 99])
