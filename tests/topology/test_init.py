@@ -5,13 +5,15 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Iterator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from pathlib import Path
 
 import pytest
 
-from tests.topology.lab import URGENT
+from tests.topology.daemons import BIN, OURS
+from tests.topology.lab import URGENT, Lab
 from tests.topology.machines import Machines
+from tests.topology.provider import GATEWAY, Provider
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
@@ -87,3 +89,21 @@ def test_doctor_finds_the_missing_peer_of_a_backup(machines: Machines, tmp_path:
     assert findings(machines, "c", "unicast_peer") == []
     machines.run("c", "systemctl stop pyvrrp")
     until(lambda: not findings(machines, "b", "unicast_peer"), "a retired director is not missing")
+
+
+@pytest.mark.parametrize("lab", [{"directors": 3, "segments": 2}], indirect=True)
+def test_three_directors_share_an_uplink(lab: Lab, tmp_path: Path) -> None:
+    files = {name: tmp_path / f"{name}.init" for name in lab.hosts}
+    options = f"--interface eth0 --vip {GATEWAY}/24 --vip 192.0.2.11/24 --uplink eth1".split()
+    lab.hosts["d1"].run(f"{BIN}/pyvrrp", "init", *map(str, files.values()), *options)
+    with closing(Provider(lab)) as provider:
+        provider.serve("dnsmasq")
+        for name, file in files.items():
+            lab.start(name, OURS, file.read_text())
+            provider.until_online("d1")
+        lab.until(lambda: all(provider.state(name).get("address") for name in files), what="all know the lease")
+        provider.silence()
+        for master, successor in (("d1", "d2"), ("d2", "d3")):
+            lab.stop(master)
+            provider.until_online(successor)
+            lab.until_master(successor, "192.0.2.11")
