@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import socket
 from pathlib import Path
 from typing import Final
 
@@ -15,10 +16,10 @@ class LinuxSysctls:
     """Kernel settings by their path below /proc/sys."""
 
     def read(self, path: str) -> str | None:
-        """Read a setting; None if it does not exist."""
+        """Read a setting; None if it does not exist or cannot be read, as a security policy may decide."""
         try:
             return (_ROOT / path).read_text().strip()
-        except FileNotFoundError:
+        except OSError:
             return None
 
     def write(self, path: str, value: str) -> None:
@@ -27,4 +28,7 @@ class LinuxSysctls:
 
     def devices(self) -> list[str]:
         """Devices with their own IPv4 settings, including ``default``."""
-        return sorted(name for name in os.listdir(_ROOT / "net/ipv4/conf") if name != "all")
+        try:
+            return sorted(name for name in os.listdir(_ROOT / "net/ipv4/conf") if name != "all")
+        except OSError:
+            return sorted(["default", *(name for _, name in socket.if_nameindex())])
