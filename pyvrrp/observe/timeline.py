@@ -106,9 +106,10 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline
     for director in read_known_directors(directory):
         events = filter(None, (stored.read() for stored in director.events))
         found[director.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
-        lost[director.address] = ended if director.is_there else min(director.since, ended)
-        if director.is_there and director.since < ended - _PROPAGATION_DELAY:
-            heard[director.address] = ended - _PROPAGATION_DELAY
+        known = ended if director.saved_until is None else min(ended, director.saved_until - _PROPAGATION_DELAY)
+        lost[director.address] = known if director.is_there else min(director.since, known)
+        if director.is_there and director.since < known - _PROPAGATION_DELAY:
+            heard[director.address] = known - _PROPAGATION_DELAY
     if begin is None:
         times = [event.at for history in found.values() for event in history if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)

@@ -5,9 +5,11 @@ from __future__ import annotations
 import json
 import os
 import socket
+import time
 import traceback
 import weakref
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 from unittest.mock import Mock
@@ -22,9 +24,13 @@ from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.daemon.events.history import EventWriter, History
 from pyvrrp.daemon.processes.former_workers import FormerWorkers
 from pyvrrp.kernel import child
-from pyvrrp.observe.known_directors import FILE, read_known_directors
+from pyvrrp.observe.codec import to_json_text
+from pyvrrp.observe.known_directors import FILE, RECENT_FILE, read_file, read_known_directors
+from pyvrrp.observe.timeline import read_timeline
+from pyvrrp.units import SECOND
 from tests.unit.daemon.directors import B
 from tests.unit.observe.example_status import DAEMON
+from tests.unit.observe.samples import change
 
 
 class Master:
@@ -33,18 +39,20 @@ class Master:
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now = self.written = 0
         self.directory = directory
-        monkeypatch.setattr(pair, "time", SimpleNamespace(monotonic=lambda: self.now))
+        monkeypatch.setattr(pair, "time", SimpleNamespace(monotonic=lambda: self.now, time_ns=time.time_ns))
         monkeypatch.setattr(pair, "in_child", self._call)
         monkeypatch.setattr(History, "_start", Mock())
         self.history = History(str(directory), Mock(), Mock(), Mock())
         self.pair = pair.Pair(Mock(), self.history, Mock(), Mock())
-        self.receive(*(f"{number:200}" for number in range(1400)))
+        self.receive(*(f"{number:2900}" for number in range(110)))
         self.pair._others.compare_clock(B, 0, 0)
 
     async def _call(self, function: Callable[[], object], _: float) -> object:
         result = function()
         if function == self.pair._write:
             self.written += (self.directory / FILE).stat().st_size
+        elif function == self.pair._write_recent:
+            self.written += (self.directory / RECENT_FILE).stat().st_size
         return result
 
     def receive(self, *events: str) -> None:
@@ -58,7 +66,7 @@ class Master:
             await self.pair._work
 
     def last_saved(self) -> str:
-        return read_known_directors(str(self.directory))[0].events[-1].line
+        return read_file(str(self.directory), FILE)[0].events[-1].line
 
 
 @pytest.fixture
@@ -85,6 +93,7 @@ async def test_delayed_events_are_saved(master: Master, cause: str) -> None:
     master.receive("news")
     await master.wait(30)
     assert master.last_saved() != "news"
+    assert read_known_directors(str(master.directory))[0].events[-1].line == "news"
     if cause == "stop":
         master.history.close()
     elif cause == "failover":
@@ -93,6 +102,33 @@ async def test_delayed_events_are_saved(master: Master, cause: str) -> None:
     else:
         await master.wait(360)
     assert master.last_saved() == "news"
+    assert not (master.directory / RECENT_FILE).exists()
+
+
+async def test_the_timeline_draws_no_state_for_unsaved_time(master: Master, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(pair, "_MAX_RECENT_BYTES", 2 * pair._BLOCK_BYTES)
+    (master.directory / "events-1.jsonl").write_text('{"format":1}\n')
+    now = time.time_ns() // 1000
+    end = now + 3600 * SECOND
+
+    def last_span() -> tuple[str, bool]:
+        ((_, spans),) = read_timeline(str(master.directory), 0, end).histories[0].directors
+        return spans[-1].state, spans[-1].end == end
+
+    drawn = []
+    for seconds, state in ((-90, "FAULT"), (-60, "BACKUP"), (600, "MASTER")):
+        master.receive(to_json_text(replace(change(0, state), at=now + seconds * SECOND)))
+        await master.wait(30)
+        drawn.append(last_span())
+    assert drawn == [("FAULT", True), ("BACKUP", False), ("BACKUP", False)]
+
+    after_crash = pair.Pair(Mock(), Mock(directory=str(master.directory)), Mock(), Mock())
+    await after_crash._remember()
+    after_crash._write()
+    assert read_known_directors(str(master.directory))[0].saved_until is not None
+
+    await master.wait(400)
+    assert last_span() == ("MASTER", True)
 
 
 def test_a_replaced_event_writer_is_freed_at_once(tmp_path: Path) -> None:
