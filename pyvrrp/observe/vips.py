@@ -21,6 +21,9 @@ _MAX_CONNECTIONS: Final = 32
 """The limit for `Port.connections`. A firewall may take more for an attack."""
 _THRESHOLD_DIVISOR: Final = 20
 """`Port.connections` is at most this part of a uthreshold. IPVS counts ended connections too, so the rounds add up."""
+_SPREADING_SCHEDULERS: Final = ("rr", "wrr", "lc", "wlc", "sed", "nq")
+"""They choose another real server if one has reached its uthreshold."""
+_THRESHOLD: Final = "more connections could fill a real server up to its uthreshold"
 
 
 def place_of(port: ports.Port) -> Place:
@@ -29,9 +32,12 @@ def place_of(port: ports.Port) -> Place:
 
 
 def _connection_limit(pool: VirtualServer) -> int:
-    """The lowest uthreshold decides, because the scheduler can give all connections of a test to one real server."""
-    thresholds = (real.upper_threshold for _, real in pool.real_servers.places() if real.weight)
-    return min([_MAX_CONNECTIONS, *(threshold // _THRESHOLD_DIVISOR for threshold in thresholds if threshold)])
+    """The pool must keep room for clients, even if its largest server is down. If a client is bound to one real
+    server, the lowest uthreshold decides."""
+    ample = _MAX_CONNECTIONS * _THRESHOLD_DIVISOR
+    sizes = sorted(real.upper_threshold or ample for _, real in pool.real_servers.places() if real.weight) or [ample]
+    spreads = pool.scheduler in _SPREADING_SCHEDULERS and not pool.persistence_timeout and sizes[1:]
+    return min(ample, sum(sizes[:-1]) if spreads else sizes[0]) // _THRESHOLD_DIVISOR
 
 
 def _port_of(pool: VirtualServer) -> Port:
@@ -39,12 +45,15 @@ def _port_of(pool: VirtualServer) -> Port:
     servers = [(endpoint.address, real) for endpoint, real in pool.real_servers.places()]
     weights = [real.weight for _, real in servers if real.weight]
     connections = max(2 * len(weights), sum(weights) // gcd(*weights)) if weights[1:] else 0
+    limit = _connection_limit(pool)
+    why = _THRESHOLD if limit < _MAX_CONNECTIONS else f"it opens at most {limit} connections at a time"
     return Port(
         0,
         is_virtual_server=True,
         nat_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.NAT),
         tunnel_servers=frozenset(address for address, real in servers if real.forwarding is Forwarding.TUN),
-        connections=min(connections, _connection_limit(pool)),
+        connections=min(connections, limit),
+        why_partial=why if limit < connections else "",
     )
 
 
@@ -63,12 +72,14 @@ class VipMaker:
                     limit = min(limit, _connection_limit(server))
                 elif key.endpoint.address in self.virtual:
                     self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = port
+        reasons = (_THRESHOLD if limit < port.connections else port.why_partial for port in marked)
         self._other = Port(
             0,
             nat_servers=frozenset(address for port in marked for address in port.nat_servers),
             tunnel_servers=frozenset(address for port in marked for address in port.tunnel_servers),
             connections=min(limit, max((port.connections for port in marked), default=0)),
             may_be_marked=bool(marked),
+            why_partial=max(reasons, default=""),
         )
         """A firewall mark can lead any other port to a virtual server."""
 

@@ -124,3 +124,5 @@ def test_the_probes_leave_room_below_uthreshold(bed: TrafficBed, capsys: pytest.
     status, output = run(bed, capsys, check=shlex.join(bed.client.command("bash", "-c", clients)), timeout=None)
     assert status == 0, output
     assert "the check succeeded" in " ".join(output.split())
+    assert f"may not have reached every real server of {VIP} {PORT}/tcp" in " ".join(output.split())
+    assert "uthreshold" in output

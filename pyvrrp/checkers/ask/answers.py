@@ -9,6 +9,7 @@ from typing import Final, TypeAlias
 from pyvrrp.net import Address, Interface
 
 DNS_PORT: Final = 53
+PARTLY_TESTED: Final = "the test may not have reached every real server"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -25,6 +26,8 @@ class Port:
     """How many further connections a thorough test opens, so that each real server gets one."""
     may_be_marked: bool = field(default=False, compare=False)
     """Whether a firewall mark may lead it to a virtual server."""
+    why_partial: str = field(default="", compare=False)
+    """Why `connections` may miss a real server."""
 
     @classmethod
     def parse(cls, text: str) -> Port:

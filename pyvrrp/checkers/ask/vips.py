@@ -12,7 +12,7 @@ from itertools import islice
 from typing import Final
 
 from pyvrrp.checkers.ask import sockets
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.direct import Direct
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
@@ -208,6 +208,8 @@ class _Asker:
         if obstacle:
             return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
         answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
+        if seen is not None and seen.detail.startswith(PARTLY_TESTED):
+            answer = replace(answer, detail=seen.detail)
         return answer if seen is None or answer.result is Result.ANSWERED else seen
 
     async def _count_unanswered(
@@ -215,15 +217,17 @@ class _Asker:
     ) -> PortAnswer:
         """One answer of a virtual server shows only that one of its real servers works."""
         port = answer.port
-        if not self._thorough or port.connections > self._connections_left:
+        if not self._thorough:
             return answer
+        if port.connections > self._connections_left:
+            return replace(answer, detail=f"{PARTLY_TESTED}: there are too many ports. Name this one with --port")
         if any(server in way.local for server in port.tunnel_servers):  # this machine does not answer its own address
             return answer
         self._connections_left -= port.connections
         results = await asyncio.gather(*(connect() for _ in range(port.connections)))
         failed = [result for result in results if result.result in _FAILURES and not _why_no_proof(vip, way, result)]
         if not failed:
-            return answer
+            return replace(answer, detail=f"{PARTLY_TESTED}: {port.why_partial}") if port.why_partial else answer
         were_refused = all(result.result is Result.REFUSED for result in failed)
         detail = f"{len(failed)} of {len(results)} connections got {'refused' if were_refused else 'no answer'}"
         sender = next((result.sender for result in failed if result.sender is not None), None)

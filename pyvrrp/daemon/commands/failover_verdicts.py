@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
+from pyvrrp.checkers.ask.answers import PARTLY_TESTED
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
 from pyvrrp.observe.failover_report import Ending, Report, Verdict, describe_rows
@@ -45,6 +46,8 @@ def _ending(report: Report, check: CheckOutcome | None, *, has_unknown_ports: bo
         text = f", and answered on {describe_rows(good)}"
         if others := len(ports) - len(good):
             text += "; 1 more port was not tested" if others == 1 else f"; {others} more ports were not tested"
+        if partial := [row for row in good if PARTLY_TESTED in row.note]:
+            text += f"; {PARTLY_TESTED} of {describe_rows(partial)}"
         return Ending.PASSED, text if check is None else f"{text}; the check succeeded"
     if check is not None:
         return Ending.PASSED, ", and the check succeeded"

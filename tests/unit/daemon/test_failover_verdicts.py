@@ -243,21 +243,33 @@ def test_each_real_server_gets_a_connection(service: str, weights: list[int], co
     [("uthreshold 10", 0), ("uthreshold 100", 5), ("uthreshold 9000", 32), ("uthreshold 10\nweight 0", 32)],
 )
 def test_the_lowest_uthreshold_limits_the_connections(service: str, second: str, connections: int) -> None:
-    assert probed_port({service: ["weight 99", second, "uthreshold 5000"]}).connections == connections
+    for more in ("lb_algo sh", "persistence_timeout 60"):
+        port = probed_port({service: ["weight 99", second, "uthreshold 5000"]}, more)
+        assert port.connections == connections
+        assert ("uthreshold" if connections < 32 else "at most 32") in port.why_partial
+
+
+@pytest.mark.parametrize("service", [f"{VIP} 80", "fwmark 7"])
+@pytest.mark.parametrize(("limits", "connections"), [((15, 0, 0), 6), ((60, 60, 60), 6), ((15, 15, 0), 1)])
+def test_other_servers_make_room_for_the_connections(service: str, limits: tuple[int, ...], connections: int) -> None:
+    port = probed_port({service: [f"uthreshold {limit}" for limit in limits]})
+    assert port.connections == connections
+    assert bool(port.why_partial) == (connections < 6)
 
 
 def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
     port = probed_port({"fwmark 7": ["uthreshold 10"], "fwmark 8": ["weight 9", "weight 1"]})
     assert port.connections == 0
     assert port.may_be_marked
+    assert "uthreshold" in port.why_partial
 
 
-def probed_port(pools: dict[str, list[str]]) -> Port:
+def probed_port(pools: dict[str, list[str]], settings: str = "") -> Port:
     """`pools`: the keywords of each real server, by virtual server."""
     text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}\n}}\n}}\n"
     for service, keywords in pools.items():
         servers = "".join(f"real_server 10.0.0.{n} 80 {{\n{more}\n}}\n" for n, more in enumerate(keywords, 1))
-        text += f"virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{servers}}}\n"
+        text += f"virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{settings}\n{servers}}}\n"
     config = load(source(text)).config
     (vip,) = VipMaker(config).vips(config.vrrp_instances[0], [(VIP, WEB)], is_here=False)
     return vip.ports[0]
