@@ -12,7 +12,7 @@ import math
 import os
 import socket
 import time
-from collections.abc import Generator, Iterable, Sequence
+from collections.abc import Container, Generator, Iterable, Sequence
 from contextlib import closing, suppress
 from ipaddress import IPv4Address
 from itertools import islice
@@ -27,7 +27,16 @@ from pyvrrp.kernel.ipvs_listing import ConnectionReader, Listing, count_buckets,
 from pyvrrp.kernel.loopback_filter import LoopbackFilter, remove_left_filter
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
-from pyvrrp.wire.ipvs_connections import Services, detached, encode, is_template, message, taken_over, uncertain
+from pyvrrp.wire.ipvs_connections import (
+    Services,
+    detached,
+    encode,
+    is_template,
+    message,
+    taken_over,
+    uncertain,
+    virtual_address,
+)
 
 _GROUP: Final = IPv4Address("224.0.0.81")
 _PORT: Final = 8848
@@ -118,6 +127,14 @@ def services() -> Services:
         else:
             persistence[int(key.protocol), key.endpoint.address.packed, key.endpoint.port] = service.timeout
     return Services({server.endpoint.address.packed: int(server.forwarding) for server in servers}, persistence)
+
+
+def used_marks() -> set[bytes]:
+    """Return the firewall marks whose servers have got packets, as virtual addresses. Raises KernelError."""
+    with closing(LinuxIpvs()) as ipvs:
+        pools = ipvs.dump({key: pool for key, pool in ipvs.table().items() if key.endpoint is None})
+    used = (key for key, (state, _) in pools.items() if state.traffic.in_packets)
+    return {key.fwmark.to_bytes(4, "big") + bytes(0 if key.family == socket.AF_INET else 12) for key in used}
 
 
 def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
@@ -233,17 +250,19 @@ class Receiver:
                 self._socket.sendto(message(records[start : start + self._at_once], self._number), self._place)
             time.sleep(_SEND_INTERVAL_SECONDS)
 
-    def doubt(self) -> None:
-        """Count all connections as inactive until their next packet.
+    def doubt(self, held: Container[bytes] = ()) -> None:
+        """Count all connections as inactive until their next packet, except those of the `held` VIPs.
 
         Nobody knows which of them ended when another director was MASTER, or together with it. In a large table, it
         reaches only a part. The first complete list of the master corrects the others.
         """
-        self.add(list(filter(None, (uncertain(line.split()) for line in _list().lines))))
+        records = filter(None, (uncertain(line.split()) for line in _list().lines))
+        self.add([record for record in records if virtual_address(record) not in held])
 
-    def detach(self, stale: list[bytes]) -> None:
-        """Allow these templates to expire. See `detached`."""
-        self.add(list(detached(map(bytes.split, _list(with_origin=True).lines), stale, services().methods)))
+    def detach(self, stale: list[bytes], held: Container[bytes] = ()) -> None:
+        """Allow these templates to expire (`detached`). The connections of the `held` VIPs stay as they are."""
+        records = detached(map(bytes.split, _list(with_origin=True).lines), stale, services().methods)
+        self.add([record for record in records if virtual_address(record) not in held])
 
     def close(self) -> None:
         self._socket.close()

@@ -57,6 +57,8 @@ class DirectorPlace:
     """See `vrrp_devices`."""
     has_mixed_families: bool = False
     """See the function with this name."""
+    held_addresses: tuple[str, ...] = ()
+    """On a backup, the VIPs of the other instances that are MASTER here. A permanent VIP on lo is not among them."""
 
 
 def find_place(
@@ -72,7 +74,6 @@ def find_place(
     # After a crash, the new VRRP worker is BACKUP for a moment, but keeps the addresses.
     is_master = acts_as_master(state)
     hmac, peers = instance.auth_hmac, tuple(map(str, instance.unicast_peer))
-    addresses = (address["address"].partition("/")[0] for state in states for address in state["addresses"])
     own_address = state.get("source_address")
     if is_master:
         own_address = "::" if ":" in (own_address or "") else "0.0.0.0"
@@ -102,10 +103,15 @@ def find_place(
         peers=peers,
         keys=keys,
         is_balancer=is_balancer,
-        virtual_addresses=(*addresses, *services),
+        virtual_addresses=(*_addresses(states), *services),
+        held_addresses=_addresses(list(filter(acts_as_master, states))) if is_balancer and not is_master else (),
         dhcp_address=shared_address(instance),
         gateway=next((str(vip) for vip in inside if vip.version == 4), None),
     )
+
+
+def _addresses(states: list[dict[str, Any]]) -> tuple[str, ...]:
+    return tuple(address["address"].partition("/")[0] for state in states for address in state["addresses"])
 
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterable, Iterator
+from ipaddress import ip_address
 from itertools import pairwise
 from unittest.mock import AsyncMock, Mock
 
@@ -98,9 +99,10 @@ class Follower:
         monkeypatch.setattr(backup, "monotonic", lambda: self.now)
         monkeypatch.setattr(backup, "start_task", lambda work: work.close())
         monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
-        monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: Mock(add=self._write), is_empty=bool))
+        self.receiver = Mock(add=self._write)
+        monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: self.receiver, is_empty=bool))
         backup.ipvs_connections.templates = lambda: self.kernel.records(self.now) if self.can_list else []
-        place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=())
+        place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=(), held_addresses=())
         conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
         self.copies = {key(copy): copy for copy in copies}
         self._role = backup.Backup(place, conntrack, self.copies, Mock(state=self.states.append))
@@ -170,6 +172,73 @@ async def test_a_template_from_before_a_restart_gets_its_new_server(monkeypatch:
     follower.can_list = True
     await follower.follow(*frames(Kind.WHOLE, [new]), *3 * [COMPLETE])
     assert follower.kernel.records(follower.now) == [new]
+
+
+async def test_a_former_master_detaches_the_connections_of_an_old_template(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A template does not expire while it has local connections."""
+    follower, old = Follower(monkeypatch, []), record(1, port=0)
+    follower.kernel.add([old], 0)
+    follower.can_list = True
+    await follower.follow(*frames(Kind.WHOLE, [record(1, port=0, server=22)]), COMPLETE)
+    follower.receiver.detach.assert_called_once_with([ipvs.ended(old)], set())
+
+
+def mark_template(server: int, prefix: str) -> bytes:
+    fields = row(1, port=0, server=server, prefix=prefix).split()
+    fields[0], fields[3], fields[4] = b"IP", b"00000007".ljust(32 if prefix else 8, b"0"), b"0000"
+    return ipvs.encode(fields, {})
+
+
+@pytest.mark.parametrize("prefix", [IPV4, IPV6])
+def test_only_the_connections_of_the_same_service_are_detached(prefix: str) -> None:
+    own = row(1, "ESTABLISHED LOCAL", prefix=prefix)
+    rows = [own, own.replace(b"0A 0050", b"0A 01BB"), own.replace(b"0A 0050", b"0B 0050")]
+    all_ports = ipvs.encode(row(1, port=0, prefix=prefix).replace(b"0050", b"0000").split(), {})
+    for count, template in enumerate((record(1, port=0, prefix=prefix), all_ports, mark_template(21, prefix)), 1):
+        assert [line for line in rows if any(ipvs.detached([line.split()], [template], {}))] == rows[:count]
+
+
+@pytest.mark.parametrize("prefix", [IPV4, IPV6])
+@pytest.mark.parametrize("kind", ["connection", "template", "mark"])
+async def test_the_entries_of_a_held_vip_stay(monkeypatch: pytest.MonkeyPatch, prefix: str, kind: str) -> None:
+    live, other = (
+        mark_template(server, prefix)
+        if kind == "mark"
+        else record(1, server=server, prefix=prefix, port=0 if kind == "template" else 1024)
+        for server in (21, 22)
+    )
+    follower = Follower(monkeypatch, [live])
+    follower.kernel.add([live], 0)
+    follower.can_list = kind != "connection"
+    backup.ipvs_connections.used_marks = lambda: {ipvs.virtual_address(live)}
+    follower._role.hold((str(ip_address(ipvs.virtual_address(record(1, prefix=prefix)))),))
+    for change in (Kind.WHOLE, Kind.ENDED, Kind.WHOLE):
+        await follower.follow(*frames(change, [other]), *5 * [COMPLETE])
+        assert list(map(key, follower.kernel.records(follower.now))) == [key(live)]
+    follower.receiver.detach.assert_not_called()
+
+    follower._role.hold(())
+    follower._role._compare_at = 0
+    await follower.follow(*5 * [PARTIAL])
+    assert follower.kernel.records(follower.now) == [other]
+    assert follower.receiver.doubt.call_count == 2, "at the start, and for the released VIP"
+
+
+async def test_the_last_connections_of_the_former_holder_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower = Follower(monkeypatch, [])
+    follower._role.hold(("192.0.2.10",))
+    await follower.follow(*frames(Kind.WHOLE, [record(1)]), COMPLETE)
+    assert follower.kernel.records(follower.now) == [ipvs.inactive(record(1))]
+
+
+async def test_a_held_vip_does_not_affect_other_services(monkeypatch: pytest.MonkeyPatch) -> None:
+    old, new = ([record(1, server=server), mark_template(server, IPV4)] for server in (21, 22))
+    follower = Follower(monkeypatch, [])
+    backup.ipvs_connections.used_marks = set
+    follower._role.hold(("192.0.2.11",))
+    await follower.follow(*frames(Kind.WHOLE, old))
+    await follower.follow(*frames(Kind.WHOLE, new), *3 * [COMPLETE])
+    assert follower.kernel.records(follower.now) == new
 
 
 async def test_a_takeover_writes_the_templates_that_wait(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -1,0 +1,70 @@
+"""The backup of `keep_connections` is the master of a second instance, and serves its pools."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from pyvrrp import api
+from pyvrrp.kernel import ipvs_connections
+from pyvrrp.wire import ipvs_connections as wire
+from tests.kernel.copying_pair import copied
+from tests.kernel.test_drain_schedulers import control
+from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, server, virtual
+from tests.topology.lab import instance
+from tests.topology.net import inside
+from tests.waiting import until
+
+pytestmark = [pytest.mark.uml, pytest.mark.root]
+COST = 30
+
+
+def configuration(real_server: str, down_timer: int) -> str:
+    """Each IP version has a pool for the VIP, and one for a firewall mark."""
+    patient = f"nopreempt\ndown_timer_adverts {down_timer}\n"
+    text = instance("first", interval=0.5, vips=("10.77.0.9/24",), more=f"{patient}keep_connections")
+    excluded = f"virtual_ipaddress_excluded {{\n{VIP6}/64\n}}"
+    text += instance("web", interval=0.5, vrid=52, vips=(f"{VIP}/24",), more=patient + excluded)
+    for family, vip in FAMILIES.items():
+        servers = server(real_server, family, method="DR")
+        pool = virtual(servers, family=family, method="DR", more="persistence_timeout 900")
+        text += pool + pool.replace(f"{vip} {PORT}", "fwmark 7").replace("protocol TCP", f"ip_family {family}")
+    return text
+
+
+def visit_all_pools(bed: TrafficBed, director: str, real_server: str) -> None:
+    def visit() -> None:
+        bed.until(lambda: {bed.ask(family) for family in FAMILIES} == {real_server}, what=f"{real_server} answers")
+
+    visit()
+    host = bed.directors[director]
+    host.run("tc", "qdisc", "add", "dev", "eth0", "ingress")
+    host.run("tc", "filter", "add", "dev", "eth0", "ingress", "matchall", "action", "skbedit", "mark", "7")
+    visit()
+
+
+def templates(bed: TrafficBed) -> set[bytes]:
+    """The templates of d2 that nobody has ended."""
+    with inside(bed.directors["d2"].namespace):
+        return {wire.key(template) for template in ipvs_connections.templates() if wire.timeout(template) > 60}
+
+
+def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path: Path) -> None:
+    with closing(TrafficBed(tmp_path, directors=2)) as bed:
+        bed.answer_through("DR")
+        bed.directors["d2"].set_sysctls("net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
+        bed.directors["d2"].run_ip(f"address add {VIP}/32 dev lo", f"address add {VIP6}/128 dev lo nodad")
+        bed.start(configuration("rs1", 3), "d1")
+        bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 8, what="d1 balances")
+        visit_all_pools(bed, "d1", "rs1")
+        bed.start(configuration("rs1", 100), "d2")
+        bed.until(lambda: len(templates(bed)) == 4, what="copies arrive although d2 has the VIPs on lo")
+        copies = templates(bed)
+
+        api.failover("web", socket=control(bed), force=True)
+        bed.reload(configuration("rs2", 100), "d2")
+        visit_all_pools(bed, "d2", "rs2")
+        until(lambda: len(templates(bed) - copies) == 4, "d2 keeps its own templates", lasting=8, describe=bed.describe)
+        assert copied(bed, "d2") >= 4
