@@ -41,7 +41,8 @@ def visit_all_pools(bed: TrafficBed, director: str, real_server: str) -> None:
     visit()
     host = bed.directors[director]
     host.run("tc", "qdisc", "add", "dev", "eth0", "ingress")
-    host.run("tc", "filter", "add", "dev", "eth0", "ingress", "matchall", "action", "skbedit", "mark", "7")
+    for match in (f"protocol ip u32 match ip dst {VIP}", f"protocol ipv6 u32 match ip6 dst {VIP6}"):
+        host.run(*f"tc filter add dev eth0 ingress {match} action skbedit mark 7".split())
     visit()
 
 
