@@ -128,8 +128,9 @@ class Site(Stage):
             for host in self.hosts.values():
                 host.set_sysctls(*re.findall(r"net\.ipv4\.(?:vs\.\w+|ip_nonlocal_bind)=\d", advice))
         for name, path in zip(PRIORITIES, paths, strict=True):
+            text = re.sub(r"192\.0\.2\.10\b", VIP, path.read_text())  # the example has another VIP than the tests
             # All hosts see all processes, so each nginx has its own name.
-            self.files[name] = path.read_text().replace(" process nginx", f" process {name}{self._suffix}")
+            self.files[name] = text.replace(" process nginx", f" process {name}{self._suffix}")
 
     def _add_server(self, host: Host, address: str) -> None:
         self.net.plug(host, "eth0", "br0" if self.kind.forwarding == "DR" else "br1")
