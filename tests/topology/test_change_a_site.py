@@ -6,11 +6,13 @@ import re
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, redirect_stdout
+from io import StringIO
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.cli.reload import reload
 from pyvrrp.observe.control import read_status
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.drains import Pair, ended
@@ -120,7 +122,9 @@ class Site(Pair):
         for name in names:
             self.files[name] = edit(self.files[name])
             self.lab.daemons[name].conf.write_text(self.files[name])
-            output = self.run(name, "reload")
+            with redirect_stdout(StringIO()) as stream:  # a process for each reload would cost much CPU time
+                assert reload(socket=self.socket(name)) == 0
+            output = stream.getvalue()
             assert warning in output if warning else "safe order" not in output, output
             self.verify()
 
