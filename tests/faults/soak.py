@@ -46,6 +46,17 @@ ALLOWED_GROWTH = Usage(memory=1024, descriptors=3, children=2)
 """Work in progress needs a little of each."""
 
 
+def allowed_memory(director: str, process: str, seconds: float) -> int:
+    """The limit in KiB between two samples that are `seconds` apart: the usual steps, and 1 KiB a second."""
+    if director == FLAPPING and process in ("supervisor", "vrrp"):
+        steps = 768  # each reload leaves garbage, which is collected much later
+    elif process in ("supervisor", "connections"):
+        steps = 384
+    else:
+        steps = 128
+    return min(steps + round(seconds), ALLOWED_GROWTH.memory)
+
+
 class Sample(NamedTuple):
     at: float
     processes: dict[int, Usage]
@@ -136,13 +147,16 @@ class Director:
         seen = self.daemon.log()
         return [error.name for error in ERRORS if error.director == self.name and not re.search(error.proof, seen)]
 
-    def problems(self) -> Iterator[str]:
+    def problems(self, *, is_large: bool) -> Iterator[str]:
         yield from (f"this error has not occurred: {name}" for name in self.missing_errors())
         yield from (line for line in self.daemon.log().splitlines() if re.search(r"Traceback|starting a new one", line))
+        seconds = self.samples[-1].at - self.samples[len(self.samples) // 2].at
         for name, first, last in self.compare():
-            for what, before, after, allowed in zip(Usage._fields, first, last, ALLOWED_GROWTH, strict=True):
+            memory = ALLOWED_GROWTH.memory if is_large else allowed_memory(self.name, name, seconds)
+            limits = ALLOWED_GROWTH._replace(memory=memory)
+            for what, before, after, allowed in zip(Usage._fields, first, last, limits, strict=True):
                 if after - before > allowed:
-                    yield f"{name}: {what} grew from {before} to {after}"
+                    yield f"{name}: {what} grew from {before} to {after}, but the limit is {allowed} more"
 
 
 def play_round(directors: dict[str, Director], number: int, more: str) -> None:
@@ -203,7 +217,9 @@ def run(minutes: float, directory: Path, more: str = "") -> tuple[str, list[str]
             f"{2 * rounds:,} failovers:\n"
         )
         report = "\n".join((title, *tables(list(directors.values()))))
-        return report, [f"{name}: {text}" for name, director in directors.items() for text in director.problems()]
+        return report, [
+            f"{name}: {text}" for name, director in directors.items() for text in director.problems(is_large=bool(more))
+        ]
 
 
 def main() -> None:
