@@ -91,16 +91,15 @@ class Site(Pair):
         assert self.echo.failures == []
 
     def _until_following(self, name: str) -> None:
-        if self.lab.daemons[name].program == KEEPALIVED:
-            sent = len(self.lab.adverts(self.master))
-            self.lab.until(lambda: len(self.lab.adverts(self.master)) > sent + 4, what="its timer would have expired")
-            return
+        """keepalived has no status to ask. It would take over before the master has sent five advertisements."""
+        is_ours = self.lab.daemons[name].program == OURS
 
-        def accepted() -> int:
-            return sum(each.stats.advert_rcvd for each in read_status(self.socket(name)).instances[:1])
+        def adverts() -> int:
+            instances = read_status(self.socket(name if is_ours else self.master), 60).instances
+            return sum(each.stats.advert_rcvd if is_ours else each.stats.advert_sent for each in instances[:1])
 
-        before = accepted()
-        self.lab.until(lambda: accepted() > before + 1, what=f"{name} accepts advertisements")
+        wanted = adverts() + (2 if is_ours else 5)
+        self.lab.until(lambda: adverts() >= wanted, what=f"{name} accepts advertisements")
 
     def start_backup(self, name: str, program: str = OURS) -> None:
         self.lab.start(name, program, self.files[name])
@@ -140,7 +139,7 @@ class Site(Pair):
 
     def until_ready(self) -> None:
         def is_ready() -> bool:
-            others = read_status(self.socket(self.master)).other_directors or ()
+            others = read_status(self.socket(self.master), 60).other_directors or ()
             return sum(bool(other.is_there and other.instances) for other in others) == len(self.backups)
 
         self.lab.until(is_ready, within=60, lasting=1, what="all backups are connected")
