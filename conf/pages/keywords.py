@@ -35,8 +35,8 @@ and `pyvrrp explain` says so.
 RECIPES = """\
 ## IPv6, virtual MAC address and VRF
 
-An IPv6 instance uses version 3. Its first VIP should be link-local. For dual stack, put an IPv4 and an IPv6
-instance into one sync group:
+For dual stack, [add the IPv6 VIP](change-a-site.md#add-an-ipv6-vip) to the IPv4 instance, or put an IPv4 and an IPv6
+instance into one sync group. An IPv6 instance uses version 3, and its first VIP should be link-local:
 
 ```conf
 vrrp_instance WEB6 {
