@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import closing
+from ipaddress import ip_address
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,7 @@ from pyvrrp.kernel import ipvs_connections
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.copying_pair import copied
 from tests.kernel.test_drain_schedulers import control
-from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, server, virtual
+from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual
 from tests.topology.lab import instance
 from tests.topology.net import inside
 from tests.waiting import until
@@ -46,10 +47,11 @@ def visit_all_pools(bed: TrafficBed, director: str, real_server: str) -> None:
     visit()
 
 
-def templates(bed: TrafficBed) -> set[bytes]:
-    """The templates of d2 that nobody has ended."""
+def templates(bed: TrafficBed, real_server: str) -> int:
+    """Count the templates of d2 for this server that nobody has ended."""
+    addresses = tuple(ip_address(public(real_server, family)).packed for family in FAMILIES)
     with inside(bed.directors["d2"].namespace):
-        return {wire.key(template) for template in ipvs_connections.templates() if wire.timeout(template) > 60}
+        return sum(record.endswith(addresses) and wire.timeout(record) > 60 for record in ipvs_connections.templates())
 
 
 def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path: Path) -> None:
@@ -61,11 +63,15 @@ def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path:
         bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 8, what="d1 balances")
         visit_all_pools(bed, "d1", "rs1")
         bed.start(configuration("rs1", 100), "d2")
-        bed.until(lambda: len(templates(bed)) == 4, what="copies arrive although d2 has the VIPs on lo")
-        copies = templates(bed)
+        bed.until(lambda: templates(bed, "rs1") == 4, what="copies arrive although d2 has the VIPs on lo")
 
         api.failover("web", socket=control(bed), force=True)
         bed.reload(configuration("rs2", 100), "d2")
         visit_all_pools(bed, "d2", "rs2")
-        until(lambda: len(templates(bed) - copies) == 4, "d2 keeps its own templates", lasting=8, describe=bed.describe)
-        assert copied(bed, "d2") >= 4
+        bed.until(lambda: copied(bed, "d2") >= 4, what="d2 follows d1")
+
+        def are_kept() -> bool:
+            assert templates(bed, "rs2") == 4
+            return True
+
+        until(are_kept, "d2 has had time to compare its templates with the copies", lasting=7)

@@ -224,6 +224,15 @@ async def test_the_entries_of_a_held_vip_stay(monkeypatch: pytest.MonkeyPatch, p
     assert follower.receiver.doubt.call_count == 2, "at the start, and for the released VIP"
 
 
+async def test_the_first_client_of_a_mark_stays_before_it_is_counted(monkeypatch: pytest.MonkeyPatch) -> None:
+    follower, live = Follower(monkeypatch, []), mark_template(21, IPV4)
+    follower.kernel.add([live], 0)
+    follower.can_list, backup.ipvs_connections.used_marks = True, set
+    follower._role.hold(("192.0.2.10",))
+    await follower.follow(*frames(Kind.WHOLE, [mark_template(22, IPV4)]), *5 * [COMPLETE])
+    assert follower.kernel.records(follower.now) == [live]
+
+
 async def test_the_last_connections_of_the_former_holder_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
     follower = Follower(monkeypatch, [])
     follower._role.hold(("192.0.2.10",))
