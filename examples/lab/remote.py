@@ -72,12 +72,14 @@ async def opened(command: list[str], text: str) -> asyncio.subprocess.Process:
 
 
 async def begun(command: list[str], text: str) -> asyncio.subprocess.Process:
-    """Start a script, and wait until it has begun on the machine."""
+    """Start a script, and wait until it has begun on the machine. Then close its standard input."""
     process = await opened(command, f"echo now\n{text}\n")
     assert process.stdin is not None
     assert process.stdout is not None
+    answer = await process.stdout.readline()
     process.stdin.close()
-    await process.stdout.readline()
+    if not answer:
+        raise RuntimeError(f"cannot reach a machine: {shlex.join(command)} exited with status {await process.wait()}")
     return process
 
 
@@ -233,7 +235,8 @@ class RemoteControl(LabControl):
         self._keep(start())
 
     async def try_failover(self, host: str) -> tuple[int, str] | None:
-        is_keepalived, _ = await self.script(host, 'test -S "/run/pyvrrp/$(cat /run/keepalived.pid).sock"\n')
+        status, _ = await self.script(host, 'test -S "/run/pyvrrp/$(cat /run/keepalived.pid).sock"\n')
+        is_keepalived = status == 1  # ssh exits with 255 if it cannot reach the machine
         return None if is_keepalived else await self.script(host, "pyvrrp failover --test\n")
 
     async def kill_daemon(self, host: str) -> float:

@@ -39,6 +39,7 @@ class Vagrant:
 
     def reach(self, host: str) -> list[str]:
         options = ["-F", str(self._configuration), "-T", "-o", "LogLevel=ERROR", "-o", "ServerAliveInterval=1"]
+        options += ["-o", "ServerAliveCountMax=60"]  # without KVM, a busy machine does not answer for many seconds
         return ["ssh", *options, host, "sudo", "sh", "-s"]
 
     def verb(self, name: str) -> str:
@@ -46,7 +47,8 @@ class Vagrant:
 
     async def power_off(self, host: str) -> None:
         """Let the kernel power off at once: `vagrant halt --force` shuts libvirt's machines down cleanly."""
-        process = await begun(self.reach(host), "echo o >/proc/sysrq-trigger")
+        # cat waits until `begun` has its answer, which a machine without power could not send.
+        process = await begun(self.reach(host), "cat >/dev/null; echo o >/proc/sysrq-trigger")
         # ssh ends when it notices that the machine is gone.
         self._dying.add(task := asyncio.create_task(process.wait()))
         task.add_done_callback(self._dying.discard)
