@@ -78,6 +78,13 @@ def test_several_vips(tmp_path: Path, given: str, advertised: str, excluded: str
     assert [str(vip.address) for vip in instance.virtual_ipaddress_excluded] == excluded.split()
 
 
+@pytest.mark.parametrize("names", ["a.conf nginx", "a.conf b.conf ./nginx", "a b c", "k.conf k.conf.b k.conf.c"])
+def test_file_names_that_are_not_taken_for_values(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str) -> None:
+    monkeypatch.chdir(tmp_path)
+    init(*names.split(), *VIP)
+    assert set(tmp_path.iterdir()) == {tmp_path / name for name in names.split()}
+
+
 def test_a_program_can_still_pass_one_vip_as_a_string() -> None:
     assert str(choose(Options(vip="192.0.2.10/24", interface="eth0")).vip) == "192.0.2.10/24"
 
@@ -305,6 +312,10 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
         (("a", "b", *VIP, "fd00::10/64"), 2, "repeat the option"),
         (("a", "b", *VIP, "--server", "192.0.2.21:80", "192.0.2.22:80"), 2, "repeat the option"),
         (("a", "b", *VIP, "--service", "haproxy", "nginx"), 2, "repeat the option"),
+        ((*VIP, "--server", "192.0.2.21:80", "192.0.2.22:80", "a", "b"), 2, "repeat the option"),
+        ((*VIP, "--service", "haproxy", "nginx", "a", "b"), 2, "repeat the option"),
+        (("a.conf", "b.conf", *VIP, "--service", "haproxy", "shop"), 2, "./shop"),
+        (("a.conf", "b.conf", *VIP, "--preempt", "no"), 2, "./no"),
         (("a", "--vip", "192.0.2.11", *VIP), 2, "192.0.2.11: write a free address"),
         (("a", *VIP, "--vip", "192.0.2.10/32"), 2, "two prefix lengths"),
         (("a", *VIP, "--vip", "192.0.2.11/24", "--server", "192.0.2.21:80"), 2, "unclear which of the VIPs"),
