@@ -130,6 +130,7 @@ def _simple_blocks(
 
 def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]:
     owners = {vip: instance for instance in old.vrrp_instances for vip in _vips(instance)}
+    places = {(vip, instance.interface) for instance in new.vrrp_instances for vip in _vips(instance)}
     for before, after, restarts in _instance_pairs(old, new):
         name = (after if before is None else before).name  # type: ignore[union-attr]
         inner: list[Change] = []
@@ -143,7 +144,9 @@ def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]
             inner += _simple_blocks(keyword, lines, new_lines, kept, (name,), counted_as)
         changes = _block("vrrp_instance", name, before, after, kept, inner=inner, restarts=restarts)
         if changes and after is not None:
-            donors = (owners.get(vip) for vip in sorted(_vips(after) - _vips(before)))
+            gained = ((vip, owners[vip]) for vip in sorted(_vips(after) - _vips(before)) if vip in owners)
+            # A VIP that also stays on another interface does not move: two VRFs can have the same address.
+            donors = (of for vip, of in gained if of.interface == after.interface or (vip, of.interface) not in places)
             formers = {former.name: former for former in (before, *donors) if former is not None}
             risks = (risk for former in formers.values() for risk in split_brain_risks(former, after))
             changes[0] = replace(changes[0], risks=tuple(dict.fromkeys(risks)))

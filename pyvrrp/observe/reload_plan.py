@@ -133,10 +133,10 @@ class ReloadReport:
 OLD_KEEPALIVED: Final = Risk(
     f"if another director runs keepalived before 2.4, {TWO_MASTERS} until all have the same virtual_ipaddress"
 )
-_RISKY: Final = frozenset(
-    {"virtual_router_id", "version", "advert_int", "interface", "mcast_dst_ip", "unicast_peer", "v3_checksum_as_v2"}
-    | {"authentication", "auth_type", "auth_pass", "auth_hmac", "keys", "active_key"}
+_MUST_BE_EQUAL: Final = frozenset(
+    {"virtual_router_id", "version", "mcast_dst_ip", "v3_checksum_as_v2", "authentication", "auth_type", "auth_pass"}
 )
+_RISKY: Final = frozenset({"interface", "unicast_peer", "auth_hmac", "keys", "active_key"})
 """The keywords that get a general warning if the daemon is older than 0.8.0, and so reports no risks."""
 _ADDRESSES_LEAVE: Final = "its addresses leave this director, and a backup takes over"
 
@@ -187,6 +187,9 @@ def _risks(
     """The risks that the status does not rule out. The `connected` directors run pyvrrp."""
     if instance is None or change.how is not How.CHANGED:
         return change.risks or ()
+    equal = _MUST_BE_EQUAL | {"advert_int"} if instance.version == 2 else _MUST_BE_EQUAL
+    if change.risks is None and (certain := equal.intersection(setting.keyword for setting in change.settings)):
+        return tuple(map(must_be_equal, sorted(certain)))
     if change.risks is None and (has_new_vips or any(setting.keyword in _RISKY for setting in change.settings)):
         return (Risk("this change may cause a split brain: the running daemon is too old to check that"),)
     ruled_out = {new_source(instance.source_address)}

@@ -158,7 +158,11 @@ def instance_change(name: str, keyword: str, old: str, new: str) -> Change:
             instance_change("VI_6", "priority", "100", "250"),
             "it takes over from fe80::5054:ff:fe12:3456, which has priority 200",
         ),
-        (instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"), OLD_DAEMON),
+        (
+            instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"),
+            f"until all directors have the same advert_int, more than one is MASTER; {ORDER}",
+        ),
+        (instance_change("VI_6", "advert_int", "1", "2"), None),
         (instance_change("NC-MAIN-API-PUB", "active_key", "1", "2"), OLD_DAEMON),
         (
             Change(what="vrrp_instance", name="NC-MAIN-API-PUB", how=How.REMOVED),
@@ -243,6 +247,15 @@ def test_a_change_between_multicast_groups() -> None:
     )
     (change,) = with_effects(compare(before, after)[0], WORST)
     assert change.effect == f"{EQUAL.format('mcast_dst_ip')}; {ORDER}"
+
+
+@pytest.mark.parametrize(
+    ("device", "stays", "warns"), [("eth1", True, False), ("eth1", False, True), ("eth0", True, True)]
+)
+def test_a_second_network_can_have_the_same_vip(device: str, stays: bool, warns: bool) -> None:
+    second = INSTANCE.replace("NC-MAIN-API-PUB", "tenant").replace("222", "7").replace("eth0", device)
+    before, after = (load(source(text)).config for text in (INSTANCE, INSTANCE * stays + second))
+    assert any(change.risks for change in compare(before, after)[0]) == warns
 
 
 def test_a_warning_has_the_safe_order_and_refuses_nothing(
