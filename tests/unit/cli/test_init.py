@@ -316,6 +316,7 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
         ((*VIP, "--service", "haproxy", "nginx", "a", "b"), 2, "repeat the option"),
         (("a.conf", "b.conf", *VIP, "--service", "haproxy", "shop"), 2, "./shop"),
         (("a.conf", "b.conf", *VIP, "--preempt", "no"), 2, "./no"),
+        (("a", "b", *VIP, "--preempt", "no"), 2, "./no"),
         (("a", "--vip", "192.0.2.11", *VIP), 2, "192.0.2.11: write a free address"),
         (("a", *VIP, "--vip", "192.0.2.10/32"), 2, "two prefix lengths"),
         (("a", *VIP, "--vip", "192.0.2.11/24", "--server", "192.0.2.21:80"), 2, "unclear which of the VIPs"),
