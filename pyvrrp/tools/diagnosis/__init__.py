@@ -22,6 +22,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | bridge ports and source addresses that do not fit this machine | `machine` |
 | settings that prevent a failover; checks that only a master can pass | `failover`, `master_only` |
 | settings with which drain_timeout cannot work | `drain_timeout` |
+| a slow takeover; takeovers during short gaps (only for doctor) | `down_timer` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
 | virtual servers; the routes to real servers; master-only pools | `virtual_servers`, `routes`, `master_pools` |
 | hashing schedulers that refuse clients; a slow track_virtual_servers | `server_failures` |

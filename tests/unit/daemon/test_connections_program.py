@@ -21,6 +21,7 @@ class Task:
     instance: str = "web"
     is_balancer: bool = False
     has_mixed_families: bool = False
+    held_addresses: tuple = ()
 
 
 @pytest.fixture
@@ -33,6 +34,9 @@ def play(monkeypatch):
 
         def __init__(self, *arguments, **options):
             steps[-1].append(type(self).__name__)
+
+        def hold(self, vips):
+            steps[-1].extend(vips)
 
         async def stop(self, *, taken_over):
             steps[-1].append("keep copies" if taken_over else "stop")
@@ -102,6 +106,14 @@ async def test_the_checkers_stop_after_the_last_connections_are_copied(monkeypat
     workers.ended(running["connections"])
     assert running["checkers"].stop.called
     stop.cancel()
+
+
+async def test_a_backup_learns_of_a_held_vip_without_a_restart(play) -> None:
+    assert await play(Task(False), Task(False, held_addresses=("192.0.2.11",))) == [
+        ["Backup"],
+        ["192.0.2.11"],
+        ["stop"],
+    ]
 
 
 async def test_a_new_message_does_not_restart_the_role(play) -> None:
