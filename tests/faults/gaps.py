@@ -27,6 +27,8 @@ from tests.faults.handover import ROOT, write
 from tests.faults.sites import KINDS, Kind, Site
 from tests.topology.daemons import OURS
 
+RATE = 10
+"""New connections in a second."""
 TAKEOVER_SECONDS = 4
 """After this time, each of the pairs has reacted to a fault."""
 RECOVERY_SECONDS = 60
@@ -40,8 +42,8 @@ class Fault:
     act: Callable[[Site], object]
     applies_to: Callable[[Kind], bool] = lambda _: True
     master: str = "d1"
-    rate: int = 10
-    """New connections in a second."""
+    rate: int = RATE
+    """More connections show a short silence better. They would overload a guest kernel, which always gets RATE."""
     in_guest: bool = False
     """Needs the installed user-mode-linux kernel, in which each pair gets bonds."""
 
@@ -80,7 +82,8 @@ def pull(site: Site, seconds: float, device: str = "") -> None:
 
 def hand_over(site: Site) -> None:
     if site.program == OURS:
-        site.pyvrrp("d1", "failover").check_returncode()
+        done = site.pyvrrp("d1", "failover")
+        assert done.returncode == 0, f"{done}\n{site.describe()}"
     site.stop("d1")
 
 
@@ -122,7 +125,7 @@ FAULTS = {
 
 def measure(site: Site, fault: Fault) -> Outcome:
     """The site must be ready, with the master that the fault needs."""
-    with closing(Clients(site.client, site.target, fault.rate)) as clients:
+    with closing(Clients(site.client, site.target, RATE if "UML" in os.environ else fault.rate)) as clients:
         site.until(lambda: clients.served() > 2 * OPEN, "the clients are connected")
         assert not clients.broken, f"connections broke before the fault\n{site.describe()}"
         began, takeovers = time.monotonic(), site.takeovers()

@@ -186,7 +186,9 @@ class Site(Stage):
         return re.findall(r"Entering (\w+) STATE", self.log(name)) if name in self.daemons else []
 
     def takeovers(self) -> int:
-        return sum(self.states(name).count("MASTER") for name in PRIORITIES)
+        """A new worker that keeps the VIP also enters MASTER, but does not count."""
+        logs = self.describe()
+        return logs.count("Entering MASTER") - logs.count("worker restarted: no other director had taken over")
 
     def answers(self) -> bool:
         with inside(self.client.namespace), socket.socket() as connection:
