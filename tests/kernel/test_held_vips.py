@@ -10,9 +10,9 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.kernel import ipvs_connections
+from pyvrrp.observe.control import socket_path
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.copying_pair import copied
-from tests.kernel.test_drain_schedulers import control
 from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual
 from tests.topology.lab import instance
 from tests.topology.net import inside
@@ -65,7 +65,7 @@ def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path:
         bed.start(configuration("rs1", 100), "d2")
         bed.until(lambda: templates(bed, "rs1") == 4, what="copies arrive although d2 has the VIPs on lo")
 
-        api.failover("web", socket=control(bed), force=True)
+        api.failover("web", socket=socket_path(bed.daemons["d1"].pid), force=True)
         bed.reload(configuration("rs2", 100), "d2")
         visit_all_pools(bed, "d2", "rs2")
         bed.until(lambda: copied(bed, "d2") >= 4, what="d2 follows d1")

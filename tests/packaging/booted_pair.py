@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 from tests.packaging.director import Director, install_as_pip
@@ -11,6 +12,14 @@ from tests.topology.net import Net
 SHUTDOWN = "systemctl start --no-block --job-mode=replace-irreversibly down.target"
 IS_DOWN = "systemctl is-active -q down.target"
 BOOT = "systemctl start multi-user.target"
+PROXY = """listen web
+ mode http
+ bind :80
+ option idle-close-on-response
+ timeout client 10m
+ http-request return status 200 content-type text/plain string {}
+"""
+SYSTEM = "/etc/systemd/system"
 _UNITS = {
     # Like reboot.target, it stops all services. But systemd continues.
     "down.target": "[Unit]\nDefaultDependencies=no\nRequires=shutdown.target\nAfter=shutdown.target\n",
@@ -18,6 +27,11 @@ _UNITS = {
     "Type=oneshot\nRemainAfterExit=yes\nExecStart=ip link set eth0 up\nExecStop=ip link set eth0 down\n",
     "haproxy.service.d/no-syslog.conf": "[Service]\nBindReadOnlyPaths=\n",
 }
+
+
+def ask(connection: HTTPConnection) -> str:
+    connection.request("GET", "/")
+    return connection.getresponse().read().decode()
 
 
 def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = None, count: int = 2) -> list[Director]:
@@ -35,7 +49,7 @@ def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = 
             install_as_pip(director)
         install = "dpkg --force-unsafe-io -i /tmp/files/*.deb" if files else "/opt/pyvrrp/bin/pyvrrp install --yes"
         for name, text in _UNITS.items():
-            director.write(f"/etc/systemd/system/{name}", text)
+            director.write(f"{SYSTEM}/{name}", text)
         director(f"rm -rf /var/lib/pyvrrp /var/lib/man-db/auto-update; {install}; systemctl enable --now cable")
         directors.append(director)
     return directors

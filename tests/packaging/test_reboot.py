@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
+from tests.packaging.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
 from tests.packaging.director import CONF, VIP, Director
 from tests.releases import ROOT
 from tests.topology.net import Net, inside
@@ -22,14 +22,6 @@ pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/h
 
 PAGE = (ROOT / "docs/drain.md").read_text().partition("## Drain at each reboot")[2]
 STEPS = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[0]
-PROXY = """listen web
- mode http
- bind :80
- option idle-close-on-response
- timeout client 10m
- http-request return status 200 content-type text/plain string {}
-"""
-SYSTEM = "/etc/systemd/system"
 IS_CONNECTED = "pyvrrp show | grep -F '192.0.2.2 would take over'"
 """`pyvrrp status --takeover` also succeeds on a backup, and a restarted master is one for a moment."""
 
@@ -58,11 +50,6 @@ def set_up(first: Director, second: Director) -> None:
     first(found["command"])
     assert stop_order(first) == []
     first.until(IS_CONNECTED)
-
-
-def ask(connection: HTTPConnection) -> str:
-    connection.request("GET", "/")
-    return connection.getresponse().read().decode()
 
 
 @pytest.mark.timeout(600)

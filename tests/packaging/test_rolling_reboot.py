@@ -7,6 +7,7 @@ a boot and the next shutdown, for which a director must be back within 15 s.
 from __future__ import annotations
 
 import os
+import shutil
 import sys
 from contextlib import ExitStack, closing
 from http.client import HTTPConnection
@@ -15,14 +16,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging import test_reboot
-from tests.packaging.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
+from tests.packaging.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
 from tests.packaging.director import CONF, VIP, Director
-from tests.packaging.test_reboot import PROXY, SYSTEM, ask
 from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
-pytestmark = test_reboot.pytestmark
+pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy")]
 
 VIP6 = "2001:db8::10"
 IS_COMPLETE = bool(os.environ.get("PYVRRP_ALL_ORDERS"))

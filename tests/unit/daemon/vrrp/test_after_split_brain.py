@@ -15,7 +15,7 @@ from tests.conformance.play import instance, us, vip
 from tests.fakes.kernel import Segment
 from tests.fakes.worker import FakeWorker
 from tests.unit.daemon.vrrp.hosted import Hosted
-from tests.unit.vrrp.test_wrong_dates import Site, signed
+from tests.unit.vrrp.dated_site import Site, signed
 
 
 def test_a_raised_number_reaches_the_supervisor_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
