@@ -82,20 +82,19 @@ def stall_worker(lab: Lab) -> None:
     lab.until(has_noticed, what="the worker notices the stall")
 
 
-def own_modules(pid: int) -> set[str]:
-    """The modules in the daemon's copy of its program, which it writes soon after its start."""
+def own_package(pid: int) -> bytes:
+    """`pyvrrp/__init__` from the daemon's copy of its program, which it writes soon after its start."""
     for file in Path(f"/proc/{pid}/fd").iterdir():
         with suppress(FileNotFoundError):  # closed meanwhile
             if "pyvrrp-program" in os.readlink(file) and zipfile.is_zipfile(file):
                 with zipfile.ZipFile(file) as copy:
-                    return {name.removesuffix("c") for name in copy.namelist() if name.startswith("pyvrrp/daemon/")}
-    return set()
+                    return b"".join(copy.read(name) for name in copy.namelist() if name.startswith("pyvrrp/__init__."))
+    return b""
 
 
 def is_present(lab: Lab) -> bool:
-    """Whether the daemon has the modules of the present version. Those of the releases differ."""
-    present = {str(path.relative_to(ROOT)) for path in (ROOT / "pyvrrp/daemon").rglob("*.py")}
-    return own_modules(lab.daemons["d1"].pid) == present
+    """Whether the daemon has the modules of the present version."""
+    return __version__.encode() in own_package(lab.daemons["d1"].pid)
 
 
 def children(lab: Lab) -> str:
@@ -134,7 +133,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
         stall_worker(lab)
     has_own_program = any((old / "pyvrrp/daemon").rglob("own_program.py"))
     if has_own_program:
-        lab.until(lambda: own_modules(daemon.pid), what="the daemon has copied its program")
+        lab.until(lambda: own_package(daemon.pid), what="the daemon has copied its program")
 
     replace_files(site, ROOT)
     kill_worker(lab)
