@@ -202,7 +202,7 @@ def test_nothing_is_left_of_the_old_fifo_reader(
         lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the daemon has written events")
         assert lab.daemons["d1"].states() == {"VI_1": "MASTER"}
     else:
-        lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+        lab.until(lambda: own_package(lab.daemons["d1"].pid), what="the daemon has copied its program")
     replace_files(site, ROOT)
     restart(lab)
     lab.until(lambda: len(pids.read_text().split()) == 2, what="the new reader runs")
@@ -318,7 +318,7 @@ def test_an_upgrade_corrects_the_virtual_mac_devices(lab: Lab, tmp_path: Path, s
     host, more = lab.hosts["d1"], "use_vmac\nvirtual_ipaddress_excluded {\n 10.1.0.1/24 use_vmac\n }"
     lab.start("d1", OURS, instance(priority=255, interval=10, vips=("fe80::100/64",), more=more))
     lab.until(lambda: "10.1.0.1/24" in host.addresses("eth0"), what="it is master")
-    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    lab.until(lambda: own_package(lab.daemons["d1"].pid), what="the daemon has copied its program")
     replace_files(site, ROOT)
     with monitored(host, "address") as changes:
         restart(lab)
@@ -337,7 +337,7 @@ def test_an_upgrade_makes_the_addresses_permanent(lab: Lab, tmp_path: Path, site
     more = f"virtual_ipaddress_excluded {{\n 10.1.0.1/24 no_track\n {six}\n }}"
     lab.start("d1", OURS, instance(more=more), instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",), more="use_vmac"))
     lab.until(lambda: host.run("ip", "addr").count("dynamic") == 6, what="all have a lifetime")
-    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    lab.until(lambda: own_package(lab.daemons["d1"].pid), what="the daemon has copied its program")
     replace_files(site, ROOT)
     with monitored(host, "address") as changes:
         restart(lab)
@@ -362,7 +362,7 @@ def test_masters_without_addresses_survive_an_upgrade_and_a_crash(lab: Lab, tmp_
     replace_files(site, unpack("614adc46", tmp_path / "release"))
     lab.start("d1", OURS, conf)
     lab.until(lambda: masters <= set(calls.read_text().split()), what="all are master")
-    lab.until(lambda: own_modules(lab.daemons["d1"].pid), what="the daemon has copied its program")
+    lab.until(lambda: own_package(lab.daemons["d1"].pid), what="the daemon has copied its program")
     calls.write_text("")
     replace_files(site, ROOT)
     with monitored(lab.hosts["d1"], "address", "route") as changes:
