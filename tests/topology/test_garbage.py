@@ -84,22 +84,20 @@ def test_each_process_collects_garbage_and_survives_an_unread_exception_in_it(
         def has_started() -> bool:
             return "Startup complete" in daemon.log() and processes().keys() >= WORKERS | HELPERS
 
-        def missing() -> list[str]:
-            return [name for name, pid in first.items() if f"survived {pid}\n" not in board.read_text()]
+        def litter(name: str) -> None:
+            count, survived = daemon.log().count("planted in garbage"), f"survived {first[name]}\n"
+            order(board, "litter", first[name])
+            until(lambda: survived in board.read_text(), f"{name} collects", within=60, describe=daemon.log)
+            until(lambda: daemon.log().count("planted in garbage") > count, f"{name} logs it", describe=daemon.log)
+
+        def fail(name: str) -> None:
+            order(board, "fail", first[name])
+            until(lambda: processes()[name] != first[name], f"the task ends {name}", within=60, describe=daemon.log)
 
         until(has_started, "all processes start", within=120, describe=daemon.log)
         first = processes()
-        for pid in first.values():
-            order(board, "litter", pid)
-        until(lambda: not missing(), "each process collects, and continues", within=60, describe=lambda: str(missing()))
-        until(lambda: daemon.log().count("planted in garbage") == len(first), "each logs it", describe=daemon.log)
+        for name in first:  # one at a time, because the lines of simultaneous tracebacks mix in the shared log
+            litter(name)
         assert processes() == first
-
         for name in WORKERS:
-            order(board, "fail", first[name])
-        until(
-            lambda: all(processes()[name] != first[name] for name in WORKERS),
-            "a failed task still ends a worker",
-            within=60,
-            describe=daemon.log,
-        )
+            fail(name)
