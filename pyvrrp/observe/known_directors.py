@@ -19,8 +19,6 @@ from pyvrrp.terminal import printable
 from pyvrrp.units import Micros
 
 FILE: Final = "other-directors.json"
-RECENT_FILE: Final = "other-directors-recent.json"
-"""It has the same format, but only the events that `FILE` lacks. It exists while a rate limit delays that file."""
 FORMAT: Final = 1
 MOST_EVENTS: Final = 1600
 """Number of events that a director sends to the others, and that these keep."""
@@ -68,8 +66,6 @@ class KnownDirector:
     """When it was connected, or when it disappeared, since 1970."""
     events: tuple[HeardEvent, ...] = ()
     """Its last changes of state, oldest first."""
-    saved_until: Micros | None = None
-    """Events that have arrived after this time may be missing."""
 
     def with_events(self, lines: Iterable[str], clock_ahead: Micros) -> KnownDirector:
         """Return a copy with these events. Those that are known already have the time of their first arrival."""
@@ -90,20 +86,20 @@ class KnownDirectors:
 
 def read_known_directors(directory: str) -> tuple[KnownDirector, ...]:
     """The other directors that the daemon with this directory has known. Empty without a file that can be read."""
-    recent = read_file(directory, RECENT_FILE)  # first, because the daemon removes it after it has written the other
-    older = read_file(directory, FILE)
-    events = {director.address: director.events for director in older}
-    merged = (replace(new, events=tuple(dict.fromkeys(events.get(new.address, ()) + new.events))) for new in recent)
-    return tuple(merged) or older
-
-
-def read_file(directory: str, name: str) -> tuple[KnownDirector, ...]:
     try:
-        with open(os.path.join(directory, name), "rb") as file:
+        with open(os.path.join(directory, FILE), "rb") as file:
             found = from_json(KnownDirectors, parse_json(file.read()), lenient=True)
     except (OSError, ValueError, MismatchError):
         return ()
     return found.directors if found.format == FORMAT else ()
+
+
+def saved_at(directory: str) -> Micros:
+    """When the file was written; 0 without one."""
+    try:
+        return os.stat(os.path.join(directory, FILE)).st_mtime_ns // 1000
+    except OSError:
+        return 0
 
 
 def own_changes(directory: str) -> list[str]:

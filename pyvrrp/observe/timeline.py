@@ -14,7 +14,7 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
 from pyvrrp.net import is_address
 from pyvrrp.observe.events import Event, read_event
-from pyvrrp.observe.known_directors import own_changes, read_known_directors
+from pyvrrp.observe.known_directors import KnownDirector, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
 from pyvrrp.units import MINUTE, SECOND, Micros
 
@@ -93,20 +93,26 @@ class Timeline:
     histories: tuple[AddressHistory, ...] = ()
 
 
-def read_timeline(directory: str, begin: Micros | None, end: Micros) -> Timeline:
+def read_timeline(directory: str, begin: Micros | None, end: Micros, live: Iterable[KnownDirector] = ()) -> Timeline:
     """The timeline from the events in a directory. Raises ControlError.
 
     `begin`: None for the last day, or for a longer time if nothing has changed in it, but not before the first event.
+    `live`: what the running daemon has received. The file can lack the latest events, unless a stop has saved them.
     """
     found = {HERE: list(filter(None, map(read_event, own_changes(directory))))}
     last = found[HERE][-1:]
     ended = last[0].at if last and last[0].state == OFF else end  # this daemon has received nothing since then
     lost: dict[str, Micros] = {}
     heard: dict[str, Micros] = {}
-    for director in read_known_directors(directory):
+    saved = ended if ended < end else min(end, saved_at(directory))
+    directors = {director.address: (director, saved) for director in read_known_directors(directory)}
+    for director in live:
+        older = directors[director.address][0].events if director.address in directors else ()
+        merged = {event.line: event for event in (*older, *director.events, *older)}  # the first clock offset counts
+        directors[director.address] = replace(director, events=tuple(merged.values())), ended
+    for director, known in directors.values():
         events = filter(None, (stored.read() for stored in director.events))
         found[director.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
-        known = ended if director.saved_until is None else min(ended, director.saved_until - _PROPAGATION_DELAY)
         lost[director.address] = known if director.is_there else min(director.since, known)
         if director.is_there and director.since < known - _PROPAGATION_DELAY:
             heard[director.address] = known - _PROPAGATION_DELAY

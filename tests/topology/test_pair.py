@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.observe.events import find_events
+from pyvrrp.observe.known_directors import FILE
 from tests.topology.daemons import KEEPALIVED, OURS, pyvrrp, show
 from tests.topology.lab import Lab, instance
 
@@ -47,6 +49,8 @@ def test_each_of_three_directors_knows_the_others(lab: Lab) -> None:
         return json.loads(said[-1])["owners"] if said else []
 
     lab.until(lambda: owners() == [lab.address("d3")], within=40, what="d2 knows the events of d3")
+    Path(find_events(socket=socket), FILE).unlink(missing_ok=True)
+    lab.until(lambda: owners() == [lab.address("d3")], what="the daemon has the events that the file lacks")
     lab.reload("d2", *(conf.replace("192.0.2.102/24", "192.0.2.102/24\n 192.0.2.109") for conf in configurations["d2"]))
     lab.until(lambda: owners("192.0.2.109") == ["this machine"], what="it knows the new address")
     assert pyvrrp("events", "192.0.2.109", "--socket", socket).stdout

@@ -77,6 +77,7 @@ class ConnectionsProcess(StateFollower):
         """By topic: a function for the messages of other directors. It gets the director's address and the text.
         docs/keep-connections.md says who can send them."""
         self._pair = Pair(workers, history, log, self.publish)
+        self.received_events = self._pair.received_events
         self._other_master: str | None = None
         """The address of another director that is MASTER of the instance."""
         self._virtual_addresses: tuple[str, ...] = ()

@@ -25,7 +25,7 @@ from pyvrrp.daemon.events.history import EventWriter, History
 from pyvrrp.daemon.processes.former_workers import FormerWorkers
 from pyvrrp.kernel import child
 from pyvrrp.observe.codec import to_json_text
-from pyvrrp.observe.known_directors import FILE, RECENT_FILE, read_file, read_known_directors
+from pyvrrp.observe.known_directors import FILE, KnownDirector, read_known_directors
 from pyvrrp.observe.timeline import read_timeline
 from pyvrrp.units import SECOND
 from tests.unit.daemon.directors import B
@@ -39,7 +39,7 @@ class Master:
     def __init__(self, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
         self.now = self.written = 0
         self.directory = directory
-        monkeypatch.setattr(pair, "time", SimpleNamespace(monotonic=lambda: self.now, time_ns=time.time_ns))
+        monkeypatch.setattr(pair, "time", SimpleNamespace(monotonic=lambda: self.now))
         monkeypatch.setattr(pair, "in_child", self._call)
         monkeypatch.setattr(History, "_start", Mock())
         self.history = History(str(directory), Mock(), Mock(), Mock())
@@ -51,8 +51,6 @@ class Master:
         result = function()
         if function == self.pair._write:
             self.written += (self.directory / FILE).stat().st_size
-        elif function == self.pair._write_recent:
-            self.written += (self.directory / RECENT_FILE).stat().st_size
         return result
 
     def receive(self, *events: str) -> None:
@@ -66,7 +64,7 @@ class Master:
             await self.pair._work
 
     def last_saved(self) -> str:
-        return read_file(str(self.directory), FILE)[0].events[-1].line
+        return read_known_directors(str(self.directory))[0].events[-1].line
 
 
 @pytest.fixture
@@ -93,7 +91,6 @@ async def test_delayed_events_are_saved(master: Master, cause: str) -> None:
     master.receive("news")
     await master.wait(30)
     assert master.last_saved() != "news"
-    assert read_known_directors(str(master.directory))[0].events[-1].line == "news"
     if cause == "stop":
         master.history.close()
     elif cause == "failover":
@@ -102,33 +99,25 @@ async def test_delayed_events_are_saved(master: Master, cause: str) -> None:
     else:
         await master.wait(360)
     assert master.last_saved() == "news"
-    assert not (master.directory / RECENT_FILE).exists()
 
 
-async def test_the_timeline_draws_no_state_for_unsaved_time(master: Master, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pair, "_MAX_RECENT_BYTES", 2 * pair._BLOCK_BYTES)
+async def test_the_timeline_draws_no_state_for_unsaved_time(master: Master) -> None:
     (master.directory / "events-1.jsonl").write_text('{"format":1}\n')
     now = time.time_ns() // 1000
     end = now + 3600 * SECOND
 
-    def last_span() -> tuple[str, bool]:
-        ((_, spans),) = read_timeline(str(master.directory), 0, end).histories[0].directors
-        return spans[-1].state, spans[-1].end == end
+    def drawn(*live: KnownDirector) -> list[tuple[str, bool]]:
+        ((_, spans),) = read_timeline(str(master.directory), 0, end, live).histories[0].directors
+        return [(span.state, span.end == end) for span in spans]
 
-    drawn = []
-    for seconds, state in ((-90, "FAULT"), (-60, "BACKUP"), (600, "MASTER")):
+    for seconds, state, wait in ((-60, "BACKUP", 400), (600, "MASTER", 30)):
         master.receive(to_json_text(replace(change(0, state), at=now + seconds * SECOND)))
-        await master.wait(30)
-        drawn.append(last_span())
-    assert drawn == [("FAULT", True), ("BACKUP", False), ("BACKUP", False)]
+        await master.wait(wait)
+    assert drawn(*master.pair.received_events()) == [("BACKUP", False), ("MASTER", True)]
 
     after_crash = pair.Pair(Mock(), Mock(directory=str(master.directory)), Mock(), Mock())
     await after_crash._remember()
-    after_crash._write()
-    assert read_known_directors(str(master.directory))[0].saved_until is not None
-
-    await master.wait(400)
-    assert last_span() == ("MASTER", True)
+    assert drawn() == drawn(*after_crash.received_events()) == [("BACKUP", False)]
 
 
 def test_a_replaced_event_writer_is_freed_at_once(tmp_path: Path) -> None:
