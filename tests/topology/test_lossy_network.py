@@ -59,6 +59,30 @@ def test_a_master_that_never_heard_its_rival_announces_the_vip_when_that_one_con
     lab.until(lambda: lab.garps("d1", since=healed), what="d1 announces the VIP")
 
 
+@pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
+def test_a_third_director_moves_no_clients_during_a_split_brain(lab: Lab) -> None:
+    def presence() -> dict[str, bool]:
+        return {other["address"]: other["is_there"] for other in lab.daemons["d1"].show()["other_directors"] or ()}
+
+    more = "keep_connections\n garp_master_delay 0"
+    start_pair(lab, more, "down_timer_adverts 15")
+    lab.until(lambda: presence().get("192.0.2.2"), within=40, what="d2 connects")
+    for name in ("d1", "d3"):
+        drop(lab, name, f"ip saddr {lab.address('d2')}")
+    drop(lab, "d2")
+    lab.until(lambda: lab.daemons["d2"].part("connections")["sent"], what="d2 is master too")
+    lab.until(lambda: presence() == {"192.0.2.2": False}, within=40, what="d1 misses d2")
+    began = time.time()
+    lab.start("d3", OURS, instance(priority=50, more=f"{more}\n down_timer_adverts 100"))
+    lab.until(lambda: presence().get("192.0.2.3"), within=40, what="d3 connects")
+    assert not lab.garps("d1", since=began)
+
+    lab.stop("d3")
+    lab.until(lambda: not lab.daemons["d1"].part("connections")["directors"], what="d3 is missing")
+    lab.hosts["d2"].run("nft", "delete table ip loss")
+    lab.until(lambda: lab.garps("d1", since=began), what="d1 announces the VIP for the former master")
+
+
 class Shuffling(Cable):
     """Delivers each packet twice. Most packets arrive after a later one."""
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
+from pyvrrp.daemon.connections.other_directors import may_have_been_master
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.place import (
     DirectorPlace,
@@ -288,7 +289,8 @@ class ConnectionsProcess(StateFollower):
             super()._received(word, text)
             return
         peer, topic, content = json.loads(text)
-        if topic == DIRECTOR:  # it has just connected, perhaps after a split brain
+        # It has just connected, perhaps after a split brain. But a missing director may be a master that has clients.
+        if topic == DIRECTOR and (may_have_been_master(content) or {*self._pair.addresses} <= {peer, *self.directors}):
             self._workers.send(SendGarps(None), "vrrp")
         if peer in self._virtual_addresses:  # a master that is asked for its own address
             if topic == DIRECTOR and self._pair.find(content):
