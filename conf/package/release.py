@@ -110,7 +110,7 @@ def build_environment(libraries: Path) -> dict[str, str]:
 
 
 def commit_environment() -> dict[str, str]:
-    """Return variables that give the packages the time and the committer of the commit, whoever builds them."""
+    """Return variables that give the packages the time and the committer of the commit."""
     seconds, name, address = git(ROOT, "log", "-1", "--format=%ct%n%cn%n%ce").splitlines()
     maintainer = {} if "DEBEMAIL" in os.environ else {"DEBFULLNAME": name, "DEBEMAIL": address}
     return {"SOURCE_DATE_EPOCH": seconds, **maintainer}

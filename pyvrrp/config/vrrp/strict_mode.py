@@ -9,7 +9,7 @@ from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.values import Values
 from pyvrrp.errors import ProblemClass, Severity
-from pyvrrp.model.vrrp import VrrpInstance, describe_unreachable
+from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance, describe_unreachable
 
 MUST_BE: Final[Mapping[str, object]] = {
     "lower_prio_no_advert": True,
@@ -18,7 +18,6 @@ MUST_BE: Final[Mapping[str, object]] = {
     "garp_lower_prio_delay": 0,
 }
 """Settings of an instance with only one allowed value."""
-DOWN_TIMER: Final = 3
 
 
 def strict_values(

@@ -21,6 +21,7 @@ from pyvrrp.daemon.connections.place import (
     Keys,
     find_place,
     has_mixed_families,
+    linked_instance,
     shared_address,
     vrrp_devices,
 )
@@ -171,12 +172,7 @@ class ConnectionsProcess(StateFollower):
     def configure(self, config: Config) -> None:
         """Use this configuration. The process exists only if it is needed."""
         self._config, self._devices = config, vrrp_devices(config)
-        found = [
-            instance for instance in config.vrrp_instances if instance.options and instance.options.keep_connections
-        ]
-        self._instance = next(
-            (instance for instance in found if shared_address(instance) is not None), next(iter(found), None)
-        )
+        self._instance = linked_instance(config)
         ipvs = config.global_defs.ipvs
         is_plain = ipvs is None or (ipvs.lvs_sync_daemon is None and ipvs.net_namespace_ipvs is None)
         self._has_servers = bool(config.virtual_servers)

@@ -114,6 +114,12 @@ def _addresses(states: list[dict[str, Any]]) -> tuple[str, ...]:
     return tuple(address["address"].partition("/")[0] for state in states for address in state["addresses"])
 
 
+def linked_instance(config: Config) -> VrrpInstance | None:
+    """The instance to whose master the other directors connect."""
+    found = (instance for instance in config.vrrp_instances if instance.options and instance.options.keep_connections)
+    return max(found, key=lambda instance: shared_address(instance) is not None, default=None)
+
+
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:
     return None if instance is None or instance.options is None else instance.options.dhcp_address
 

@@ -10,6 +10,7 @@ from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import handover_time
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD
+from pyvrrp.model.vrrp import DOWN_TIMER
 from pyvrrp.observe.others import Failures, OtherDirector, OtherInstance, Takeover, closed_port_failures, own_addresses
 from pyvrrp.units import SECOND, Micros, format_seconds
 
@@ -27,7 +28,6 @@ _PREPARATION: Final[Micros] = ANSWER_TIMEOUT + 2 * SECOND
 """How long a stop waits for a preparation without progress. A drain usually ends earlier, and names the cause."""
 _SLACK: Final[Micros] = SECOND
 """How late the advertisement of a busy master may be."""
-_USUAL_DOWN_TIMER: Final = 3
 _REPORT_DELAY: Final[Micros] = 3 * SECOND // 2
 """How old the status of a connected director may be. The supervisor reads it once a second."""
 _SERVICE_START: Final[Micros] = 5 * SECOND
@@ -160,7 +160,7 @@ def _has_no_master(instance: VrrpInstance, state: InstanceSnapshot, now: Micros)
     """Whether the master has been silent for so long that any other backup would have taken over."""
     silence = instance.down_timer_adverts * state.master_advert_int
     is_handing_over = state.cause is Cause.STOP_DRAIN and state.master_priority is None
-    tolerates_gaps = instance.down_timer_adverts > _USUAL_DOWN_TIMER  # in a gap, the backup misses priority 0
+    tolerates_gaps = instance.down_timer_adverts > DOWN_TIMER  # in a gap, the backup misses priority 0
     if state.master_priority == 0 or (is_handing_over and not tolerates_gaps):
         silence = _SLACK
     limit = silence + handover_time(instance.version, state.master_advert_int)

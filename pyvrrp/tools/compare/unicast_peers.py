@@ -16,9 +16,11 @@ def missing_peers(directors: Sequence[Case]) -> Iterator[ConfigProblem]:
     """Compares the lists of each virtual router. A file that is named twice counts once."""
     routers: dict[object, dict[object, tuple[Case, VrrpInstance]]] = {}
     for case in directors:
-        own = {(one.virtual_router_id, _vips(one) or one.name): one for one in case.instances if one.unicast_peer}
-        for router, one in own.items():
-            routers.setdefault(router, {})[one.unicast_peer, one.mcast_src_ip, one.priority] = case, one
+        unicast = (instance for instance in case.instances if instance.unicast_peer)
+        own = {(instance.virtual_router_id, _vips(instance) or instance.name): instance for instance in unicast}
+        for router, instance in own.items():
+            identity = instance.unicast_peer, instance.mcast_src_ip, instance.priority
+            routers.setdefault(router, {})[identity] = case, instance
     for members in routers.values():
         found = list(_incomplete_lists(members.values()))
         yield from [problem for problem in found if problem.severity is Severity.ERROR] or found
@@ -30,13 +32,13 @@ def _vips(instance: VrrpInstance) -> frozenset[object]:
 
 def _incomplete_lists(members: Collection[tuple[Case, VrrpInstance]]) -> Iterator[ConfigProblem]:
     """A list that is too short is an error. Other differences can be meant: a director can have several addresses."""
-    listed = {peer: (case, one) for case, one in members for peer in one.unicast_peer}
-    sources = {one.mcast_src_ip for _, one in members}  # `own_settings` looks for these
-    lists = [set(one.unicast_peer) - {one.mcast_src_ip} for _, one in members]
-    for (case, one), peers in zip(members, lists, strict=True):
-        missing = [peer for peer in listed if peer not in peers and peer != one.mcast_src_ip]
+    listed = {peer: (case, instance) for case, instance in members for peer in instance.unicast_peer}
+    sources = {instance.mcast_src_ip for _, instance in members}  # `own_settings` looks for these
+    lists = [set(instance.unicast_peer) - {instance.mcast_src_ip} for _, instance in members]
+    for (case, instance), peers in zip(members, lists, strict=True):
+        missing = [peer for peer in listed if peer not in peers and peer != instance.mcast_src_ip]
         unknown = [peer for peer in missing if peer not in sources]
-        may_be_own = 0 if one.mcast_src_ip in listed else 1
+        may_be_own = 0 if instance.mcast_src_ip in listed else 1
         is_shorter = len(peers) < max(map(len, lists)) and len(unknown) > may_be_own
         if len(members) > 2 and len(peers) < len(members) - 1:
             severity, start = Severity.ERROR, f"has only {len(peers)} of the {len(members) - 1} other directors, and "
@@ -49,4 +51,4 @@ def _incomplete_lists(members: Collection[tuple[Case, VrrpInstance]]) -> Iterato
         message = f"unicast_peer {start}lacks {listing(missing) or 'the rest'}"
         message += " (only this director's own address may be missing)" if may_be_own else ""
         other_case, other = listed[missing[0]] if missing else next(each for each in members if each[0] is not case)
-        yield Pair(case, other_case).differs(one, other, severity, message, UNLISTED, "unicast_peer")
+        yield Pair(case, other_case).differs(instance, other, severity, message, UNLISTED, "unicast_peer")

@@ -8,10 +8,9 @@ from itertools import pairwise
 from math import ceil
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.config.vrrp.strict_mode import DOWN_TIMER
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding

@@ -28,11 +28,11 @@ def unlisted_directors(case: Case) -> Iterator[ConfigProblem]:
     """Finds directors that are connected by `keep_connections`, but that `unicast_peer` does not list."""
     if case.status is None:
         return
+    from pyvrrp.daemon.connections.place import linked_instance  # `pyvrrp check` does not need it
+
     vips = {instance.name: [str(vip.address) for vip in instance.addresses] for instance in case.instances}
     shared = {other.address: other.counterparts(vips) for other in case.status.other_directors or () if other.is_there}
-    keeping = (one for one in case.instances if one.options and one.options.keep_connections)
-    linked = max(keeping, key=lambda one: bool(one.options and one.options.dhcp_address), default=None)  # has the link
-    own = case.host.own_addresses
+    linked, own = linked_instance(case.config), case.host.own_addresses
     for instance in (instance for instance in case.instances if instance.unicast_peer):
         peers = {str(peer) for peer in instance.unicast_peer if peer not in own}
         others = [address for address, names in shared.items() if instance.name in names]
