@@ -231,9 +231,12 @@ class LabControl:
 
     # ---- used by the acts
 
-    def stop_server(self, host: str) -> None:
+    async def stop_server(self, host: str) -> float:
+        """Kill a real server. Returns the time of the signal."""
+        killed = time.monotonic()
         self.servers.pop(host).kill()
         topology.kill([host])
+        return killed
 
     async def try_failover(self, host: str) -> tuple[int, str] | None:
         """The exit status and the output of `pyvrrp failover --test`. None if the director runs keepalived."""

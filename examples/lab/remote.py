@@ -215,14 +215,11 @@ class RemoteControl(LabControl):
         self._tasks.add(task := asyncio.create_task(work))
         task.add_done_callback(self._tasks.discard)
 
-    def _later(self, host: str, verb: str, **words: object) -> None:
-        self._keep(self._order(host, self.machines.verb(verb).format(**words)))
-
     def start_server(self, host: str) -> None:
-        self._later(host, "start-server", name=host, port=PORT)
+        self._keep(self._order(host, self.machines.verb("start-server").format(name=host, port=PORT)))
 
-    def stop_server(self, host: str) -> None:
-        self._later(host, "stop-server", name=host, port=PORT)
+    async def stop_server(self, host: str) -> float:
+        return await self._order(host, self.machines.verb("stop-server").format(name=host, port=PORT))
 
     def start_daemon(self, host: str) -> None:
         director = self.directors[host]

@@ -347,8 +347,7 @@ class Scenario:
 
     async def server_down(self) -> Result:
         dead, left = REAL_SERVERS
-        since = time.monotonic()
-        self.lab.stop_server(dead)
+        since = await self.lab.stop_server(dead)
         took = await self.pools(lambda pool: pool == {REAL_SERVERS[left]}, 40, since)
         after = time.monotonic()
         await self.settle()

@@ -1,4 +1,4 @@
-"""The lab on separate machines, if ssh fails."""
+"""The lab on separate machines, if ssh fails or is slow."""
 
 import subprocess
 import sys
@@ -21,8 +21,24 @@ async def main():
 
 asyncio.run(main())
 """
+SLOW_LOGIN = """
+import asyncio, remote, time, types
+
+async def main():
+    reach = ["sh", "-c", "sleep 0.2; exec sh"]
+    lab = remote.RemoteControl(types.SimpleNamespace(reach=lambda host: reach, verb=lambda name: "true"))
+    began = time.monotonic()
+    print(await lab.stop_server("rs1") - began)
+    await asyncio.gather(*lab._tasks)
+
+asyncio.run(main())
+"""
 
 
 def test_an_unreachable_director_counts_neither_as_keepalived_nor_as_killed() -> None:
     said = subprocess.check_output([sys.executable, "-c", PROGRAM], cwd=LAB, text=True, timeout=120)
     assert said.startswith("None (255, '')\ncannot reach a machine: ")
+
+
+def test_the_time_of_a_dead_server_begins_after_the_login() -> None:
+    assert float(subprocess.check_output([sys.executable, "-c", SLOW_LOGIN], cwd=LAB, timeout=120)) >= 0.2
