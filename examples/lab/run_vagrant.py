@@ -56,7 +56,7 @@ class Vagrant:
     async def power_on(self, host: str) -> None:
         await self._vagrant("halt", "--force", host)  # vagrant may assume that the machine still runs
         await self._vagrant("up", "--no-provision", host)
-        self.describe()
+        await asyncio.to_thread(self.describe)  # a blocked event loop would count as a pause of the client
 
     async def _vagrant(self, *arguments: str) -> None:
         process = await asyncio.create_subprocess_exec(

@@ -33,6 +33,17 @@ async def main():
 
 asyncio.run(main())
 """
+SLOW_VAGRANT = """
+import asyncio, run_vagrant, unittest.mock
+
+async def main():
+    machines, loop = run_vagrant.Vagrant(None), asyncio.get_running_loop()
+    machines._vagrant = unittest.mock.AsyncMock()
+    machines.describe = lambda: print(asyncio.run_coroutine_threadsafe(asyncio.sleep(0, "running"), loop).result(30))
+    await machines.power_on("director1")
+
+asyncio.run(main())
+"""
 
 
 def test_an_unreachable_director_counts_neither_as_keepalived_nor_as_killed() -> None:
@@ -42,3 +53,7 @@ def test_an_unreachable_director_counts_neither_as_keepalived_nor_as_killed() ->
 
 def test_the_time_of_a_dead_server_begins_after_the_login() -> None:
     assert float(subprocess.check_output([sys.executable, "-c", SLOW_LOGIN], cwd=LAB, timeout=120)) >= 0.2
+
+
+def test_the_event_loop_reads_the_client_while_vagrant_describes_the_machines() -> None:
+    assert subprocess.check_output([sys.executable, "-c", SLOW_VAGRANT], cwd=LAB, timeout=120) == b"running\n"
