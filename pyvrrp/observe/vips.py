@@ -15,6 +15,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe import ports
 
 if TYPE_CHECKING:
+    from pyvrrp.core.lvs.ipvs_table import Table
     from pyvrrp.model.lvs import VirtualServer
 
 _MAX_CONNECTIONS: Final = 32
@@ -31,21 +32,22 @@ def place_of(port: ports.Port) -> Place:
     return port.address, Port(port.number, port.protocol)
 
 
-def _connection_limit(pool: VirtualServer) -> int:
-    """The pool must keep room for clients, even if its largest server is down. If a client is bound to one real
-    server, the lowest uthreshold decides."""
+def _connection_limit(pool: VirtualServer, table: Table) -> int:
+    """The pool must keep room for clients, even if its largest working server fails. If a client is bound to one real
+    server, or if the IPVS table is unknown, the lowest uthreshold decides."""
     ample = _MAX_CONNECTIONS * _THRESHOLD_DIVISOR
     sizes = sorted(real.upper_threshold or ample for _, real in pool.real_servers.places() if real.weight) or [ample]
-    spreads = pool.scheduler in _SPREADING_SCHEDULERS and not pool.persistence_timeout and sizes[1:]
-    return min(ample, sum(sizes[:-1]) if spreads else sizes[0]) // _THRESHOLD_DIVISOR
+    present = (table[key][1].values() for key in pool.services() if key in table)
+    rooms = (sum(sorted(real.upper_threshold or ample for real in servers if real.weight)[:-1]) for servers in present)
+    spreads = pool.scheduler in _SPREADING_SCHEDULERS and not pool.persistence_timeout
+    return min(ample, max(sizes[0], min(rooms, default=0) if spreads else 0)) // _THRESHOLD_DIVISOR
 
 
-def _port_of(pool: VirtualServer) -> Port:
+def _port_of(pool: VirtualServer, limit: int) -> Port:
     """Return what all ports of a virtual server have in common."""
     servers = [(endpoint.address, real) for endpoint, real in pool.real_servers.places()]
     weights = [real.weight for _, real in servers if real.weight]
     connections = max(2 * len(weights), sum(weights) // gcd(*weights)) if weights[1:] else 0
-    limit = _connection_limit(pool)
     why = _THRESHOLD if limit < _MAX_CONNECTIONS else f"it opens at most {limit} connections at a time"
     return Port(
         0,
@@ -58,18 +60,18 @@ def _port_of(pool: VirtualServer) -> Port:
 
 
 class VipMaker:
-    def __init__(self, config: Config) -> None:
+    def __init__(self, config: Config, table: Table | None = None) -> None:
         self.virtual = config.vips
         """The VIPs of all instances, for the parameter `virtual` of `ask`."""
         self._balanced: dict[tuple[Address, int, str], Port] = {}
         """The virtual servers on VIPs."""
         marked, limit = [], _MAX_CONNECTIONS
         for server in config.virtual_servers:
-            port = _port_of(server)
+            port = _port_of(server, pool_limit := _connection_limit(server, table or {}))
             for key in server.services():
                 if key.endpoint is None or key.protocol is None:
                     marked.append(port)
-                    limit = min(limit, _connection_limit(server))
+                    limit = min(limit, pool_limit)
                 elif key.endpoint.address in self.virtual:
                     self._balanced[key.endpoint.address, key.endpoint.port, key.protocol.name.lower()] = port
         reasons = (_THRESHOLD if limit < port.connections else port.why_partial for port in marked)
@@ -83,7 +85,7 @@ class VipMaker:
         )
         """A firewall mark can lead any other port to a virtual server."""
 
-    def _with_servers(self, address: Address, port: Port) -> Port:
+    def with_servers(self, address: Address, port: Port) -> Port:
         """Add to a port whether it is a virtual server."""
         for_all_ports = self._balanced.get((address, 0, port.protocol), self._other)
         found = self._balanced.get((address, port.number, port.protocol), for_all_ports)
@@ -93,7 +95,7 @@ class VipMaker:
         """Return all VIPs of the instance, with the ports that are `wanted` on each. `is_here`: it is MASTER."""
         by_address: dict[Address, set[Port]] = {}
         for address, port in wanted:
-            by_address.setdefault(address, set()).add(self._with_servers(address, port))
+            by_address.setdefault(address, set()).add(self.with_servers(address, port))
         return [
             Vip(
                 address=vip.interface,

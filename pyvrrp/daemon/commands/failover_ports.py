@@ -16,6 +16,7 @@ from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Resul
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.kernel.child import in_child
+from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
@@ -206,6 +207,11 @@ class Survey:
         for place, observed in survey.observed.items():
             observed.is_named, observed.is_pinned = named is not None, place in (named or ())
         return survey
+
+    async def use_spare_capacity(self, config: Config) -> None:
+        """Open more connections to the pools whose working servers have room for them. Raises OSError, KernelError."""
+        update = (await in_child(lambda: VipMaker(config, LinuxIpvs().table()), 30)).with_servers
+        self.vips = [replace(vip, ports=tuple(update(vip.address.ip, port) for port in vip.ports)) for vip in self.vips]
 
     def only(self, places: Collection[Place], *, is_here: bool) -> list[Vip]:
         """The VIPs that have one of these ports, with only those."""

@@ -250,7 +250,11 @@ class FailoverTest:
             if len(survey.observed) > MAX_PORTS:
                 self._end_with(Ending.INCONCLUSIVE, f"there are more than {MAX_PORTS} ports: name some with --port")
                 return
-            self._survey = survey
+            self._survey, link = survey, self._daemon.services.link
+            health_differs = link is not None and any(other.servers for other in link.other_directors)
+            if not health_differs and any(port.why_partial for _, port in survey.observed):
+                with suppress(OSError, KernelError):
+                    await survey.use_spare_capacity(self._running.config)
             if failure := await self._run_check(Stage.BEFORE):
                 self._end_with(Ending.INCONCLUSIVE, f"the check fails already ({failure}), so nothing was handed over")
                 return

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -12,9 +14,13 @@ from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.checkers.ask.direct import _Probe
 from pyvrrp.checkers.ask.sockets import Datagrams
 from pyvrrp.config import load
+from pyvrrp.core.lvs.ipvs_table import Destination, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
+from pyvrrp.daemon.commands import failover_ports
 from pyvrrp.daemon.commands.failover_ports import Observed
+from pyvrrp.daemon.commands.failover_tests import FailoverTest
 from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
 from pyvrrp.observe.vips import VipMaker
@@ -257,6 +263,21 @@ def test_other_servers_make_room_for_the_connections(service: str, limits: tuple
     assert bool(port.why_partial) == (connections < 6)
 
 
+@pytest.mark.parametrize(("down", "differing", "connections"), [((), (), 6), ((1, 2), (), 0), ((), (Mock(),), 0)])
+async def test_only_servers_that_work_on_all_directors_make_room(
+    monkeypatch: pytest.MonkeyPatch, down: tuple[int, ...], differing: tuple[Mock, ...], connections: int
+) -> None:
+    daemon, ask = Mock(), AsyncMock(side_effect=OSError("the first probe ends this test"))
+    config = daemon.running.config = pools_config({f"{VIP} 80": ["uthreshold 15", "", ""]})
+    daemon.services.link.other_directors = [Mock(servers=differing)]
+    monkeypatch.setattr(failover_ports, "LinuxIpvs", lambda: Mock(table=lambda: ipvs_table(config, down)))
+    monkeypatch.setattr(failover_ports, "ask_in_child", ask)
+    instances = list(config.vrrp_instances)
+    await FailoverTest(daemon, "web", instances, named=[(VIP, WEB)], timeout=None, check=None, drains=None).task
+    (vip,) = ask.call_args.args[0]
+    assert vip.ports[0].connections == connections
+
+
 def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
     port = probed_port({"fwmark 7": ["uthreshold 10"], "fwmark 8": ["weight 9", "weight 1"]})
     assert port.connections == 0
@@ -264,12 +285,33 @@ def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
     assert "uthreshold" in port.why_partial
 
 
-def probed_port(pools: dict[str, list[str]], settings: str = "") -> Port:
+def pools_config(pools: dict[str, list[str]], settings: str = "") -> Config:
     """`pools`: the keywords of each real server, by virtual server."""
     text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}\n}}\n}}\n"
     for service, keywords in pools.items():
         servers = "".join(f"real_server 10.0.0.{n} 80 {{\n{more}\n}}\n" for n, more in enumerate(keywords, 1))
         text += f"virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{settings}\n{servers}}}\n"
-    config = load(source(text)).config
-    (vip,) = VipMaker(config).vips(config.vrrp_instances[0], [(VIP, WEB)], is_here=False)
+    return load(source(text)).config
+
+
+def ipvs_table(config: Config, down: Container[int] = ()) -> Table:
+    """`down`: the positions of the real servers that have weight 0."""
+    table = {}
+    for pool in config.virtual_servers:
+        servers = {
+            place: Destination(
+                endpoint=place,
+                forwarding=0,
+                weight=0 if n in down else real.weight,
+                upper_threshold=real.upper_threshold,
+            )
+            for n, (place, real) in enumerate(pool.real_servers.places())
+        }
+        table |= dict.fromkeys(pool.services(), (Mock(), servers))
+    return table
+
+
+def probed_port(pools: dict[str, list[str]], settings: str = "") -> Port:
+    config = pools_config(pools, settings)
+    (vip,) = VipMaker(config, ipvs_table(config)).vips(config.vrrp_instances[0], [(VIP, WEB)], is_here=False)
     return vip.ports[0]
