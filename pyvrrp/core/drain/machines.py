@@ -46,7 +46,7 @@ from pyvrrp.units import MINUTE, SECOND, Micros, format_age
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""
 _BACKUP_TIMEOUT: Final[Micros] = 4 * SECOND
-"""The same for a silent backup, if another one accepts. After a power loss, it still seems connected for a while."""
+"""The same for a silent backup that is not first in line. After a power loss, it still seems connected for a while."""
 _RECENT: Final[Micros] = 3 * SECOND
 """A director sends a message every second. If its last one is older than this, a preparation makes no progress."""
 PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
@@ -404,7 +404,8 @@ class OldMaster(Drain):
             return
         alive = {peer for peer, heard_at in self._backups.items() if at - heard_at < _BACKUP_TIMEOUT}
         willing = [peer for peer, answer in self._answers.items() if answer.phase is not Phase.ENDED and peer in alive]
-        awaited = alive if willing else set(self._backups)
+        awaits_successor = self.peer in self._backups.keys() - self._answers.keys() and at - self.since < ANSWER_TIMEOUT
+        awaited = alive if willing and not awaits_successor else set(self._backups)
         if self.is_checked:
             has_all_answers = awaited.isdisjoint(peer for peer, a in self._answers.items() if a.phase is Phase.OFFERED)
         else:

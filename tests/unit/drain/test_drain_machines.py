@@ -404,9 +404,10 @@ def test_the_preparation_has_a_limit(duration: Micros, limit: int) -> None:
     assert pair.new.has_ended
 
 
-@pytest.mark.parametrize("successor", [NEW, STRANGER, None])
-def test_a_dead_backup_delays_the_drain_by_four_seconds(successor: str | None) -> None:
-    pair = Pair().offer((NEW, STRANGER), successor).accept(time=3 * SECOND)
+@pytest.mark.parametrize(("successor", "delay"), [(NEW, 4), (STRANGER, 10), (None, 4)])
+def test_a_dead_backup_only_delays_the_drain(successor: str | None, delay: int) -> None:
+    """The successor gets more time: if it is only slow, it wins the election, and must forward the packets."""
+    pair = Pair().offer((NEW, STRANGER), successor).accept(time=(delay - 1) * SECOND)
     assert pair.old.forwarding is None
     assert pair.run(SECOND).old.forwarding.peer == NEW
     assert pair.run(2 * SECOND).old.phase is Phase.READY
