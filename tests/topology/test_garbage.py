@@ -98,6 +98,7 @@ def test_each_process_collects_garbage_and_survives_an_unread_exception_in_it(
         first = processes()
         for name in first:  # one at a time, because the lines of simultaneous tracebacks mix in the shared log
             litter(name)
+        assert daemon.log().count("planted in garbage") == len(first)
         assert processes() == first
         for name in WORKERS:
             fail(name)
