@@ -119,7 +119,7 @@ def watching(*arguments: str, terminal: bool = False, kind: str = "xterm-256colo
 def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path) as daemon, watching("--watch", "0.1", "--socket", str(path)) as watch:
-        watch.until("pyvrrpd 0.8.0", times=2)
+        watch.until(f"pyvrrpd {DAEMON.version}", times=2)
         assert "\n\nThis machine has " in watch.text
         assert "NEW/S" in watch.text
         assert EXAMPLE_STATUS.lvs is not None
@@ -137,7 +137,7 @@ def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
 def test_a_terminal_that_cannot_move_the_cursor(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("-w", "0.1", "--socket", str(path), terminal=True, kind="dumb") as watch:
-        watch.until("pyvrrpd 0.8.0", times=2)
+        watch.until(f"pyvrrpd {DAEMON.version}", times=2)
         assert "\x1b" not in watch.text
 
 

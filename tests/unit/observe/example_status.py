@@ -262,7 +262,7 @@ LOST = replace(
 )
 DAEMON = DaemonSnapshot(
     pid=4711,
-    version="0.8.0",
+    version="1.2.3",  # an example, so that a new release changes no golden file
     started=NOW - 200 * SECOND,
     config_file="/etc/keepalived/keepalived.conf",
     pid_file="/run/keepalived.pid",
