@@ -24,7 +24,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from contextlib import suppress
 from dataclasses import dataclass, field
 from fnmatch import fnmatchcase
@@ -36,6 +36,9 @@ GRACE_SECONDS = 30
 NO_TESTS = 5
 """pytest's exit status if it selected no test."""
 EXCERPT_LINES = 25
+SLOWEST_FILES = 10
+SLOW_FILE_SECONDS = 30
+"""The summary names no faster file, so that it stays short after a small run."""
 PR_SET_CHILD_SUBREAPER = 36
 ALLOWED_SKIPS = {
     "tests.unit.kernel.test_ipvs_absent::*": "this kernel has IPVS or can load it",
@@ -79,7 +82,11 @@ def run(folder: Path, command: list[str], timeout: float, *, is_live: bool) -> N
                 _end_group(process, min(GRACE_SECONDS, timeout))
             _kill_orphans()
         used = os.times()
-        times = {"seconds": time.monotonic() - started, "cpu": used.children_user + used.children_system}
+        times = {
+            "started": started,
+            "seconds": time.monotonic() - started,
+            "cpu": used.children_user + used.children_system,
+        }
         (folder / "exit.json").write_text(json.dumps({"status": process.returncode, "ended_by": ended_by, **times}))
         if not is_live:
             print(f"== {folder.name} has ended", flush=True)
@@ -130,6 +137,14 @@ def _end_group(process: subprocess.Popen[bytes], grace: float) -> None:
 
 
 @dataclass
+class Times:
+    started: float
+    """On the monotonic clock, which all processes of a machine share."""
+    seconds: float
+    cpu: float
+
+
+@dataclass
 class Suite:
     name: str
     summary: str = ""
@@ -138,6 +153,10 @@ class Suite:
     """The name and the report of each failure."""
     skipped: dict[str, str] = field(default_factory=dict)
     """The reason for each test."""
+    times: Times | None = None
+    """None if the suite has not run to its end."""
+    file_seconds: dict[str, float] = field(default_factory=lambda: defaultdict(float))
+    """For each file, the sum of the times of its tests."""
 
     @property
     def layer(self) -> str:
@@ -156,6 +175,7 @@ def read_suite(folder: Path) -> Suite:
         return Suite(folder.name, "has no results", failed=[("its results cannot be read", str(error))])
     for case in (case for report in reports for case in report.iterfind(".//testcase[@name]")):
         name = f"{case.get('classname')}::{case.get('name')}"
+        suite.file_seconds[_file_of(case)] += float(case.get("time", 0))
         if errors := [*case.iter("failure"), *case.iter("error")]:
             suite.failed.append((name, "\n".join(error.text or "" for error in errors)))
         elif (skip := case.find("skipped")) is not None:
@@ -170,11 +190,46 @@ def read_suite(folder: Path) -> Suite:
         suite.failed.append((f"the command {cause}", (folder / "output.txt").read_text(errors="replace")))
     elif not reports and not suite.failed:
         suite.passed.append(suite.name)
+    suite.times = Times(end["started"], end["seconds"], end["cpu"])
     counts = f"{len(suite.passed)} passed, {len(suite.failed)} failed"
     suite.summary = f"{counts} in {end['seconds']:.0f} s, {end['cpu']:.0f} s of CPU time"
     if (folder / "kernel.txt").exists():
         suite.summary += f", guest kernel {(folder / 'kernel.txt').read_text().strip()}"
     return suite
+
+
+def _file_of(case: ElementTree.Element) -> str:
+    """pytest writes the module of a test, and then its classes: tests.unit.test_api.TestErrors."""
+    module = case.get("classname", "").partition(".Test")[0]
+    return module.replace(".", "/") + ".py"
+
+
+def _print_layer_times(suites: list[Suite]) -> None:
+    """Print the total of each layer that has several suites. The others already have their line."""
+    layers: dict[str, list[Times]] = defaultdict(list)
+    for suite in suites:
+        if suite.times:
+            layers[suite.layer].append(suite.times)
+    for layer, parts in layers.items():
+        if len(parts) == 1:
+            continue
+        # Guests run at the same time, so the sum of their times would be too long.
+        started = min(part.started for part in parts)
+        ended = max(part.started + part.seconds for part in parts)
+        cpu = sum(part.cpu for part in parts)
+        print(f"The whole layer {layer} took {ended - started:.0f} s, {cpu:.0f} s of CPU time")
+
+
+def _print_slowest_files(suites: list[Suite]) -> None:
+    slow_files = []
+    for suite in suites:
+        for file, seconds in suite.file_seconds.items():
+            if seconds >= SLOW_FILE_SECONDS:
+                slow_files.append((seconds, file, suite.name))
+    if slow_files:
+        print("The slowest files, with the sum of the times of their tests:")
+    for seconds, file, suite_name in sorted(slow_files, reverse=True)[:SLOWEST_FILES]:
+        print(f"{seconds:6.0f} s  {file} ({suite_name})")
 
 
 def excerpt(report: str) -> str:
@@ -195,10 +250,12 @@ def _unlisted_skips(skipped: dict[str, str]) -> list[tuple[str, str]]:
 
 
 def summarize(results: Path, *, is_strict: bool) -> bool:
-    """Print the suites, the skipped tests, the failures and the totals. Returns whether nothing failed."""
+    """Print the suites, their times, the skips, the failures and the totals. Returns whether nothing failed."""
     suites = [read_suite(folder) for folder in sorted(results.glob("*/"))]
     for suite in suites:
         print(f"{suite.name:<18} {suite.summary}")
+    _print_layer_times(suites)
+    _print_slowest_files(suites)
     passed = [name for suite in suites for name in suite.passed]
     skipped = {name: reason for suite in suites for name, reason in suite.skipped.items()}
     for name in passed:  # another layer may have what the test needs

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import subprocess
 import sys
@@ -83,6 +84,36 @@ def test_the_summary_names_the_guest_kernel(results, capsys) -> None:
     (results / "kernel.1/kernel.txt").write_text("6.1.153\n")
     summarize(results, is_strict=True)
     assert "of CPU time, guest kernel 6.1.153\n" in capsys.readouterr().out
+
+
+def write_results(folder: Path, cases: list[tuple[str, float]], *, started: float = 0) -> None:
+    """Write the results of a suite that took 100 s. Each case has a module or class, and its seconds."""
+    folder.mkdir()
+    end = {"status": 0, "ended_by": None, "started": started, "seconds": 100, "cpu": 20}
+    (folder / "exit.json").write_text(json.dumps(end))
+    lines = [f'<testcase classname="{place}" name="test" time="{seconds}"/>' for place, seconds in cases]
+    (folder / "junit.xml").write_text(f"<testsuite>{''.join(lines)}</testsuite>")
+
+
+def test_the_time_of_a_layer_counts_parallel_suites_once(results, capsys) -> None:
+    for name, started in {"kernel.page": 500, "kernel.1": 600, "kernel.2": 610, "unit": 0}.items():
+        write_results(results / name, [("tests.test_fast", 1)], started=started)
+    summarize(results, is_strict=True)
+    assert capsys.readouterr().out.splitlines()[3:6] == [
+        "unit               1 passed, 0 failed in 100 s, 20 s of CPU time",
+        "The whole layer kernel took 210 s, 60 s of CPU time",
+        f"Results and logs are in {results}",
+    ]
+
+
+def test_the_summary_names_the_ten_slowest_files(results, capsys) -> None:
+    write_results(results / "kernel.1", [(f"tests.test_{seconds}", seconds) for seconds in range(40, 52)])
+    write_results(results / "unit", [("tests.unit.test_api", 29), ("tests.unit.test_api.TestErrors", 28)])
+    summarize(results, is_strict=True)
+    files = [line for line in capsys.readouterr().out.splitlines() if ".py" in line]
+    assert files[0] == "    57 s  tests/unit/test_api.py (unit)"
+    assert files[1] == "    51 s  tests/test_51.py (kernel.1)"
+    assert len(files) == 10
 
 
 @pytest.mark.root
