@@ -67,9 +67,9 @@ def three_times(act: Callable[[Site, str, float], None], name: str) -> Callable[
     return repeat
 
 
-def late_port(site: Site, seconds: float) -> None:
+def late_port(site: Site, seconds: float, only_bridge: str = "") -> None:
     site.stop("d1")
-    with site.blocked("d1"):
+    with site.blocked("d1", only_bridge):
         site.boot("d1")
         site.until(lambda: site.states("d1")[-1] != "FAULT", "d1 listens")
         site.wait(seconds)
@@ -97,6 +97,10 @@ def _stays_backup(kind: Kind) -> bool:
     return not kind.has("--preempt")
 
 
+def _has_two_networks(kind: Kind) -> bool:
+    return kind.forwarding in ("NAT", "uplink")
+
+
 _OF_CATALOG = "loss-10", "loss-30", "loss-50", "delay", "duplicates", "reordering", "deaf", "mute", "intruder"
 FAULTS = {
     "pause": Fault("the master pauses three times for 2 s", three_times(Site.pause, "d1")),
@@ -109,6 +113,8 @@ FAULTS = {
     "late-port": Fault("it starts, and its switch port is 2 s late", lambda s: late_port(s, 2), _stays_backup, "d2"),
     "long-pause-higher": Fault("it pauses for 6 s", lambda s: s.pause("d1", 6), _stays_backup, "d2"),
     "later-port": Fault("it starts, and its switch port is 6 s late", lambda s: late_port(s, 6), _stays_backup, "d2"),
+    "late-front-port": Fault("it starts, and only its port towards the clients is 6 s late",
+                             lambda s: late_port(s, 6, only_bridge="br0"), _has_two_networks, "d2"),
     "long-pause": Fault("the master pauses for 6 s", lambda s: s.pause("d1", 6)),
     "service": Fault("the master's nginx dies", lambda s: s.kill_service("d1"), lambda kind: kind.has("--service")),
     "kill-vrrp": Fault(BY_NAME["kill-vrrp"].text, BY_NAME["kill-vrrp"].act),

@@ -31,6 +31,8 @@ events {{ worker_connections 1000; }}
 http {{ access_log off; server {{ listen {port}; return 204; }} }}
 """
 CONNTRACK_MAX = 512
+OUR_KEYWORDS = re.compile(r"^ *(keep_connections|track_virtual_servers)\b.*\n", re.MULTILINE)
+"""The lines of `pyvrrp init --password --server` that keepalived does not know."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,6 +62,7 @@ KINDS = {
     "keepalived-example": Kind("keepalived, `lvs-nat`", None, "NAT", KEEPALIVED),
     "example": Kind("`lvs-nat`", None, "NAT"),
     "nat": Kind("`--server`, NAT", f"--gateway {GATEWAY}/24", "NAT"),
+    "keepalived-dr": Kind("keepalived, DR", "--password secret", "DR", KEEPALIVED),
     "dr": Kind("`--server`, DR", "", "DR"),
     "uplink": Kind("`--uplink`", "--uplink eth1", "uplink"),
 }
@@ -129,6 +132,8 @@ class Site(Stage):
                 host.set_sysctls(*re.findall(r"net\.ipv4\.(?:vs\.\w+|ip_nonlocal_bind)=\d", advice))
         for name, path in zip(PRIORITIES, paths, strict=True):
             text = re.sub(r"192\.0\.2\.10\b", VIP, path.read_text())  # the example has another VIP than the tests
+            if self.kind.program == KEEPALIVED:
+                text = OUR_KEYWORDS.sub("", text)
             # All hosts see all processes, so each nginx has its own name.
             self.files[name] = text.replace(" process nginx", f" process {name}{self._suffix}")
 
@@ -256,14 +261,18 @@ class Site(Stage):
         self.cable(name, up=True, device=device)
 
     @contextlib.contextmanager
-    def blocked(self, name: str) -> Iterator[None]:
-        """The switch drops all frames from and to the director. Its links stay up."""
+    def blocked(self, name: str, only_bridge: str = "") -> Iterator[None]:
+        """The switch drops all frames from and to the director, or those on one bridge. Its links stay up."""
         switch = self.net.switch
-        ports = [switch.index(self.net.port(self.hosts[name], device)) for device in self._bridges]
-        for port in ports:
+        bridge_of_port = {}
+        for device, bridge in self._bridges.items():
+            if not only_bridge or bridge == only_bridge:
+                port = switch.index(self.net.port(self.hosts[name], device))
+                bridge_of_port[port] = bridge
+        for port in bridge_of_port:
             switch.netlink.link("set", index=port, master=0)
         yield
-        for port, bridge in zip(ports, self._bridges.values(), strict=True):
+        for port, bridge in bridge_of_port.items():
             switch.netlink.link("set", index=port, master=switch.index(bridge))
 
     def gap(self, name: str, seconds: float) -> None:
