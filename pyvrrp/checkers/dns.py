@@ -7,7 +7,7 @@ import socket
 from typing import Final
 
 from pyvrrp.checkers.connection import connect, connection_error
-from pyvrrp.checkers.outcome import WrongAnswer
+from pyvrrp.checkers.outcome import CheckFailed, WrongAnswer
 from pyvrrp.model.checkers import DnsCheck
 from pyvrrp.wire.dns import RCODES, query, rcode
 
@@ -28,7 +28,15 @@ async def check(checker: DnsCheck) -> None:
                     break
             else:
                 raise WrongAnswer(f"sent {REPLIES_MAX} datagrams that do not answer the query")
+        except TimeoutError as error:
+            raise CheckFailed(f"{connection_error(error, options)} {_question(checker)}") from error
         except OSError as error:
             raise connection_error(error, options) from error
     if code:
-        raise WrongAnswer(f"answered with {RCODES[code] if code < len(RCODES) else f'error {code}'}")
+        answer = RCODES[code] if code < len(RCODES) else f"error {code}"
+        raise WrongAnswer(f"answered with {answer} {_question(checker)}")
+
+
+def _question(checker: DnsCheck) -> str:
+    """A working server can refuse or ignore a query, and the file may not show the default one."""
+    return f"(query: type {checker.type}, name {checker.name})"

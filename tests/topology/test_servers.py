@@ -160,8 +160,8 @@ def names(servers: Servers, timeout: Micros = LONG, **options: str) -> DnsCheck:
     [
         ("A", "good.example", None),
         ("AAAA", "good.example", None),  # no error, and no answer
-        ("A", "bad.example", "answered with NXDOMAIN"),
-        ("SOA", ".", "answered with REFUSED"),
+        ("A", "bad.example", "answered with NXDOMAIN (query: type A, name bad.example)"),
+        ("SOA", ".", "answered with REFUSED (query: type SOA, name .)"),
     ],
 )
 def test_names(servers: Servers, type_: str, name: str, end: str | None) -> None:
@@ -216,7 +216,7 @@ HALF_OPEN = {
     "TCP_CHECK": None,
     "HTTP_GET": "Timeout HTTP read in 1 s",
     "SSL_GET": "no TLS handshake in 1 s",
-    "DNS_CHECK": "no answer in 1 s",
+    "DNS_CHECK": "no answer in 1 s (query: type A, name good.example)",
     "SMTP_CHECK": "no answer to greeting in 1 s",
     "UDP_CHECK": "no answer in 1 s",
 }

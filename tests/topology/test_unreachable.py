@@ -149,7 +149,9 @@ def test_icmp_errors_of_a_router(hosts: tuple[Host, Host], version: int) -> None
     router.run("nft", f"flush table {family} wall")
     router.run("nft", f"add rule {family} wall forward drop")
     silent = {name: check for name, check in checks(version, 300 * MILLISECOND).items() if name != "UDP"}
-    assert set(outcomes(director, silent).values()) == {"no answer in 0.3 s"}
+    found = outcomes(director, silent)
+    assert found.pop("DNS") == "no answer in 0.3 s (query: type SOA, name .)"
+    assert set(found.values()) == {"no answer in 0.3 s"}
 
 
 @pytest.mark.parametrize("version", [4, 6])

@@ -62,7 +62,7 @@ async def test_an_empty_answer_without_an_error_is_a_success() -> None:
 @pytest.mark.parametrize(("code", "word"), [(2, "SERVFAIL"), (3, "NXDOMAIN"), (5, "REFUSED"), (9, "error 9")])
 async def test_an_error(code: int, word: str) -> None:
     async with serving(lambda query: [reply(query, code)]) as (_, port):
-        with pytest.raises(WrongAnswer, match=f"^answered with {word}$"):
+        with pytest.raises(WrongAnswer, match=rf"^answered with {word} \(query: type SOA, name \.\)$"):
             await dns.check(check(port))
 
 
@@ -70,8 +70,8 @@ async def test_other_packets_are_ignored() -> None:
     async with serving(lambda query: [b"x", query, reply(query, 2, shift=1), reply(query)]) as (_, port):
         await dns.check(check(port))
     async with serving(lambda query: [b"x", query, reply(query, 0, shift=1)]) as (_, port):
-        with pytest.raises(CheckFailed, match=r"^no answer in 0\.2 s$"):
-            await dns.check(check(port, 200 * MILLISECOND))
+        with pytest.raises(CheckFailed, match=r"^no answer in 0\.2 s \(query: type A, name shop\)$"):
+            await dns.check(check(port, 200 * MILLISECOND, type="A", name="shop"))
 
 
 async def test_a_dead_server() -> None:
