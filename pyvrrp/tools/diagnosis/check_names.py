@@ -83,7 +83,8 @@ CHECKS: Final = {
         "ipvs-conntrack": "A stateful firewall or source NAT needs `net.ipv4.vs.conntrack=1`.",
         "source-nat": "Source NAT uses the address of another machine, or changes the requests of a DR pool.",
         "firewall-mark": "No rule sets the firewall mark of a virtual server, or a persistent mark ignores a port.",
-        "ftp": "Passive FTP through NAT lacks the module `ip_vs_ftp`, or the firewall drops its data connections.",
+        "ftp": "Passive FTP through NAT lacks the module `ip_vs_ftp`, or the firewall drops its data connections."
+        " With DR or TUN, it lacks `persistence_timeout`.",
         "kube-proxy": "kube-proxy would remove the virtual servers.",
         "quorum": "Too few real servers are up.",
         "lost-pool": "The master cannot serve a virtual server, but the backup can.",

@@ -436,6 +436,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     pool_nat.source_nat,
     pool_nat.untranslated_ports,
     pool_ftp.ftp_module,
+    pool_ftp.ftp_persistence,
     pool_ftp.ftp_firewall,
     routes,
     arp,

@@ -1,4 +1,4 @@
-"""Examines what passive FTP needs on a director with NAT."""
+"""Examines what passive FTP needs on a director."""
 
 from __future__ import annotations
 
@@ -6,15 +6,17 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from pyvrrp.errors import ConfigProblem
-from pyvrrp.model.lvs import Protocol
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
+from pyvrrp.model.real_server import Forwarding
+from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Module
-from pyvrrp.tools.diagnosis.finding import finding, write_file
+from pyvrrp.tools.diagnosis.finding import edit, finding, write_file
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Value
 from pyvrrp.tools.diagnosis.firewall_commands import accept, insert_rule, joined
-from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, all_frontends
+from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, Frontend, all_frontends
 from pyvrrp.tools.diagnosis.openings import chain_name
 from pyvrrp.tools.diagnosis.pool_packets import (
     FTP_MODULE,
@@ -39,11 +41,7 @@ def ftp_module(case: Case) -> Iterator[ConfigProblem]:
     if not control or state is Module.LOADED:
         return
     # With persistence, IPVS itself sends all high ports to the server of port 21. A mark needs a rule for them.
-    with_data_ports = {
-        frontend.address
-        for frontend in all_frontends(case)
-        if frontend.ports[-1] >= _FIRST_DATA_PORT and (frontend.ports[1:] or frontend.pool.group)
-    }
+    with_data_ports = _addresses_with_data_ports(case)
     failing = [
         name
         for name, frontend in control.items()
@@ -62,9 +60,53 @@ def ftp_module(case: Case) -> Iterator[ConfigProblem]:
         yield finding("ftp", message, effect, command, hint=hint, is_guess=True)
 
 
+def _addresses_with_data_ports(case: Case) -> set[Address]:
+    """Returns the addresses at which a pool takes a range or group of high ports."""
+    return {
+        frontend.address
+        for frontend in all_frontends(case)
+        if frontend.ports[-1] >= _FIRST_DATA_PORT and (frontend.ports[1:] or frontend.pool.group)
+    }
+
+
+def ftp_persistence(case: Case) -> Iterator[ConfigProblem]:
+    """With DR and TUN, IPVS does not see which port a server names. Persistence leads the client to that server."""
+    for frontend in filter(_is_ftp, all_frontends(case)):
+        pool = frontend.pool
+        if pool.persistence_timeout:
+            continue
+        if all(real.forwarding is Forwarding.NAT for real in pool.real_servers.kinds()):
+            continue  # persistence would publish the other ports of a private server
+        has_data_ports = frontend.address in _addresses_with_data_ports(case)
+        if has_data_ports and _keeps_clients_on_one_server(pool):
+            continue
+        message = f"FTP at {frontend} has no persistence_timeout"
+        effect = "clients can log in, but passive transfers through the VIP fail"
+        hint = "add `persistence_timeout 300`"
+        if any(real.inhibit_on_failure for real in pool.real_servers.kinds()):
+            hint += ", and delete inhibit_on_failure"
+        if frontend.key.fwmark:
+            hint += ". The firewall must give the passive ports the same mark"
+        else:
+            hint += f". IPVS then also forwards all ports from {_FIRST_DATA_PORT} to the real servers"
+        place = case.place(pool)
+        # The pool works if its clients use active FTP, or if each server announces its own address.
+        yield finding("ftp", message, effect, edit(place.file, place.line), Severity.NOTICE, hint)
+
+
+def _keeps_clients_on_one_server(pool: VirtualServer) -> bool:
+    """Whether all connections of a client reach the same server, even without persistence."""
+    if pool.scheduler in ("sh", "mh") and not pool.flags & ServiceFlag.SCHED_2:  # sh-port or mh-port
+        return True
+    return pool.scheduler == "fo" or len(pool.real_servers) == 1
+
+
+def _is_ftp(frontend: Frontend) -> bool:
+    return frontend.protocol is Protocol.TCP and FTP_PORT in frontend.ports and frontend.ports != ALL_PORTS
+
+
 def _ftp_paths(case: Case) -> Iterator[ServerPath]:
-    tcp = (path for path in nat_paths(case) if path.frontend.protocol is Protocol.TCP)
-    return (path for path in tcp if FTP_PORT in path.frontend.ports and path.frontend.ports != ALL_PORTS)
+    return (path for path in nat_paths(case) if _is_ftp(path.frontend))
 
 
 def ftp_firewall(case: Case) -> Iterator[ConfigProblem]:
