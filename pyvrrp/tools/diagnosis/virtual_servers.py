@@ -131,13 +131,21 @@ def _check_line(block: Statement, real: RealServer, index: int) -> Line:
     return lines[keywords[:index].count(keyword)]
 
 
-def _uselessness(check: Checker) -> tuple[str, str, str, Severity] | None:
+def _is_pinged(real: RealServer, address: Address) -> bool:
+    """Whether a PING_CHECK of the real server fails if the machine with this address is switched off."""
+    pings = (check for check in real.checkers if isinstance(check, PingCheck))
+    return any(ping.connect.target.address == address for ping in pings)
+
+
+def _uselessness(check: Checker, real: RealServer) -> tuple[str, str, str, Severity] | None:
     """Return message, effect, fix and severity if the check cannot succeed or cannot fail."""
     if isinstance(check, NetworkCheck) and not (check.connect.target.port or isinstance(check, PingCheck)):
         message = f"{BY_CLASS[type(check)].keyword} has no port to connect to"
         fix = "write `connect_port` with the port of the service"
         return message, "it always fails, so the real server gets no clients", fix, Severity.WARNING
     if isinstance(check, UdpCheck) and check.require_reply is None:
+        if _is_pinged(real, check.connect.target.address):
+            return None
         message = "UDP_CHECK without `require_reply` succeeds if the server does not answer"
         fix = "write a `payload` that the service answers, and `require_reply`"
         return message, "a server that is switched off counts as up", fix, Severity.NOTICE
@@ -157,7 +165,7 @@ def useless_checks(case: Case) -> Iterator[ConfigProblem]:
             (real, index, reason)
             for real in server.real_servers
             for index, check in enumerate(real.checkers)
-            if (reason := _uselessness(check)) is not None
+            if (reason := _uselessness(check, real)) is not None
         ]
         blocks = _real_server_blocks(case, server) if found else {}
         problems = []

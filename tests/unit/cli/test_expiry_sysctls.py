@@ -141,7 +141,8 @@ def test_advice_names_its_side_effects(pools: str, ending: str) -> None:
         ("192.0.2.21:80", "wrr", True, True),
         ("10.0.0.21:5432", "wrr", True, True),
         ("192.0.2.1:80", "wrr", True, False),
-        ("192.0.2.21:53", "wlc", False, False),
+        ("192.0.2.21:53/udp", "wlc", False, True),
+        ("192.0.2.21:21", "wrr", False, False),
     ],
 )
 def test_init(

@@ -223,7 +223,7 @@ def test_a_password_needs_version_2(tmp_path: Path) -> None:
         ("--server 10.0.0.21:8443 --port 443 --gateway 10.0.0.1/24", "NAT 443 SslCheck", "default via 10.0.0.1\n"),
         ("--server 10.0.0.21:25 --method tun", "TUN 25 SmtpCheck", "ip link set dev tunl0 up"),
         ("--server 192.0.2.21:5432 --method NAT", "NAT 5432 TcpCheck", "add --gateway ADDRESS/LENGTH"),
-        ("--server 192.0.2.21:53", "DR 53 DnsCheck", "pyvrrp doctor --real-server 192.0.2.10:53 --lb-kind DR"),
+        ("--server 192.0.2.21:53/udp", "DR 53 DnsCheck", "pyvrrp doctor --real-server 192.0.2.10:53 --lb-kind DR"),
     ],
 )
 def test_a_balanced_service(tmp_path: Path, arguments: str, expected: str, commands: str) -> None:
@@ -327,6 +327,13 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
         (("a.conf", *VIP, "--server", "192.0.2.21:80", "--port", "81"), 2, "DR cannot change the port"),
         (("a.conf", *VIP, "--server", "192.0.2.21:80", "--method", "X"), 2, "write NAT, DR or TUN"),
         (("a.conf", *VIP, "--server", "[fd00::1]:80"), 2, "NAT needs real servers with IPv4"),
+        (("a", *VIP, "--server", "192.0.2.21:53/sctp"), 2, "unknown protocol: write 192.0.2.21:53/tcp or"),
+        (("a", *VIP, "--server", "192.0.2.21:53/"), 2, "unknown protocol"),
+        (("a", *VIP, "--server", "192.0.2.21/udp"), 2, "not an address and a port"),
+        (("a", *VIP, "--server=192.0.2.21:514/udp", "--server=192.0.2.22:514"), 2, "192.0.2.22:514 has TCP"),
+        (("a", *VIP, "--server=192.0.2.21:53", "--server=192.0.2.22:53/udp"), 2, "different protocols"),
+        (("a", *VIP, "--server=192.0.2.21:9/tcp", "--server=192.0.2.22:9/udp"), 2, "different protocols"),
+        (("a", "b", *VIP, "--server", "192.0.2.21:9/udp", "192.0.2.22:9/udp"), 2, "repeat the option"),
         ((".", *VIP, "--force"), 1, ". is not a regular file"),
         (("-", *VIP), 1, "write the name of a file"),
     ],

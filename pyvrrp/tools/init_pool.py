@@ -1,0 +1,155 @@
+"""``pyvrrp init --server``: writes the virtual servers, and says what their real servers need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from shlex import quote
+from typing import Final
+
+from pyvrrp.config.loaded import Loaded
+from pyvrrp.model.config import Config
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.model.lvs import Protocol
+from pyvrrp.model.real_server import Forwarding
+from pyvrrp.net import Interface
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.facts import Device, Host, Service
+from pyvrrp.tools.diagnosis.real_server import real_server
+from pyvrrp.tools.init_ports import Profile, find_profile
+
+METHODS: Final = {
+    "NAT": "each needs the shared gateway as its default gateway",
+    "DR": "each needs the shared address on `lo`, hidden from ARP",
+    "TUN": "each needs a tunnel device, and the shared address",
+}
+"""The forwarding methods, and what the real servers need for them."""
+_SUFFIXES: Final = {"tcp": Protocol.TCP, "udp": Protocol.UDP}
+_URL_LINES: Final = (
+    ("            url {", ""),
+    ("                path /", "a page that only works if the service works"),
+    ("                status_code 200-399", ""),
+    ("            }", ""),
+)
+_QUERY_LINES: Final = (
+    ("            type SOA", ""),
+    ("            name .", "the root zone. For a server without recursion,"),
+    ("", "write one of its zones, such as example.com"),
+)
+_REQUEST_LINES: Final = {"HTTP_GET": _URL_LINES, "SSL_GET": _URL_LINES, "DNS_CHECK": _QUERY_LINES}
+"""What each kind of check asks the server."""
+_CHECK_COMMENTS: Final = {
+    "UDP_CHECK": "sends a datagram; fails if the server refuses it",
+    "PING_CHECK": "notices a dead machine; the server must allow ping",
+}
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Pool:
+    """A balanced service at the shared address. It has one virtual server for each protocol."""
+
+    port: int
+    method: str
+    servers: tuple[Endpoint, ...]
+    gateway: Interface | None
+    """The shared address in the network of the real servers; only with NAT."""
+    gateway_device: str | None
+    """None: the device of the instance."""
+    protocol: Protocol | None = None
+    """None: the command line names no protocol, so the port decides."""
+
+    @property
+    def profile(self) -> Profile:
+        return find_profile(self.port, self.servers[0].port, self.protocol)
+
+    @property
+    def is_persistent(self) -> bool:
+        """With persistence on port 21, IPVS also forwards all ports from 1024.
+
+        With NAT, that would publish the other services of a private server.
+        """
+        return self.profile.has_data_connections and self.method != "NAT"
+
+    def lines(self, vip: Interface) -> list[tuple[str, str]]:
+        """The blocks of the virtual servers: each line with its comment."""
+        lines: list[tuple[str, str]] = []
+        for protocol in self.profile.protocols:
+            lines += [("", ""), (f"virtual_server {vip.ip} {self.port} {{", "")]
+            lines += self._setting_lines(protocol)
+            for server in self.servers:
+                lines += self._server_lines(server)
+            lines.append(("}", ""))
+        return lines
+
+    def _setting_lines(self, protocol: Protocol) -> Iterator[tuple[str, str]]:
+        yield "    delay_loop 2", "seconds between two health checks of a server"
+        yield f"    lb_kind {self.method}", METHODS[self.method]
+        if protocol is Protocol.TCP:
+            # With wlc, a stopped server would get nearly all new connections until its check fails,
+            # because it has the fewest.
+            yield "    lb_algo wrr", "the servers get new connections in turn"
+        else:
+            yield "    lb_algo wlc", "new connections go to the server with the fewest"
+        yield f"    protocol {protocol.name}", ""
+        # With inhibit_on_failure, a persistent client would never leave a failed server.
+        # Neither would a UDP client that keeps its port.
+        if self.is_persistent:
+            yield "    persistence_timeout 300", "seconds; FTP transfers reach the server of their login."
+            yield "", "All high ports (from 1024) are then forwarded too"
+        elif protocol is Protocol.TCP:
+            yield "    inhibit_on_failure", "open connections stay on a failed server."
+            yield "", 'Remove this for a check such as "is primary"'
+        if self.profile.fail_open:
+            yield "    fail_open", "if all servers fail their checks, they still get clients"
+
+    def _server_lines(self, server: Endpoint) -> Iterator[tuple[str, str]]:
+        profile = self.profile
+        yield "", ""
+        yield f"    real_server {server.address} {server.port} {{", ""
+        for check in profile.checks:
+            yield f"        {check} {{", _CHECK_COMMENTS.get(check, "")
+            yield from _REQUEST_LINES.get(check, ())
+            yield f"            connect_timeout {profile.connect_timeout}", profile.timeout_comment
+            yield "            retry 1", ""
+            yield "            delay_before_retry 1", ""
+            yield "        }", ""
+        yield "    }", ""
+
+    def hints(self) -> Iterator[str]:
+        """Paragraphs about what the operator must know of this service."""
+        profile = self.profile
+        if profile.protocol_hint:
+            yield profile.protocol_hint.format(port=self.servers[0].port)
+        if profile.hint:
+            yield profile.hint
+        if self.is_persistent:
+            yield (
+                "For passive FTP, the director also forwards all TCP ports from 1024 to the real servers."
+                " If other services listen there, protect them with a firewall."
+            )
+        elif profile.has_data_connections:
+            yield "With NAT, passive FTP needs the kernel module ip_vs_ftp on each director."
+
+    def commands(self, vip: Interface) -> list[str]:
+        """What to run on each real server. With DR and TUN, the last command only checks the result."""
+        if self.method == "NAT":
+            gateway = self.gateway.ip if self.gateway is not None else "GATEWAY"
+            return [f"ip {'-6 ' if vip.version == 6 else ''}route replace default via {gateway}"]
+        service = Service(vip.ip, self.port, Forwarding[self.method])
+        needs = ("arp-ignore", "arp-announce", "address-missing", "tunnel", "rp-filter")
+        devices = {"eth0": Device(name="eth0"), "lo": Device(name="lo", loopback=True)}
+        new = Host(devices=devices, sysctls={"net/ipv4/conf/default/rp_filter": 1})  # the strictest default
+        case = Case("", Loaded(Config()), new, service=service)
+        found = [finding.command for finding in real_server(case) if finding.check in needs]
+        return [*found, f"pyvrrp doctor --real-server {quote(str(service))} --lb-kind {self.method}"]
+
+
+def parse_server(text: str) -> tuple[Endpoint, Protocol | None]:
+    """Read ``10.0.0.1:80`` or ``10.0.0.1:514/udp``. Raises ValueError, with a message for the operator."""
+    address_and_port, slash, suffix = text.partition("/")
+    server = Endpoint.parse(address_and_port)
+    if not slash:
+        return server, None
+    if suffix.lower() not in _SUFFIXES:
+        raise ValueError(f"{text} has an unknown protocol: write {server}/tcp or {server}/udp")
+    return server, _SUFFIXES[suffix.lower()]
