@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections import Counter
 from collections.abc import Callable, Collection, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from shlex import quote
@@ -11,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.cli.daemon_commands import call, prints_errors
 from pyvrrp.cli.output import REFUSED, print_error, say
-from pyvrrp.core.lvs.snapshot import RealServerSnapshot
+from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.control import (
     DAEMON,
@@ -24,6 +25,7 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.selection import find_daemon, is_address_of
 from pyvrrp.observe.status import Status
 from pyvrrp.terminal import unprotect
+from pyvrrp.tools.packet_silence import MIN_SILENCE_SECONDS, wait_for_silence
 from pyvrrp.units import Micros, format_age, seconds
 
 if TYPE_CHECKING:
@@ -34,8 +36,14 @@ _POLL_SECONDS: Final = 1.0
 """How often the number of connections is read."""
 _STATELESS: Final = ("UDP", "FWM")
 """Protocols of virtual servers for which IPVS may count no active connections."""
-_UDP_IDLE_SECONDS: Final = 5
-"""A UDP client counts as finished after this time without packets."""
+_MAX_SILENCE_SECONDS: Final = 30.0
+"""Idle VPN clients and senders of metrics usually send more often than this."""
+_SHORT_SILENCE_SECONDS: Final = 5.0
+"""Enough for DNS, whose clients use a new port for each query, and for marks, which often carry only TCP."""
+_STEADY_SENDERS: Final = (
+    "A UDP client stays with its server for as long as it sends from the same port."
+    " With the sysctl net.ipv4.vs.expire_nodest_conn=1, it moves when the server is removed from the pool."
+)
 _COUNTED_WHILE_DOWN: Final = (
     "IPVS counts its connections until they are closed, or idle for 15 minutes (the default of lvs_timeouts tcp). If"
     " the server is shutting down gracefully, they still work. If it has crashed or lost power, you need not wait."
@@ -127,32 +135,31 @@ def _has_instances(socket: str | None, netns: str | None) -> bool:
 
 
 def _wait_until_idle(path: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
-    """Wait until no packet arrives for a second, for `limit` at most. None: measure once.
+    """Wait until no packet arrives for some seconds, or until one arrives after `limit`. None: measure once.
 
     IPVS keeps the connections that have moved to other directors until they time out. So the packets are counted, not
     the connections.
     """
-    before = _packets(read_status(path, part=SERVICES), virtual_servers)
-    end = time.monotonic() + seconds(limit or 0)
-    while True:
-        time.sleep(_POLL_SECONDS)
-        now = _packets(read_status(path, part=SERVICES), virtual_servers)
-        left, before = now - before, now
-        if not left or time.monotonic() >= end:
-            break
-    say(f"Packets from clients in the last second: {left}")
-    if not left or limit is None:
+
+    def read_counters() -> dict[str, int]:
+        return _packets(read_status(path, part=SERVICES), virtual_servers)
+
+    deadline = None if limit is None else time.monotonic() + seconds(limit)
+    silences = dict.fromkeys(virtual_servers, MIN_SILENCE_SECONDS)
+    measured = wait_for_silence(read_counters, silences, deadline)
+    say(f"Packets from clients {measured}")
+    if not measured.packets or limit is None:
         return 0
     return print_error(f"packets still arrive after {format_age(limit)}; this director stays drained", REFUSED)
 
 
-def _packets(status: Status, virtual_servers: Collection[str]) -> int:
-    """The number of packets from clients to these virtual servers."""
-    return sum(
-        service.traffic.in_packets
-        for service in status.virtual_servers
-        if service.name in virtual_servers and service.traffic is not None
-    )
+def _packets(status: Status, virtual_servers: Collection[str]) -> dict[str, int]:
+    """The number of packets from clients to each of these virtual servers."""
+    packets: Counter[str] = Counter()  # a firewall mark has the same name for IPv4 and IPv6
+    for service in status.virtual_servers:
+        if service.name in virtual_servers and service.traffic is not None:
+            packets[service.name] += service.traffic.in_packets
+    return packets
 
 
 class _DrainedServer:
@@ -163,18 +170,31 @@ class _DrainedServer:
         self._explained: set[str] = set()
 
     def active_connections(self) -> int:
-        busy = [real for _, real in self._read() if real.active_connections]
+        # UDP has no connections, but IPVS can count the copies of another director's flows as active.
+        servers = [real for service, real in self._read() if not _is_only_udp(service)]
+        busy = [real for real in servers if real.active_connections]
         self._explain_if_down(busy, _COUNTED_WHILE_DOWN)
         return sum(real.active_connections for real in busy)
 
-    def stateless_packets(self) -> int | None:
-        """The number of packets in services without active connections; None if these have no clients."""
-        found = [real for protocol, real in self._read() if protocol in _STATELESS]
-        busy = [real for real in found if real.inactive_connections]
-        self._explain_if_down(busy, _FORWARDED_WHILE_DOWN)
-        return sum(real.traffic.in_packets for real in found if real.traffic is not None) if busy else None
+    def needed_silences(self, limit: Micros | None) -> dict[str, float]:
+        """For each virtual server that may have UDP clients: the silence after which they count as finished."""
+        silences = {}
+        for service, real in self._read():
+            if _may_have_udp_clients(service, real):
+                silences[service.name] = _needed_silence(service, real, limit)
+        return silences
 
-    def _read(self) -> Iterator[tuple[str, RealServerSnapshot]]:
+    def packets(self) -> dict[str, int]:
+        """The number of packets from clients, by virtual server."""
+        packets: Counter[str] = Counter()
+        for service, real in self._read():
+            if _may_have_udp_clients(service, real):
+                self._explain_if_down([real], _FORWARDED_WHILE_DOWN)
+            if real.traffic is not None:
+                packets[service.name] += real.traffic.in_packets
+        return packets
+
+    def _read(self) -> Iterator[tuple[VirtualServerSnapshot, RealServerSnapshot]]:
         return _drained(read_status(self._path, part=named(self._name)), self._name, self._virtual_servers)
 
     def _explain_if_down(self, servers: list[RealServerSnapshot], explanation: str) -> None:
@@ -186,9 +206,36 @@ class _DrainedServer:
                 print_error(f"{real.address} is down{reason}", 0, explanation)
 
 
+def _is_only_udp(service: VirtualServerSnapshot) -> bool:
+    """The firewall marks of a group can carry TCP, whatever its protocol is."""
+    has_marks = any(name.startswith("FWM") for name in service.services)
+    return service.protocol == "UDP" and not has_marks
+
+
+def _may_have_udp_clients(service: VirtualServerSnapshot, real: RealServerSnapshot) -> bool:
+    if service.protocol not in _STATELESS:
+        return False
+    if real.inactive_connections or real.active_connections:
+        return True
+    # With `ops`, IPVS counts no connections, but persistent clients still return to their server.
+    was_used = real.traffic is not None and real.traffic.in_packets > 0
+    return service.protocol == "UDP" and service.persistence_timeout > 0 and was_used
+
+
+def _needed_silence(service: VirtualServerSnapshot, real: RealServerSnapshot, limit: Micros | None) -> float:
+    """Half of the wait, so that a long one notices rare senders, and a short one stays short."""
+    addresses = service.services or (service.address,)
+    is_dns = real.address.endswith(":53") or all(address.endswith(":53") for address in addresses)
+    longest = _SHORT_SILENCE_SECONDS if is_dns or service.protocol == "FWM" else _MAX_SILENCE_SECONDS
+    half = seconds(limit or 0) / 2
+    return max(MIN_SILENCE_SECONDS, min(half, longest))
+
+
 def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micros | None) -> int:
-    """Wait until no active connection is left, and no UDP packets arrive, for `limit` at most. None: only print how
-    many there are."""
+    """Wait until no active connection is left, and no UDP packets arrive. Returns the exit status.
+
+    Without a `limit`, only print how many there are.
+    """
     drained = _DrainedServer(path, server, virtual_servers)
     left = drained.active_connections()
     end = time.monotonic() + seconds(limit or 0)
@@ -199,40 +246,37 @@ def _wait(path: str, server: str, virtual_servers: Collection[str], limit: Micro
                 left = drained.active_connections()
                 show(left)
     say(f"Active connections of {server}: {left}")
-    packets = None if left else _wait_for_stateless(drained, end)
-    if packets is not None:
-        say(f"UDP packets from clients to {server} in the last second: {packets}")
-    if not (left or packets) or limit is None:
+    if not left:
+        return _wait_for_udp(drained, server, limit, end)
+    if limit is None:
         return 0
-    what = "active connections" if left else "UDP clients"
-    return print_error(f"{server} still has {what} after {format_age(limit)}; it stays drained", REFUSED)
+    return print_error(f"{server} still has active connections after {format_age(limit)}; it stays drained", REFUSED)
 
 
-def _wait_for_stateless(server: _DrainedServer, end: float) -> int | None:
-    """Wait until no packets have arrived for some seconds in services without active connections, such as those for
-    UDP. Returns the number in the last second; None if there are no such clients.
-
-    IPVS sends the packets of a client to the same server until none has arrived for minutes.
-    """
-    before, silent = server.stateless_packets(), 0
-    if before is None:
-        return None
-    while True:
-        time.sleep(_POLL_SECONDS)
-        now = server.stateless_packets() or before
-        arrived, before = now - before, now
-        silent = 0 if arrived else silent + 1
-        if silent >= _UDP_IDLE_SECONDS or time.monotonic() >= end:
-            return arrived
+def _wait_for_udp(drained: _DrainedServer, server: str, limit: Micros | None, end: float) -> int:
+    """IPVS keeps a UDP flow for minutes after its last packet, so only silence shows that it has ended."""
+    silences = drained.needed_silences(limit)
+    if not silences:
+        return 0
+    if limit:
+        say(f"Waiting until no UDP packet arrives for {max(silences.values()):g} s")
+    measured = wait_for_silence(drained.packets, silences, None if limit is None else end)
+    say(f"UDP packets from clients to {server} {measured}")
+    if not measured.packets or limit is None:
+        return 0
+    message = f"{server} still has UDP clients after {format_age(limit)}; it stays drained"
+    return print_error(message, REFUSED, _STEADY_SENDERS)
 
 
-def _drained(status: Status, server: str, virtual_servers: Collection[str]) -> Iterator[tuple[str, RealServerSnapshot]]:
-    """The real server in each of these virtual servers, with their protocol."""
+def _drained(
+    status: Status, server: str, virtual_servers: Collection[str]
+) -> Iterator[tuple[VirtualServerSnapshot, RealServerSnapshot]]:
+    """Each of these virtual servers, with the real server in it."""
     for service in status.virtual_servers:
         if service.name in virtual_servers:
             for real in service.real_servers:
                 if is_address_of(server, real.address) and not real.sorry:
-                    yield service.protocol, real
+                    yield service, real
 
 
 def _progress(total: int) -> AbstractContextManager[Show]:

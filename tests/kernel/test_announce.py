@@ -70,7 +70,7 @@ def test_the_address_is_announced_while_the_quorum_holds(bed: TrafficBed, capsys
     assert undrain(None, **where) == 0
     said = capsys.readouterr().out
     assert "This director has withdrawn its addresses until you run: pyvrrp undrain --director" in said
-    assert "Packets from clients in the last second: " in said
+    assert "Packets from clients in the last " in said
     assert "This director gets new connections again" in said
     bed.until(lambda: director.holds(VIP), what="the address is announced after the drain")
 
