@@ -20,8 +20,11 @@ class StayingClients(NamedTuple):
     """The kernel setting that lets them change, if it is 1. None: only without `inhibit_on_failure`."""
 
 
-def staying_clients(virtual: VirtualServer) -> Iterator[StayingClients]:
-    """The clients of a virtual server that do not change to another server by themselves."""
+def staying_clients(virtual: VirtualServer, *, has_udp_mark: bool = False) -> Iterator[StayingClients]:
+    """The clients of a virtual server that do not change to another server by themselves.
+
+    `has_udp_mark`: the firewall gives its mark only to UDP packets. The configuration does not show that.
+    """
     if len(virtual.real_servers) < 2 and virtual.sorry_server is None:
         return
     inhibited = any(real.inhibit_on_failure for real in virtual.real_servers.kinds())
@@ -32,7 +35,8 @@ def staying_clients(virtual: VirtualServer) -> Iterator[StayingClients]:
         if virtual.sorry_server is not None and virtual.sorry_server.inhibit:
             text = "with sorry_server_inhibit, persistent clients stay with the sorry server after an outage"
             yield StayingClients(text, WITHOUT_WEIGHT)
-    if virtual.key.protocol is Protocol.UDP and not virtual.flags & ServiceFlag.ONE_PACKET:
+    is_udp = virtual.key.protocol is Protocol.UDP or has_udp_mark
+    if is_udp and not virtual.flags & ServiceFlag.ONE_PACKET:
         if inhibited:
             yield StayingClients(f"with inhibit_on_failure, UDP clients {failed}", None)
         else:

@@ -25,6 +25,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | a slow takeover; takeovers during short gaps (only for doctor) | `down_timer` |
 | scripts; exit statuses that say nothing | `scripts`, `statuses` |
 | virtual servers; the routes to real servers; master-only pools | `virtual_servers`, `routes`, `master_pools` |
+| `ops` with NAT; the service of an ipvsadm command | `pool_udp`, `ipvsadm_commands` |
 | hashing schedulers that refuse clients; a slow track_virtual_servers | `server_failures` |
 | expire_nodest_conn and expire_quiescent_template (partly only for doctor) | `expiry_sysctls` |
 | **Examinations of the machine, for doctor** | |

@@ -39,7 +39,14 @@ Examination: TypeAlias = Callable[[Case], Iterable[ConfigProblem]]
 
 def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
     if case.config.virtual_servers:
-        from pyvrrp.tools.diagnosis import expiry_sysctls, master_pools, routes, server_failures, virtual_servers
+        from pyvrrp.tools.diagnosis import (
+            expiry_sysctls,
+            master_pools,
+            pool_udp,
+            routes,
+            server_failures,
+            virtual_servers,
+        )
 
         yield from virtual_servers.cut_connections(case)
         yield from virtual_servers.announced_to_neighbors(case)
@@ -50,6 +57,7 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
         yield from server_failures.slow_pool_tracking(case)
         yield from virtual_servers.useless_checks(case)
         yield from virtual_servers.calls_of_one_proxy(case)
+        yield from pool_udp.ops_with_nat(case)
         yield from routes.direct_answers(case)
         yield from master_pools.master_pools(case)
 

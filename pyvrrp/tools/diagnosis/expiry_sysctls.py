@@ -18,6 +18,8 @@ from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import SYSCTL_FILE, edit, finding, set_sysctls
+from pyvrrp.tools.diagnosis.frontends import Marks
+from pyvrrp.tools.diagnosis.pool_udp import ops_loses_answers
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
 
 _CHECK: Final = "expire-nodest-conn"
@@ -30,10 +32,12 @@ def dead_servers(case: Case) -> Iterator[ConfigProblem]:
         return
     effect = "their packets are lost, although another server works"
     cost_for_tcp = cache(lambda: _cost_for_tcp(case))
+    marks = Marks(case)
     for server in case.config.virtual_servers:
-        for message, setting in staying_clients(server):
+        has_udp_mark = _has_udp_mark(marks, server)
+        for message, setting in staying_clients(server, has_udp_mark=has_udp_mark):
             line = case.line(server, "persistence_timeout" if setting == WITHOUT_WEIGHT else "protocol")
-            if line is case.line(server):
+            if line is case.line(server) and not has_udp_mark:
                 continue  # it is UDP only because the protocol is missing, which is an error
             if setting is None:
                 yield case.problem(line, message, effect, "delete inhibit_on_failure")
@@ -78,10 +82,12 @@ def _harm_at_failover(case: Case, pools: Sequence[VirtualServer]) -> Iterator[Co
     command, hint = set_sysctls((GONE, 0)), None
     saved = case.host.saved_sysctls() if case.host.saved_sysctls is not None else ()
     files = [entry.file for entry in saved if entry.pattern == GONE and entry.value != "0"]
-    if any(clients.setting == GONE for pool in case.config.virtual_servers for clients in staying_clients(pool)):
+    if _udp_pools_that_need_expiry(case):
         command = edit(case.file)
-        hint = "UDP clients need the setting. If each request is one datagram, add `ops` to the UDP virtual servers"
-        hint += ", and run pyvrrp doctor again"
+        hint = "UDP clients need the setting"
+        if _can_use_ops(case):
+            hint += ". If each request is one datagram, add `ops` to the UDP virtual servers"
+            hint += ", and run pyvrrp doctor again"
     elif files and files[-1] != SYSCTL_FILE:
         hint = f"also remove the setting from {files[-1]}"
     yield finding(_CHECK, message, effect, command, Severity.NOTICE, hint)
@@ -107,18 +113,45 @@ def _cost_for_tcp(case: Case) -> str:
     if harmed := _reduced_on_backup(case, pools):
         text += (
             f". With expire_nodest_conn, TCP connections to {_names(harmed)} can break at a failover, because this"
-            " director is also a real server. If each UDP request is one datagram, write `ops` instead"
+            " director is also a real server"
         )
+        if _can_use_ops(case):
+            text += ". If each UDP request is one datagram, write `ops` instead"
     return text
+
+
+def _udp_pools_that_need_expiry(case: Case) -> list[VirtualServer]:
+    marks = Marks(case)
+    pools = []
+    for pool in case.config.virtual_servers:
+        staying = staying_clients(pool, has_udp_mark=_has_udp_mark(marks, pool))
+        if any(clients.setting == GONE for clients in staying):
+            pools.append(pool)
+    return pools
+
+
+def _can_use_ops(case: Case) -> bool:
+    """Whether `ops` could replace expire_nodest_conn in all UDP pools."""
+    return not any(ops_loses_answers(case, pool) for pool in _udp_pools_that_need_expiry(case))
 
 
 def _tcp_pools(case: Case) -> list[VirtualServer]:
     """Return all virtual servers except those for UDP. IPVS treats SCTP like TCP, and a firewall mark can carry TCP."""
-    return [
-        pool
-        for pool in case.config.virtual_servers
-        if pool.key.protocol is not Protocol.UDP and not (pool.key.fwmark and _has_udp_line(case, pool))
-    ]
+    marks = Marks(case)
+    return [pool for pool in case.config.virtual_servers if not _is_udp(case, marks, pool)]
+
+
+def _is_udp(case: Case, marks: Marks, pool: VirtualServer) -> bool:
+    if pool.key.fwmark and not marks.rules(pool.key):
+        return _has_udp_line(case, pool)  # IPVS ignores that line, but it shows the intent
+    return pool.key.protocol is Protocol.UDP or _has_udp_mark(marks, pool)
+
+
+def _has_udp_mark(marks: Marks, pool: VirtualServer) -> bool:
+    """One rule for UDP is not enough: with HTTP/3, the same mark also carries TCP."""
+    if not pool.key.fwmark and not (pool.group is not None and pool.group.marks):
+        return False
+    return all(key.fwmark and marks.is_only_udp(key) for key in pool.services())
 
 
 def _has_udp_line(case: Case, pool: VirtualServer) -> bool:

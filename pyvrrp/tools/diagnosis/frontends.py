@@ -21,7 +21,7 @@ from pyvrrp.tools.diagnosis.firewall import Firewall, Rule, Value, Wanted
 ALL_PORTS: Final = range(1, 65536)
 _TCP_PORTS: Final = frozenset({21, 25, 80, 443, 3306, 5432})
 _DNS_PORT: Final = 53
-_ONE_WAY_PORTS: Final = frozenset({162, 514, 2055, 4739, 6343, 8125, 12201})
+ONE_WAY_PORTS: Final = frozenset({162, 514, 2055, 4739, 6343, 8125, 12201})
 """UDP services that send no answers: SNMP traps, syslog, NetFlow, IPFIX, sFlow, StatsD and GELF."""
 
 
@@ -41,7 +41,7 @@ class Frontend:
 
     @property
     def needs_answers(self) -> bool:
-        return self.protocol is not Protocol.UDP or len(self.ports) > 1 or self.ports[0] not in _ONE_WAY_PORTS
+        return self.protocol is not Protocol.UDP or len(self.ports) > 1 or self.ports[0] not in ONE_WAY_PORTS
 
     def __str__(self) -> str:
         return place_name(self.address, self.ports)
@@ -130,6 +130,16 @@ class Marks:
         """Returns the rules that set the mark of a service, or some of its bits."""
         rules, masks = self._firewall.input_marks[version_of(key)], sorted(self._masks[version_of(key)], reverse=True)
         return [rule for mask in masks if key.fwmark & mask for rule in rules.get((key.fwmark & mask, mask), ())]
+
+    def is_only_udp(self, key: ServiceKey) -> bool:
+        """Whether rules set the mark of a service, and each rule that may do so names only UDP."""
+        rules = self.rules(key)
+        if not rules:
+            return False
+        for (_, mask), others in self._firewall.input_marks[version_of(key)].items():
+            if not mask:  # their value is not understood
+                rules += others
+        return all(_wanted(rule, "protocol") == (int(Protocol.UDP),) for rule in rules)
 
     def has_unknown_values(self, version: int) -> bool:
         return 0 in self._masks[version]

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterator
 from functools import cache
 from shlex import join, quote
-from typing import Final
+from typing import Final, TypeAlias
 
 from pyvrrp.config.language.commands import split_command, words_in_newer_keepalived
 from pyvrrp.config.process_searches import Process, finds_itself, with_values
@@ -20,6 +20,7 @@ from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.ipvsadm_commands import may_change
 from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, sleep_before_giving_up, why_it_says_nothing
 from pyvrrp.units import format_seconds, seconds
 
@@ -54,6 +55,8 @@ _SHELL_ERROR: Final = r"\S+: (?:line )?\d+: .+|\S*sh: .+|.+: command not found"
 _NOTHING: Final = "(?!)"
 """A pattern that matches no text."""
 
+_Filter: TypeAlias = Callable[[re.Match[str]], bool]
+
 
 def other_names(case: Case) -> Iterator[ConfigProblem]:
     """Scripts that use the name keepalived for a daemon with another name."""
@@ -72,10 +75,16 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
 
 
 def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
-    """Scripts that change the IPVS table behind the daemon's back."""
+    """Scripts that change the IPVS table behind the daemon's back. It leaves other programs' services alone."""
     if not case.config.virtual_servers:
         return
-    for use, command, match in _commands(case, _IPVSADM):
+
+    def is_undone(match: re.Match[str]) -> bool:
+        whole_command = re.split(r"[;&|#]", match.string[match.start() :])[0]
+        services = (key for pool in case.config.virtual_servers for key in pool.services())
+        return may_change(whole_command, services)
+
+    for use, command, match in _commands(case, _IPVSADM, is_undone):
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"
         fix = f"use `{_PERSISTENT_COMMANDS.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
@@ -112,11 +121,13 @@ def ambiguous_escapes(case: Case) -> Iterator[ConfigProblem]:
             yield ConfigProblem(use.span, Severity.NOTICE, message, effect, fix)
 
 
-def _commands(case: Case, pattern: str) -> Iterator[tuple[ScriptUse, str, re.Match[str]]]:
+def _commands(
+    case: Case, pattern: str, is_wanted: _Filter | None = None
+) -> Iterator[tuple[ScriptUse, str, re.Match[str]]]:
     """The first command in each script that matches, and the beginning of a message about it."""
     for use in case.loaded.scripts:
         for name, text in texts_of(use.command.words, case.programs.read):
-            if (found := _find(text, pattern)) is not None:
+            if (found := _find(text, pattern, is_wanted)) is not None:
                 line, match = found
                 place = f"{name}, line {line}:" if name else "the command"
                 yield use, f"{use.user}: {place} `{' '.join(match[0].split())}`", match
@@ -245,10 +256,12 @@ def _shell_script(text: str) -> str:
 
 
 @cache
-def _find(text: str, pattern: str) -> tuple[int, re.Match[str]] | None:
+def _find(text: str, pattern: str, is_wanted: _Filter | None = None) -> tuple[int, re.Match[str]] | None:
     """The first command that matches, with its line number."""
     for number, line in enumerate(text.splitlines(), 1):
-        match = None if line.lstrip().startswith("#") or len(line) > LINE_MAX else re.search(pattern, line)
-        if match is not None:
-            return number, match
+        if line.lstrip().startswith("#") or len(line) > LINE_MAX:
+            continue
+        for match in re.finditer(pattern, line):
+            if is_wanted is None or is_wanted(match):
+                return number, match
     return None
