@@ -22,6 +22,7 @@ from pyvrrp.observe.control import (
     DAEMON,
     status_line,
 )
+from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
 from pyvrrp.observe.status import DaemonSnapshot, Status, WorkerSnapshot
 from pyvrrp.version import own_commit
 
@@ -117,6 +118,7 @@ class StatusReader:
             vrrp=None,
             lvs=None,
             bfd=None,
+            disabled_ipv6=find_disabled_ipv6(reading.config),
             **reports,
         )
         return status_line(status, parts)

@@ -1,0 +1,60 @@
+"""Finds the IPv6 VIPs that this director could not add, because their device has no IPv6.
+
+Such an instance does not go to FAULT if it advertises with IPv4, or on another device.
+"""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from pyvrrp.observe.status import DisabledIpv6
+
+if TYPE_CHECKING:
+    from pyvrrp.model.config import Config
+
+_SYSCTLS: Final = Path("/proc/sys/net")
+
+
+def find_disabled_ipv6(config: Config) -> tuple[DisabledIpv6, ...]:
+    """Ask the kernel about each device that has an IPv6 VIP."""
+    uplinks = _uplinks(config)
+    causes: dict[str, str] = {}
+    found = []
+    for instance in config.vrrp_instances:
+        for vip in instance.addresses:
+            if vip.address.version != 6 or vip.dev in uplinks:
+                continue
+            if vip.dev not in causes:
+                causes[vip.dev] = _why_disabled(vip.dev)
+            if cause := causes[vip.dev]:
+                found.append(DisabledIpv6(instance=instance.name, address=str(vip.address), cause=cause))
+    return tuple(found)
+
+
+def _uplinks(config: Config) -> set[str]:
+    """The devices of `dhcp_address`. The daemon itself turns IPv6 off there until a takeover."""
+    names: set[str] = set()
+    for instance in config.vrrp_instances:
+        if instance.options is not None and instance.options.dhcp_address is not None:
+            uplink = instance.options.dhcp_address
+            names |= {uplink.interface, uplink.former_device}
+    return names
+
+
+def _why_disabled(device: str) -> str:
+    """Say why a device has no IPv6. Empty if it has IPv6, does not exist, or cannot be examined."""
+    try:
+        setting = _SYSCTLS / "ipv6/conf" / device / "disable_ipv6"
+        value = setting.read_text().strip()
+    except FileNotFoundError:
+        if os.path.exists(_SYSCTLS / "ipv4/conf" / device):
+            return f"{device} has only IPv4: look for ipv6.disable=1 in /proc/cmdline, or an MTU below 1280"
+        return ""
+    except OSError:  # a security policy can forbid the access
+        return ""
+    if value == "0":
+        return ""
+    name = device.replace(".", "/")  # sysctl writes eth0.5 as eth0/5
+    return f"sysctl net.ipv6.conf.{name}.disable_ipv6 is {value}"
