@@ -235,6 +235,7 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
             "091dcf3c": "0.6.0",
             "c4efc713": "0.7.0",
             "8db9d5cf": "0.7.1",
+            "13c19c9f": "0.8.0",
         }
         if version := versions.get(commit):  # they can take over the helper
             assert f"pyvrrpd {version} (commit {commit}) runs instead of" in run_commands(old, ["restart"], socket)
