@@ -97,8 +97,12 @@ class Record:
 class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
-    instance: str | None
-    """None: all instances, because another director has connected."""
+    instance: str
+
+
+@dataclass(frozen=True, slots=True)
+class NoteDirectorConnected:
+    """Order: another director has connected, and may have been MASTER without our knowledge."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,6 +168,7 @@ Order: TypeAlias = (
     | Ping
     | Record
     | SendGarps
+    | NoteDirectorConnected
     | NoteCopies
     | NoteDhcpClient
     | NotePools

@@ -41,7 +41,7 @@ async def test_announcements_for_connecting_directors_have_a_rate_limit(monkeypa
         patch.setattr(alone.role._performer, "perform", perform := Mock())
         for now in (100, 101, 102, 104, 120):
             patch.setattr(loop, "time", Mock(return_value=now))
-            alone.role.send_garps(None)
+            alone.role.note_director_connected()
         call_at.call_args.args[1]()
     await alone.leave()
     assert [call.args[0] for call in call_at.call_args_list] == [100, 105, 120]
