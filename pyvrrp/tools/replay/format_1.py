@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from typing import Any, Final, TypeAlias
 
 from pyvrrp.core.bfd.sessions import Sessions
@@ -460,8 +461,10 @@ def _sessions(graph: _Graph) -> tuple[JSON, Members]:
     return _config(bfd_instances=(graph.whole(graph.get(session, "config")) for session in sessions)), snapshot
 
 
+_RELEASE: Final = "0.1.0"
+"""The only version that wrote this format."""
 _ROLES: Final[dict[str, tuple[Any, Any, Any]]] = {
-    "vrrp": (vrrp.old_router, _router, vrrp.read),
+    "vrrp": (partial(vrrp.new_router, release=_RELEASE), _router, partial(vrrp.read, release=_RELEASE)),
     "checkers": (Balancer, _balancer, checkers.read),
     "bfd": (Sessions, _sessions, bfd.read),
 }

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from typing import IO, Any, Final
 
 from pyvrrp.observe.codec import parse_json
@@ -13,12 +14,6 @@ from pyvrrp.record.recorder import FORMAT, Machine
 from pyvrrp.tools.replay.format_1 import read_machine
 from pyvrrp.units import SECOND, Micros
 
-_STATES: Final[dict[str, Callable[[Any, Any], Machine]]] = {
-    "vrrp": vrrp.read,
-    "checkers": checkers.read,
-    "bfd": bfd.read,
-}
-"""For each role, the function that makes the state machine from the configuration and the snapshot."""
 LONGEST: Final = 256 << 20
 """Size limit of a line, in bytes. The first line holds the whole configuration."""
 _TIME_MAX: Final[Micros] = 253_402_300_800 * SECOND
@@ -76,7 +71,7 @@ class Recording:
                 role=first["role"],
                 began=_time(first["began"]),
                 began_epoch=_time(first["began_epoch"]),
-                machine=_machine(first),
+                machine=_machine(first, release),
             )
         except Exception as error:  # damaged values can make any operation on them fail
             raise RecordingError(
@@ -114,11 +109,16 @@ def _reason(error: Exception) -> str:
     return str(error) if isinstance(error, GraphError | ValueError) else repr(error)
 
 
-def _machine(first: dict[str, Any]) -> Machine:
+def _machine(first: dict[str, Any], release: str) -> Machine:
     """The state machine at the start of the recording."""
     if first["pyvrrp_recording"] == 1:
         return read_machine(first)
-    return _STATES[first["role"]](from_graph(first["configuration"]), first["snapshot"])
+    readers: dict[str, Callable[[Any, Any], Machine]] = {
+        "vrrp": partial(vrrp.read, release=release),
+        "checkers": checkers.read,
+        "bfd": bfd.read,
+    }
+    return readers[first["role"]](from_graph(first["configuration"]), first["snapshot"])
 
 
 def _parsed(line: str | bytes, number: int) -> dict[str, Any]:

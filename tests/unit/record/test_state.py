@@ -36,6 +36,8 @@ RECORDINGS = sorted((Path(__file__).parents[1] / "released" / "recordings").iter
 MACHINES = {"vrrp": vrrp, "checkers": checkers, "bfd": bfd}
 NOT_NEEDED = {
     "last_trigger",  # for the output of `pyvrrp replay`
+    "rules",  # they follow from the version in the first line
+    "_rules",
     "_adverts",  # encoded again when it is missing
     "_latest",  # found again when it is missing
     "_running",  # checks that `_questions` has too, in the order of their starts

@@ -5,12 +5,15 @@
 
 import json
 import lzma
-from dataclasses import MISSING, fields, is_dataclass
+from dataclasses import MISSING, fields, is_dataclass, replace
 from pathlib import Path
 
 import pytest
 
+from pyvrrp import __version__
+from pyvrrp.core.vrrp.rules import ElectionRules
 from pyvrrp.record.object_json import recorded_class
+from pyvrrp.record.release_rules import rules_of
 from pyvrrp.released import ATTRIBUTES, class_rows, present_name
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
@@ -57,6 +60,39 @@ def test_a_recording_replays_with_the_same_decisions(path):
     assert [f"event {decision.number}, {decision.event}: {decision.difference}" for decision in different] == []
     assert recording.end
     assert any(decision.matters for decision in decisions)
+
+
+DEPENDS_ON_RULE = {
+    "failover-13c19c9f": (
+        "min_successor_wait",
+        "keeps_successor_deadline",
+        "repeats_priority_zero",
+        "drops_hmac_duplicates",
+    ),
+    "pause-13c19c9f": ("listens_after_pause",),
+}
+"""Recordings, and the election rules that decide something in them."""
+RULE_CASES = [(name, rule) for name, rules in DEPENDS_ON_RULE.items() for rule in rules]
+
+
+def test_each_election_rule_has_a_recording():
+    assert {rule for _, rule in RULE_CASES} == {field.name for field in fields(ElectionRules)}
+
+
+@pytest.mark.parametrize(("name", "rule"), RULE_CASES)
+def test_a_replay_with_a_wrong_rule_finds_a_difference(name, rule, monkeypatch):
+    def wrong_rules(release):
+        rules = rules_of(release)
+        return replace(rules, **{rule: not getattr(rules, rule)})
+
+    monkeypatch.setattr("pyvrrp.record.vrrp.rules_of", wrong_rules)
+    with lzma.open(HERE / "recordings" / f"{name}.vrrp.xz") as lines:
+        assert any(decision.difference for decision in replay(Recording(lines)))
+
+
+@pytest.mark.parametrize("release", [__version__, "0.10.0", "1.0.0rc1"])
+def test_this_release_and_later_ones_have_the_default_rules(release):
+    assert rules_of(release) == ElectionRules()
 
 
 @pytest.mark.parametrize(("name", "old"), RELEASED, ids=[name for name, _ in RELEASED])

@@ -1,0 +1,27 @@
+"""Rules of the election that neither the RFCs nor the configuration decide."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Final
+
+from pyvrrp.units import MILLISECOND, Micros
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ElectionRules:
+    """All state machines of a router share these rules. The daemon always uses the defaults."""
+
+    min_successor_wait: Micros = 750 * MILLISECOND
+    """`pyvrrp failover` waits at least this long for a successor, because the network may be slow."""
+    keeps_successor_deadline: bool = True
+    """A reload or a new priority does not extend that wait, because nobody has the VIPs meanwhile."""
+    repeats_priority_zero: bool = True
+    """`pyvrrp failover` advertises priority 0 twice, because the network may lose a packet."""
+    listens_after_pause: bool = True
+    """A BACKUP whose machine was paused listens for the master before it takes over."""
+    drops_hmac_duplicates: bool = True
+    """With auth_hmac, a copy of a recent advertisement is dropped, and is not reported as a replay."""
+
+
+DEFAULT_RULES: Final = ElectionRules()
