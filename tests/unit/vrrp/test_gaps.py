@@ -102,13 +102,11 @@ def test_a_sync_group_listens_together(interval: float) -> None:
     assert (d.state("V"), d.state("W")) == ("MASTER", "MASTER")
 
 
-@pytest.mark.parametrize(("is_old", "state"), [(True, "MASTER"), (False, "BACKUP")])
-def test_a_recording_keeps_the_rules_of_its_release(is_old: bool, state: str) -> None:
+@pytest.mark.parametrize(("release", "state"), [("0.7.1", "MASTER"), ("0.8.0", "BACKUP")])
+def test_a_recording_keeps_the_rules_of_its_release(release: str, state: str) -> None:
     d = backup()
     written = recording.write(d.router, to_graph)["snapshot"]
-    if is_old:
-        del written["memory"]["old_recording"]
-    d.router = recording.read(d.config, written)
+    d.router = recording.read(d.config, written, release)
     d.sleep(10)
     assert d.state() == state
 
