@@ -106,6 +106,8 @@ class PortAnswer:
     """None if it was not watched. Some working programs do not react normally, so only a comparison means something."""
     unanswered: int = 0
     """With ANSWERED: how many of `Port.connections` got no answer that a client accepts. `detail` describes them."""
+    is_partial: bool = False
+    """With ANSWERED: the connections may have missed a real server. `detail` says why."""
 
     @property
     def text(self) -> str:

@@ -208,8 +208,8 @@ class _Asker:
         if obstacle:
             return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
         answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
-        if seen is not None and seen.detail.startswith(PARTLY_TESTED):
-            answer = replace(answer, detail=seen.detail)
+        if seen is not None and seen.is_partial:  # one more connection does not complete the test
+            answer = replace(answer, detail=seen.detail, is_partial=True)
         return answer if seen is None or answer.result is Result.ANSWERED else seen
 
     async def _count_unanswered(
@@ -220,14 +220,14 @@ class _Asker:
         if not self._thorough:
             return answer
         if port.connections > self._connections_left:
-            return replace(answer, detail=f"{PARTLY_TESTED}: there are too many ports. Name this one with --port")
+            return _as_partial(answer, "there are too many ports. Name this one with --port")
         if any(server in way.local for server in port.tunnel_servers):  # this machine does not answer its own address
             return answer
         self._connections_left -= port.connections
         results = await asyncio.gather(*(connect() for _ in range(port.connections)))
         failed = [result for result in results if result.result in _FAILURES and not _why_no_proof(vip, way, result)]
         if not failed:
-            return replace(answer, detail=f"{PARTLY_TESTED}: {port.why_partial}") if port.why_partial else answer
+            return _as_partial(answer, port.why_partial) if port.why_partial else answer
         were_refused = all(result.result is Result.REFUSED for result in failed)
         detail = f"{len(failed)} of {len(results)} connections got {'refused' if were_refused else 'no answer'}"
         sender = next((result.sender for result in failed if result.sender is not None), None)
@@ -251,6 +251,10 @@ class _Asker:
             bind_if=way.bind_if,
             connect_timeout=int(self._timeout * SECOND),
         )
+
+
+def _as_partial(answer: PortAnswer, reason: str) -> PortAnswer:
+    return replace(answer, detail=f"{PARTLY_TESTED}: {reason}", is_partial=True)
 
 
 def _why_no_proof(vip: Vip, way: _Way, answer: PortAnswer) -> str:

@@ -14,7 +14,9 @@ from typing import Final
 
 from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
+from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
@@ -25,11 +27,12 @@ from pyvrrp.observe import ports
 from pyvrrp.observe.failover_report import Named, PortRow, Verdict
 from pyvrrp.observe.master_actions import master_actions
 from pyvrrp.observe.script_texts import Read, read_script
-from pyvrrp.observe.vips import VipMaker, place_of
+from pyvrrp.observe.vips import VipMaker, has_thresholds, place_of
 from pyvrrp.wire.dns import RCODES
 
 _ASK_TIMEOUT_SECONDS: Final = 120.0
 """Thousands of silent ports take a minute."""
+_TABLE_TIMEOUT_SECONDS: Final = 30.0
 _SSH: Final = 22
 _FIRST_UNPRIVILEGED: Final = 1024
 _DNS_WORKS: Final = (RCODES.index("NOERROR"), RCODES.index("NXDOMAIN"))
@@ -120,6 +123,11 @@ class Observed:
         return Verdict.GOOD, after.detail
 
     @property
+    def is_partly_tested(self) -> bool:
+        """Whether all connections got an answer, but may have missed a real server."""
+        return self.after is not None and self.after.is_partial and not self.unanswered
+
+    @property
     def is_filtered(self) -> bool:
         """Whether the firewall of each director seems to keep the other one out."""
         before, seen, after = self.before, self.from_backup, self.after
@@ -160,6 +168,7 @@ class _PortResult:
     rcode: int | None
     reaction: Reaction | None
     unanswered: int
+    is_partial: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,19 +208,24 @@ class Survey:
 
     @classmethod
     async def find(
-        cls, config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, is_test: bool
+        cls,
+        config: Config,
+        instances: Sequence[VrrpInstance],
+        named: Sequence[Named] | None,
+        *,
+        is_test: bool,
+        table: Table | None = None,
     ) -> Survey:
-        """Find the ports that this machine serves, or use those that are `named`. Raises OSError, KernelError."""
-        found = await in_child(partial(_find, config, instances, named, guess=is_test), 30 if is_test else 2)
+        """Find the ports that this machine serves, or use those that are `named`. Raises OSError, KernelError.
+
+        With the IPVS `table`, a pool gets more connections if its working servers have room for them.
+        """
+        find = partial(_find, config, instances, named, table, guess=is_test)
+        found = await in_child(find, 30 if is_test else 2)
         survey = cls(config, instances, found, is_test=is_test)
         for place, observed in survey.observed.items():
             observed.is_named, observed.is_pinned = named is not None, place in (named or ())
         return survey
-
-    async def use_spare_capacity(self, config: Config) -> None:
-        """Open more connections to the pools whose working servers have room for them. Raises OSError, KernelError."""
-        update = (await in_child(lambda: VipMaker(config, LinuxIpvs().table()), 30)).with_servers
-        self.vips = [replace(vip, ports=tuple(update(vip.address.ip, port) for port in vip.ports)) for vip in self.vips]
 
     def only(self, places: Collection[Place], *, is_here: bool) -> list[Vip]:
         """The VIPs that have one of these ports, with only those."""
@@ -258,6 +272,11 @@ class Survey:
             for place, observation in self.observed.items()
             if observation.before and observation.before.result is Result.ANSWERED
         ]
+
+    @property
+    def partly_tested(self) -> list[Place]:
+        """The ports whose test may have missed a real server."""
+        return [place for place, observed in self.observed.items() if observed.is_partly_tested]
 
     @property
     def sources(self) -> tuple[str, ...]:
@@ -320,6 +339,16 @@ class Survey:
         return row(after=str(Result.SILENT), verdict=Verdict.DEAD, note=note)
 
 
+async def read_ipvs_table(config: Config) -> Table | None:
+    """Return the table for `Survey.find`; None if it is not needed, or cannot be read."""
+    if not has_thresholds(config):
+        return None
+    try:
+        return await in_child(lambda: LinuxIpvs().table(), _TABLE_TIMEOUT_SECONDS)
+    except (OSError, KernelError):
+        return None  # the test then opens fewer connections, and says so
+
+
 async def ask_in_child(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> list[VipAnswer]:
     """Run `ask` in a child process that has few privileges. Raises OSError."""
     if not vips:
@@ -338,7 +367,13 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
     for answer in ask(vips, virtual=virtual, thorough=thorough):
         replies = tuple(
             _PortResult(
-                reply.result, reply.detail, _to_text(reply.sender), reply.rcode, reply.reaction, reply.unanswered
+                reply.result,
+                reply.detail,
+                _to_text(reply.sender),
+                reply.rcode,
+                reply.reaction,
+                reply.unanswered,
+                reply.is_partial,
             )
             for reply in answer.ports
         )
@@ -349,7 +384,14 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
 def _read_result(vip: Vip, result: _VipResult) -> VipAnswer:
     replies = tuple(
         PortAnswer(
-            port, reply.result, reply.detail, _to_address(reply.sender), reply.rcode, reply.reaction, reply.unanswered
+            port,
+            reply.result,
+            reply.detail,
+            _to_address(reply.sender),
+            reply.rcode,
+            reply.reaction,
+            reply.unanswered,
+            reply.is_partial,
         )
         for port, reply in zip(vip.ports, result.ports, strict=True)
     )
@@ -373,9 +415,16 @@ def _has_marks(config: Config) -> bool:
     return any(key.fwmark for server in config.virtual_servers for key in server.services())
 
 
-def _find(config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, *, guess: bool) -> _Found:
+def _find(
+    config: Config,
+    instances: Sequence[VrrpInstance],
+    named: Sequence[Named] | None,
+    table: Table | None,
+    *,
+    guess: bool,
+) -> _Found:
     read = cache(read_script)
-    found = _find_ports(config, instances, named, read, guess=guess)
+    found = _find_ports(config, instances, named, table, read, guess=guess)
     actions = master_actions(config, read)
     may_start_late = any(actions[instance.name].may_start or _has_provider(instance) for instance in instances)
     return replace(found, may_start_late=may_start_late)
@@ -387,9 +436,15 @@ def _has_provider(instance: VrrpInstance) -> bool:
 
 
 def _find_ports(
-    config: Config, instances: Sequence[VrrpInstance], named: Sequence[Named] | None, read: Read, *, guess: bool
+    config: Config,
+    instances: Sequence[VrrpInstance],
+    named: Sequence[Named] | None,
+    table: Table | None,
+    read: Read,
+    *,
+    guess: bool,
 ) -> _Found:
-    maker = VipMaker(config)
+    maker = VipMaker(config, table)
     vips: list[Vip] = []
     if named is not None:
         for instance in instances:

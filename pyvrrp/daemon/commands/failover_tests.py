@@ -23,7 +23,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
 from pyvrrp.daemon.commands import failover, failover_drain
 from pyvrrp.daemon.commands.failover_checks import CallerSilentError, Check
-from pyvrrp.daemon.commands.failover_ports import Survey
+from pyvrrp.daemon.commands.failover_ports import Survey, read_ipvs_table
 from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
 from pyvrrp.errors import KernelError, reason_of
@@ -246,15 +246,11 @@ class FailoverTest:
 
     async def _examine(self) -> None:
         try:
-            survey = await Survey.find(self._running.config, self._instances, self._named, is_test=True)
+            survey = await self._find_ports()
             if len(survey.observed) > MAX_PORTS:
                 self._end_with(Ending.INCONCLUSIVE, f"there are more than {MAX_PORTS} ports: name some with --port")
                 return
-            self._survey, link = survey, self._daemon.services.link
-            health_differs = link is not None and any(other.servers for other in link.other_directors)
-            if not health_differs and any(port.why_partial for _, port in survey.observed):
-                with suppress(OSError, KernelError):
-                    await survey.use_spare_capacity(self._running.config)
+            self._survey = survey
             if failure := await self._run_check(Stage.BEFORE):
                 self._end_with(Ending.INCONCLUSIVE, f"the check fails already ({failure}), so nothing was handed over")
                 return
@@ -267,6 +263,18 @@ class FailoverTest:
         except CallerSilentError as error:
             self._is_interrupted = True
             self._end_with(Ending.INTERRUPTED, str(error))
+
+    async def _find_ports(self) -> Survey:
+        config = self._running.config
+        # The test connects to the new master. The IPVS table of this director shows which real
+        # servers work there only if both have the same results of their health checks.
+        table = None if self._health_differs() else await read_ipvs_table(config)
+        return await Survey.find(config, self._instances, self._named, is_test=True, table=table)
+
+    def _health_differs(self) -> bool:
+        """Whether another director reports a different health for any real server."""
+        link = self._daemon.services.link
+        return link is not None and any(other.servers for other in link.other_directors)
 
     async def _ask_backups(self, survey: Survey) -> None:
         """A port that no backup reaches on this director is probably closed for this director on the backups too."""
@@ -324,7 +332,12 @@ class FailoverTest:
             self._report = replace(self._report, ending=Ending.FAILED, reason=reason, rows=())
             return
         has_unknown_ports = survey.has_marks and self._named is None
-        self._report = conclude(self._report, outcome, has_unknown_ports=has_unknown_ports)
+        self._report = conclude(
+            self._report,
+            outcome,
+            has_unknown_ports=has_unknown_ports,
+            partly_tested=survey.partly_tested,
+        )
 
     async def _was_master_again(self) -> bool:
         before = sum(state.stats.become_master for state in self._before)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from pyvrrp.checkers.ask.answers import PARTLY_TESTED
+from pyvrrp.checkers.ask.answers import PARTLY_TESTED, Place
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
-from pyvrrp.observe.failover_report import Ending, Report, Verdict, describe_rows
+from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
 
 
@@ -22,18 +22,31 @@ class CheckOutcome(NamedTuple):
     """What shows that its request may not have left this machine; empty if nothing does."""
 
 
-def conclude(report: Report, check: CheckOutcome | None, *, has_unknown_ports: bool = False) -> Report:
+def conclude(
+    report: Report,
+    check: CheckOutcome | None,
+    *,
+    has_unknown_ports: bool = False,
+    partly_tested: Iterable[Place] = (),
+) -> Report:
     """Add the result to a report that has the rows of the new master.
 
     `has_unknown_ports`: a virtual server has a firewall mark, and no port was named.
+    `partly_tested`: the ports whose test may have missed a real server.
     """
-    ending, text = _ending(report, check, has_unknown_ports=has_unknown_ports)
+    ending, text = _ending(report, check, partly_tested, has_unknown_ports=has_unknown_ports)
     has_tcp = any(row.verdict is Verdict.GOOD and row.port.endswith("/tcp") for row in report.rows)
     only_connected = ending is Ending.PASSED and check is None and has_tcp
     return replace(report, ending=ending, reason=f"{report.master} took over{text}", only_connected=only_connected)
 
 
-def _ending(report: Report, check: CheckOutcome | None, *, has_unknown_ports: bool) -> tuple[Ending, str]:
+def _ending(
+    report: Report,
+    check: CheckOutcome | None,
+    partly_tested: Iterable[Place],
+    *,
+    has_unknown_ports: bool,
+) -> tuple[Ending, str]:
     if failed := [row for row in report.rows if row.verdict.is_failure]:
         return Ending.FAILED, f", but does not serve {describe_rows(failed)}"
     if check is not None and check.stayed_here:
@@ -46,7 +59,7 @@ def _ending(report: Report, check: CheckOutcome | None, *, has_unknown_ports: bo
         text = f", and answered on {describe_rows(good)}"
         if others := len(ports) - len(good):
             text += "; 1 more port was not tested" if others == 1 else f"; {others} more ports were not tested"
-        if partial := [row for row in good if PARTLY_TESTED in row.note]:
+        if partial := _select_rows(good, partly_tested):
             text += f"; {PARTLY_TESTED} of {describe_rows(partial)}"
         return Ending.PASSED, text if check is None else f"{text}; the check succeeded"
     if check is not None:
@@ -57,6 +70,11 @@ def _ending(report: Report, check: CheckOutcome | None, *, has_unknown_ports: bo
         advice = "name them with --port"
         return Ending.INCONCLUSIVE, f", but the ports of virtual servers with a firewall mark are not known: {advice}"
     return Ending.PASSED, "; no port was tested"
+
+
+def _select_rows(rows: Iterable[PortRow], places: Iterable[Place]) -> list[PortRow]:
+    wanted = {(str(address), str(port)) for address, port in places}
+    return [row for row in rows if (row.address, row.port) in wanted]
 
 
 def new_problem(before: Sequence[InstanceSnapshot], now: Sequence[InstanceSnapshot]) -> str:

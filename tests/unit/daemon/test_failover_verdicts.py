@@ -189,6 +189,13 @@ def test_a_firewall_mark_needs_a_port_or_a_check() -> None:
     assert conclude(report, SUCCEEDS, has_unknown_ports=True).ending is Ending.PASSED
 
 
+def test_the_result_names_only_the_ports_that_were_partly_tested() -> None:
+    rows = (ARP, GOOD, row("53/udp", Verdict.GOOD))
+    report = Report(ending=Ending.INTERRUPTED, reason="", rows=rows)
+    reason = conclude(report, None, partly_tested=[(VIP, DNS), (OTHER, WEB)]).reason
+    assert reason.endswith("may not have reached every real server of 192.0.2.100 53/udp")
+
+
 def state(*failures: str, weight: int = 0, **changes: Any) -> InstanceSnapshot:
     (empty,) = from_json(tuple[InstanceSnapshot, ...], [{"name": "web", "state": "BACKUP"}], lenient=True)
     trackers = tuple(InstanceTracker(kind="track_file", name="health", failure=failure) for failure in failures)
