@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.checkers.ask.answers import Place, Port, Vip
 from pyvrrp.model.config import Config
+from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
@@ -16,7 +17,6 @@ from pyvrrp.observe import ports
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.ipvs_table import Destination, Table
-    from pyvrrp.model.lvs import VirtualServer
 
 _MAX_CONNECTIONS: Final = 32
 """The limit for `Port.connections`. A firewall may take more for an attack."""
@@ -35,6 +35,7 @@ class _Pool(NamedTuple):
 
     nat_servers: frozenset[Address]
     tunnel_servers: frozenset[Address]
+    ops_servers: frozenset[Address]
     needed_connections: int
     """With this many connections, each real server gets one."""
     allowed_connections: int
@@ -49,8 +50,9 @@ def place_of(port: ports.Port) -> Place:
 def has_thresholds(config: Config) -> bool:
     """Whether a real server has a uthreshold. Otherwise `VipMaker` has no use for an IPVS table."""
     for pool in config.virtual_servers:
-        if any(real.upper_threshold for _, real in pool.real_servers.places()):
-            return True
+        for _, real in pool.real_servers.places():
+            if real.upper_threshold:
+                return True
     return False
 
 
@@ -97,10 +99,18 @@ def _servers_with(pool: VirtualServer, forwarding: Forwarding) -> frozenset[Addr
     return frozenset(endpoint.address for endpoint, real in places if real.forwarding is forwarding)
 
 
+def _ops_servers(pool: VirtualServer) -> frozenset[Address]:
+    """With `ops`, IPVS keeps no entry by which it could translate an answer. SIP's engine adds one."""
+    if pool.flags & ServiceFlag.ONE_PACKET and pool.persistence_engine != "sip":
+        return _servers_with(pool, Forwarding.NAT)
+    return frozenset()
+
+
 def _summarize(pool: VirtualServer, table: Table) -> _Pool:
     return _Pool(
         nat_servers=_servers_with(pool, Forwarding.NAT),
         tunnel_servers=_servers_with(pool, Forwarding.TUN),
+        ops_servers=_ops_servers(pool),
         needed_connections=_needed_connections(pool),
         allowed_connections=min(_capacity(pool, table) // _THRESHOLD_DIVISOR, _MAX_CONNECTIONS),
     )
@@ -120,6 +130,7 @@ def _port_of(pools: Sequence[_Pool]) -> Port:
         0,
         nat_servers=frozenset(address for pool in pools for address in pool.nat_servers),
         tunnel_servers=frozenset(address for pool in pools for address in pool.tunnel_servers),
+        ops_servers=frozenset(address for pool in pools for address in pool.ops_servers),
         connections=min(needed, allowed),
         why_partial=why_partial,
     )

@@ -28,6 +28,8 @@ class Port:
     """Whether a firewall mark may lead it to a virtual server."""
     why_partial: str = field(default="", compare=False)
     """Why `connections` may miss a real server."""
+    ops_servers: frozenset[Address] = field(default=frozenset(), compare=False)
+    """The `nat_servers` whose UDP answers IPVS does not translate, because of `ops`."""
 
     @classmethod
     def parse(cls, text: str) -> Port:

@@ -132,7 +132,8 @@ class Datagrams:
         if self._port.is_dns and code is None and dns.rcode(reply, self._identifier ^ 1) is None:
             return None
         if sender != self._vip:
-            return PortAnswer(self._port, Result.OTHER_ADDRESS, sender=sender) if self._port.is_dns else None
+            is_reply = self._port.is_dns or sender in self._port.ops_servers
+            return PortAnswer(self._port, Result.OTHER_ADDRESS, sender=sender) if is_reply else None
         return PortAnswer(self._port, Result.ANSWERED, rcode=code)
 
     @property

@@ -40,13 +40,12 @@ _ONE_SERVER: Final = (
     "a real server does not serve the VIP, or a firewall limits new connections."
     " With DR or TUN, run pyvrrp doctor --real-server VIP on each real server; with NAT, check their default gateways"
 )
-
-
-def _describe_sender(answer: PortAnswer) -> str:
-    text = f"the answer comes from {answer.sender}, so clients drop it"
-    if answer.sender in answer.port.nat_servers:
-        text += ". The default gateway of this real server must be a VIP that moves too, not an address of one director"
-    return text
+_OWN_GATEWAY: Final = (
+    "The default gateway of this real server must be a VIP that moves too, not an address of one director"
+)
+_OPS_WITH_NAT: Final = (
+    "with `ops` and NAT, IPVS does not translate the answers of the real servers. Remove `ops` from the virtual server"
+)
 
 
 @dataclass(slots=True)
@@ -85,7 +84,7 @@ class Observed:
         if after.result is Result.NOT_ASKED:
             is_open = after.port.protocol == "udp" and not after.port.is_dns and after.port.number != 0
             return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
-        note = after.detail if after.sender is None else _describe_sender(after)
+        note = self._describe_failure(after)
         failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
         if failed_before and answers_elsewhere and not self.is_pinned:
             return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
@@ -95,7 +94,8 @@ class Observed:
             if self.is_filtered and self._is_closed_there:
                 return Verdict.DEAD, "the other director has tested it locally: nothing listens there"
             if self.is_filtered:
-                return Verdict.IGNORED, "does not count: the backup got no answer from this director either"
+                ignored = "does not count: the backup got no answer from this director either"
+                return Verdict.IGNORED, self._with_ops_hint(ignored, after)
         if self.from_backup is not None and self.from_backup.result is Result.ANSWERED:
             return Verdict.DEAD, note
         if self.is_on_all_addresses and answers_on_other_device and after.result is not Result.OTHER_ADDRESS:
@@ -105,7 +105,9 @@ class Observed:
     def _judge_answer(self, after: PortAnswer) -> tuple[Verdict, str]:
         """An answer does not show that the service works. What the backup got before is the best comparison."""
         if after.unanswered:
-            return Verdict.DEAD, f"{after.detail}: {_ONE_SERVER if after.sender is None else _describe_sender(after)}"
+            if after.sender is None:
+                return Verdict.DEAD, self._with_ops_hint(f"{after.detail}: {_ONE_SERVER}", after)
+            return Verdict.DEAD, f"{after.detail}: {self._describe_failure(after)}"
         is_from_backup = self.from_backup is not None and self.from_backup.reaction is not None
         seen = self.from_backup if is_from_backup else self.before
         if seen is not None and seen.reaction is Reaction.NORMAL and after.reaction not in (None, Reaction.NORMAL):
@@ -121,6 +123,34 @@ class Observed:
         if self.unanswered:  # under traffic, the last round can miss a real server
             return Verdict.GOOD, f"earlier in the test, {self.unanswered} of the connections got no answer"
         return Verdict.GOOD, after.detail
+
+    def _describe_failure(self, after: PortAnswer) -> str:
+        """Say what came instead of an answer from the VIP, and name the cause if it is known."""
+        if after.sender is None:
+            return self._with_ops_hint(after.detail, after)
+        text = f"the answer comes from {after.sender}, so clients drop it"
+        if after.sender in after.port.ops_servers and self._may_be_caused_by_ops(after):
+            return f"{text}. Cause: {_OPS_WITH_NAT}"
+        if after.sender in after.port.nat_servers:
+            return f"{text}. {_OWN_GATEWAY}"
+        return self._with_ops_hint(text, after)
+
+    def _with_ops_hint(self, note: str, after: PortAnswer) -> str:
+        """A firewall can drop or masquerade an untranslated answer. Then the cause is not certain."""
+        if not self._may_be_caused_by_ops(after):
+            return note
+        if note:
+            return f"{note}. Possible cause: {_OPS_WITH_NAT}"
+        return f"possible cause: {_OPS_WITH_NAT}"
+
+    def _may_be_caused_by_ops(self, after: PortAnswer) -> bool:
+        if after.port.protocol != "udp" or not after.port.ops_servers:
+            return False
+        if after.result is Result.ANSWERED:
+            return True  # some connections failed; the others may have reached servers with DR
+        # If the service worked before the handover, a rule for source NAT translates the answers.
+        has_worked = self.from_backup is not None and self.from_backup.result is Result.ANSWERED
+        return after.result is not Result.REFUSED and not has_worked
 
     @property
     def is_partly_tested(self) -> bool:

@@ -14,7 +14,7 @@ from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.checkers.ask.direct import _Probe
 from pyvrrp.checkers.ask.sockets import Datagrams
 from pyvrrp.config import load
-from pyvrrp.core.lvs.ipvs_table import Destination, Table
+from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.daemon.commands import failover_ports
 from pyvrrp.daemon.commands.failover_ports import Observed
@@ -285,6 +285,61 @@ async def test_only_servers_that_work_on_all_directors_make_room(
     assert vip.ports[0].connections == connections
 
 
+SERVER = ip_address("10.0.0.1")
+WITH_OPS = replace(DNS, nat_servers=frozenset([SERVER]), ops_servers=frozenset([SERVER]))
+UNTRANSLATED = PortAnswer(WITH_OPS, Result.OTHER_ADDRESS, sender=SERVER)
+DROPPED = PortAnswer(WITH_OPS, Result.SILENT)
+UNTESTED_HERE = PortAnswer(WITH_OPS, Result.NOT_ASKED)
+
+
+@pytest.mark.parametrize(
+    ("after", "from_backup", "words"),
+    [
+        (UNTRANSLATED, None, "clients drop it. Cause"),
+        (UNTRANSLATED, UNTRANSLATED, "clients drop it. Cause"),
+        (replace(UNTRANSLATED, result=Result.ANSWERED, unanswered=2), RESOLVES, "Cause"),
+        (replace(UNTRANSLATED, sender=OTHER), None, "Possible cause"),  # masquerade
+        (DROPPED, None, "possible cause"),
+        (DROPPED, DROPPED, "either. Possible cause"),
+        (replace(DROPPED, result=Result.ANSWERED, unanswered=2), None, "Possible cause"),
+    ],
+)
+def test_ops_with_nat_is_named(after: PortAnswer, from_backup: PortAnswer | None, words: str) -> None:
+    _, note = Observed(before=UNTESTED_HERE, from_backup=from_backup, after=after).judge()
+    assert f"{words}: with `ops` and NAT" in note
+
+
+@pytest.mark.parametrize(
+    "observed",
+    [
+        Observed(after=PortAnswer(WITH_OPS, Result.ANSWERED)),  # source NAT of the answers
+        Observed(after=UNTRANSLATED, from_backup=RESOLVES),
+        Observed(after=PortAnswer(WITH_OPS, Result.REFUSED)),
+        Observed(after=PortAnswer(replace(WITH_OPS, number=514), Result.NOT_ASKED)),
+        Observed(after=replace(UNTRANSLATED, port=replace(WITH_OPS, protocol="tcp"))),  # a mark
+    ],
+)
+def test_ops_is_not_blamed_for_other_results(observed: Observed) -> None:
+    assert "`ops`" not in observed.judge()[1]
+
+
+@pytest.mark.parametrize("service", [f"{VIP} 53", "fwmark 7"])
+@pytest.mark.parametrize(
+    ("settings", "servers"),
+    [("ops", {SERVER}), ("", set()), ("ops\npersistence_timeout 9\npersistence_engine sip", set())],
+)
+def test_ops_affects_only_servers_with_nat(service: str, settings: str, servers: set[object]) -> None:
+    config = pools_config({service: ["lvs_method NAT", "lvs_method DR"]}, settings, "UDP")
+    (vip,) = VipMaker(config).vips(config.vrrp_instances[0], [(VIP, DNS)], is_here=False)
+    assert vip.ports[0].ops_servers == servers
+
+
+def test_an_untranslated_answer_counts_on_any_udp_port() -> None:
+    datagrams = Datagrams(replace(WITH_OPS, number=123), VIP)
+    assert datagrams.judge(b"", SERVER) == PortAnswer(NTP, Result.OTHER_ADDRESS, sender=SERVER)
+    assert datagrams.judge(b"", OTHER) is None
+
+
 def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
     port = probed_port({"fwmark 7": ["uthreshold 10"], "fwmark 8": ["weight 9", "weight 1"]})
     assert port.connections == 0
@@ -292,12 +347,12 @@ def test_a_port_can_lead_to_the_mark_with_the_lowest_uthreshold() -> None:
     assert "uthreshold" in port.why_partial
 
 
-def pools_config(pools: dict[str, list[str]], settings: str = "") -> Config:
+def pools_config(pools: dict[str, list[str]], settings: str = "", protocol: str = "TCP") -> Config:
     """`pools`: the keywords of each real server, by virtual server."""
     text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\nvirtual_ipaddress {{\n{VIP}\n}}\n}}\n"
     for service, keywords in pools.items():
         servers = "".join(f"real_server 10.0.0.{n} 80 {{\n{more}\n}}\n" for n, more in enumerate(keywords, 1))
-        text += f"virtual_server {service} {{\nprotocol TCP\nlb_kind DR\n{settings}\n{servers}}}\n"
+        text += f"virtual_server {service} {{\nprotocol {protocol}\nlb_kind DR\n{settings}\n{servers}}}\n"
     return load(source(text)).config
 
 
@@ -314,7 +369,8 @@ def ipvs_table(config: Config, down: Container[int] = ()) -> Table:
             )
             for n, (place, real) in enumerate(pool.real_servers.places())
         }
-        table |= dict.fromkeys(pool.services(), (Mock(), servers))
+        for key in pool.services():
+            table[key] = Service(key=key, scheduler=pool.scheduler), servers
     return table
 
 
