@@ -39,14 +39,13 @@ from pyvrrp.core.drain.messages import (
     describe_totals,
     one_line,
 )
+from pyvrrp.core.drain.successor import Backups, choose_successor
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""
-_BACKUP_TIMEOUT: Final[Micros] = 4 * SECOND
-"""The same for a silent backup that is not first in line. After a power loss, it still seems connected for a while."""
 _RECENT: Final[Micros] = 3 * SECOND
 """A director sends a message every second. If its last one is older than this, a preparation makes no progress."""
 PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
@@ -64,6 +63,7 @@ SETTLE_TIME: Final[Micros] = 2 * SECOND
 _NOT_TESTED: Final = "the path was not tested, because {} has an older version of pyvrrp"
 _NO_CLIENT: Final = "the path through {} was not tested, because no client is connected there"
 _NO_ANSWER: Final = "{} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
+_SKIPPED: Final = "{} does not answer. If it still runs and takes over, the open connections break"
 
 
 def peer_timeout(instances: Iterable[VrrpInstance]) -> Micros:
@@ -248,10 +248,7 @@ class OldMaster(Drain):
         """The offered VIPs with their ports. There are none until `offer` is called."""
         self._segments: tuple[Segment, ...] = ()
         self._is_limited = True
-        self._backups: dict[str, Micros] = {}
-        """When each backup was last heard, or got the offer."""
-        self._answers: dict[str, Message] = {}
-        """The last answer of each backup to the offer."""
+        self._backups = Backups()
         self._answered_at: Micros | None = None
         self._probes: set[int] = set()
         self._counted_at = at
@@ -310,8 +307,9 @@ class OldMaster(Drain):
         if self.terms.is_forced:
             services = [replace(service, required=()) for service in services]
         self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
-        self._backups, self.peer, self.since = dict.fromkeys(backups, at), successor or "", at
-        self._heard_at = at
+        self._backups = Backups(heard_at=dict.fromkeys(backups, at))
+        self.peer = successor or ""
+        self.since = self._heard_at = at
         if not backups:
             self.end(at, Result.ABORTED, "the other director is no longer connected")
 
@@ -355,12 +353,12 @@ class OldMaster(Drain):
     def receive(self, at: Micros, peer: str, message: Message) -> None:
         if message.role is not Role.NEW:
             return
-        if self.phase is Phase.OFFERED and peer in self._backups:
-            self._backups[peer] = at
+        if self.phase is Phase.OFFERED and peer in self._backups.heard_at:
+            self._backups.heard_at[peer] = at
             if self.peer in ("", peer) and message.phase is not Phase.ENDED:
                 self._heard_at = at
             if message.phase in (Phase.READY, Phase.ENDED) or message.probes is not None:
-                self._answers[peer] = message
+                self._backups.answers[peer] = message
             if message.phase is Phase.READY and peer not in self._peer_addresses:
                 self._peer_addresses |= {peer, *message.senders}
         elif self.phase is Phase.READY and peer in self._peer_addresses:
@@ -402,21 +400,27 @@ class OldMaster(Drain):
         if not is_master:
             self.end(at, Result.ABORTED, "this director is no longer master")
             return
-        alive = {peer for peer, heard_at in self._backups.items() if at - heard_at < _BACKUP_TIMEOUT}
-        willing = [peer for peer, answer in self._answers.items() if answer.phase is not Phase.ENDED and peer in alive]
-        awaits_successor = self.peer in self._backups.keys() - self._answers.keys() and at - self.since < ANSWER_TIMEOUT
-        awaited = alive if willing and not awaits_successor else set(self._backups)
-        if self.is_checked:
-            has_all_answers = awaited.isdisjoint(peer for peer, a in self._answers.items() if a.phase is Phase.OFFERED)
-        else:
-            has_all_answers = awaited <= self._answers.keys()
-        if not self._services or not (has_all_answers or at - self.since >= ANSWER_TIMEOUT):
+        if not self._services:  # nothing is offered yet
             return
-        if self.peer in self._backups and self.peer not in awaited and self.peer not in self._answers:
-            self._warn(f"{self.peer} does not answer. If it still runs and takes over, the open connections break")
-            self.peer, self._heard_at = willing[0], at
-        self.peer = self.peer or next(iter([*willing, *self._answers, *sorted(self._backups)]))
-        if (answer := self._answers.get(self.peer)) is None:
+        is_overdue = at - self.since >= ANSWER_TIMEOUT
+        successor = choose_successor(
+            self._backups,
+            self.peer,
+            at,
+            is_checked=self.is_checked,
+            is_overdue=is_overdue,
+        )
+        if successor is None:
+            return
+        if self.peer and successor != self.peer:
+            self._warn(_SKIPPED.format(self.peer))
+            self._heard_at = at  # the silence of the skipped backup does not count for this one
+        self.peer = successor
+        self._act_on_answer(at, self._backups.answers.get(successor))
+
+    def _act_on_answer(self, at: Micros, answer: Message | None) -> None:
+        """Take the next step of the preparation. `answer`: the last one of the successor."""
+        if answer is None:
             self.end(at, Result.ABORTED, _NO_ANSWER.format(self.peer))
         elif answer.phase is Phase.ENDED:
             self.end(at, Result.ABORTED, f"{self.peer} refuses: {answer.reason}")
@@ -461,7 +465,8 @@ class OldMaster(Drain):
         if not self.connections and (is_counted or self._is_peer_silent(at)):
             self.end(at, Result.FINISHED)
         elif self._is_peer_silent(at):
-            self.end(at, Result.ABORTED, self.silence_cause or f"{self.peer} no longer forwards packets")
+            reason = self.silence_cause or f"{self.peer} no longer forwards packets"
+            self.end(at, Result.ABORTED, reason)
         elif is_settled and self._is_limited and at - self.moved_at >= self.duration:
             self.end(at, Result.TIMEOUT if self.connections else Result.FINISHED)
 
