@@ -62,18 +62,27 @@ def refusing() -> Iterator[None]:
         raise BadRequestError(f"a drain is not possible: {error}. Nothing was changed") from error
 
 
-async def connected_drains(daemon: Daemon, instances: Sequence[VrrpInstance], *, wait_for_all: bool = False) -> Drains:
-    """Return the daemon's drains. `wait_for_all`: also wait for a director that restarts, because it may be elected.
+async def connected_drains(
+    daemon: Daemon,
+    instances: Sequence[VrrpInstance],
+    *,
+    wait_for_all: bool = False,
+) -> Drains:
+    """Return the daemon's drains, as soon as another director is connected.
+
+    `wait_for_all`: also wait for a director that restarts, because it may win the election.
 
     Raises BadRequestError if the configuration does not allow a drain, or if no other director is connected.
     """
     check_instances(instances)
-    link, began = daemon.services.link, monotonic()
+    link = daemon.services.link
     if link is None or not link.is_configured:
         raise BadRequestError("the directors must be connected: add keep_connections to the instance on both")
-    end = began + connect_timeout(daemon.running.config.vrrp_instances)
-    while not link.directors or (wait_for_all and link.expects_director(began)):
-        if monotonic() >= end:
+    began = monotonic()
+    deadline = began + connect_timeout(daemon.running.config.vrrp_instances)
+    while monotonic() < deadline:
+        awaits_restart = wait_for_all and link.expects_director(began)
+        if link.directors and not awaits_restart:
             break
         await asyncio.sleep(_POLL_SECONDS)
     if not link.directors:

@@ -88,7 +88,8 @@ class Drains:
         """
         terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
         successor = self._link.successor(instances[0].name)
-        self._check_reachable(successor)
+        if successor is not None:
+            self._check_reachable(successor)
         drain = OldMaster(monotonic(), terms)
         self._records.add(drain)
         await self._offer(drain, self._link.directors, successor)
@@ -101,7 +102,8 @@ class Drains:
         """Prepare both directors before this backup preempts. See `hand_over`."""
         terms = replace(self._terms(instances, duration), is_forced=force, allows_loss=force or allow_loss)
         masters = self._masters(await self._read_states(), terms.addresses)
-        self._check_reachable(*masters)
+        for master in masters:
+            self._check_reachable(master)
         drain = NewMaster(monotonic(), terms)
         drain.request(monotonic(), masters[0])
         self._records.add(drain)
@@ -118,15 +120,27 @@ class Drains:
         return any(drain.is_progressing(now) and not vips.isdisjoint(drain.addresses) for drain in self._running())
 
     def is_prepared(self, instances: Sequence[VrrpInstance], duration: Micros) -> bool:
-        """Whether such a drain to the successor is ready, because that director is going to preempt this master."""
-        wanted = Role.OLD, Phase.READY, survey.drained_addresses(instances), self._link.successor(instances[0].name)
-        return any((d.role, d.phase, d.addresses, d.peer) == wanted and d.duration >= duration for d in self._running())
+        """Whether a drain to the successor is ready, and lasts for at least this duration.
 
-    def endangered(self, instances: Sequence[VrrpInstance]) -> list[NewMaster]:
-        """Return the drains of former masters that would break if this master handed the instances over now."""
-        earlier = self._forwarding(survey.drained_addresses(instances))
-        successor = self._link.successor(instances[0].name) if earlier else None
-        return [drain for drain in earlier if drain.obstacle([successor] if successor else self._link.directors)]
+        The successor has requested such a drain if it is going to preempt this master.
+        """
+        vips = survey.drained_addresses(instances)
+        successor = self._link.successor(instances[0].name)
+        for drain in self._running():
+            is_ready = drain.role is Role.OLD and drain.phase is Phase.READY
+            is_same_handover = drain.addresses == vips and drain.peer == successor
+            if is_ready and is_same_handover and drain.duration >= duration:
+                return True
+        return False
+
+    def broken_by_handover(self, instances: Sequence[VrrpInstance]) -> list[NewMaster]:
+        """Return the drains of former masters that would break if this master handed over now."""
+        earlier = self._drains_as_new_master(survey.drained_addresses(instances))
+        if not earlier:
+            return []
+        successor = self._link.successor(instances[0].name)
+        possible_successors = [successor] if successor else self._link.directors
+        return [drain for drain in earlier if drain.obstacle(possible_successors)]
 
     def find_own(self, name: str) -> str | None:
         """Return the id of the running drain of this director's connections."""
@@ -303,18 +317,23 @@ class Drains:
             cause = f"{closed} has open connections on the master, but nothing listens on it on the backup"
             raise BadRequestError(f"{cause}: start its program, or add --force")
 
-    def _check_reachable(self, *peers: str | None) -> None:
-        """Raise BadRequestError if the VIPs would move between two backups of the instance with keep_connections."""
-        for peer in filter(None, peers):
-            if cause := self._link.why_unreachable(peer):
-                raise BadRequestError(f"{cause}. To drain all VIPs, put their instances into one vrrp_sync_group")
+    def _check_reachable(self, peer: str) -> None:
+        """Raise BadRequestError if the messages of a drain would not reach this running director.
 
-    def _forwarding(self, vips: frozenset[str]) -> list[NewMaster]:
-        return [d for d in self._running() if isinstance(d, NewMaster) and not d.addresses.isdisjoint(vips)]
+        Two backups of the instance with keep_connections have no connection to each other.
+        """
+        if cause := self._link.why_unreachable(peer):
+            fix = "To drain all VIPs, put their instances into one vrrp_sync_group"
+            raise BadRequestError(f"{cause}. {fix}")
+
+    def _drains_as_new_master(self, vips: frozenset[str]) -> list[NewMaster]:
+        """Return the running drains in which this director takes over any of these VIPs."""
+        takeovers = [drain for drain in self._running() if isinstance(drain, NewMaster)]
+        return [drain for drain in takeovers if not drain.addresses.isdisjoint(vips)]
 
     def _check_successors(self, drain: OldMaster, successors: Collection[str]) -> None:
         """Raise BadRequestError if the handover would break an earlier drain of the same VIPs."""
-        for other in self._forwarding(drain.addresses):
+        for other in self._drains_as_new_master(drain.addresses):
             if obstacle := other.obstacle(successors):
                 raise BadRequestError(obstacle)
 

@@ -11,7 +11,15 @@ from pyvrrp.core.vrrp.timing import handover_time
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD
 from pyvrrp.model.vrrp import DOWN_TIMER
-from pyvrrp.observe.others import Failures, OtherDirector, OtherInstance, Takeover, closed_port_failures, own_addresses
+from pyvrrp.observe.others import (
+    Failures,
+    OtherDirector,
+    OtherInstance,
+    Outlook,
+    Takeover,
+    closed_port_failures,
+    own_addresses,
+)
 from pyvrrp.units import SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
@@ -75,11 +83,23 @@ def awaits_status(*, changed_at: Micros | None, began: Micros, now: Micros) -> b
 
 
 def own_failure(states: States, takeovers: Mapping[str, Takeover], missing: Iterable[ClosedPort]) -> str:
-    """Say what fails on this master and not on its successor, as when the shutdown has stopped the service."""
-    ready = {name: takeover.director for name, takeover in takeovers.items() if takeover.successor.address}
-    ports = closed_port_failures(port for port in missing if ready.get(port.instance) == port.master)
-    failed = (tracker for name in ready for tracker in (*states[name].failed_trackers, *ports.get(name, ())))
-    return next((f"{tracker.title} {tracker.failure} here" for tracker in failed), "")
+    """Say what fails on this master while its successor could serve; empty if nothing does.
+
+    For example, the shutdown of this machine may have stopped the service already.
+    `missing`: the ports that another director serves and this one does not.
+    """
+    successors = {}
+    for name, takeover in takeovers.items():
+        if takeover.outlook is Outlook.SERVED:
+            successors[name] = takeover.director
+    # `ClosedPort.master` is the director that serves the port, even if that one is a backup.
+    open_on_successor = [port for port in missing if port.master == successors.get(port.instance)]
+    closed_ports = closed_port_failures(open_on_successor)
+    for name in successors:
+        failures = states[name].failed_trackers or closed_ports.get(name)
+        if failures:
+            return f"{failures[0].title} {failures[0].failure} here"
+    return ""
 
 
 def longest_preparation(group: Group) -> Micros:
@@ -159,12 +179,21 @@ def find_outage(
 def _has_no_master(instance: VrrpInstance, state: InstanceSnapshot, now: Micros) -> bool:
     """Whether the master has been silent for so long that any other backup would have taken over."""
     silence = instance.down_timer_adverts * state.master_advert_int
-    is_handing_over = state.cause is Cause.STOP_DRAIN and state.master_priority is None
-    tolerates_gaps = instance.down_timer_adverts > DOWN_TIMER  # in a gap, the backup misses priority 0
-    if state.master_priority == 0 or (is_handing_over and not tolerates_gaps):
+    if _expects_quick_takeover(instance, state):
         silence = _SLACK
     limit = silence + handover_time(instance.version, state.master_advert_int)
     return now - max(state.since, state.last_advert or 0) >= limit
+
+
+def _expects_quick_takeover(instance: VrrpInstance, state: InstanceSnapshot) -> bool:
+    """Whether the other backups should have received priority 0, which ends their wait."""
+    if state.master_priority == 0:  # this director has received it from the new master
+        return True
+    has_sent_priority_zero = state.cause is Cause.STOP_DRAIN and state.master_priority is None
+    # A longer down timer is meant for a network that loses packets. If it has lost the priority 0,
+    # the backups wait for their whole timer, and the drain must not end before that.
+    tolerates_loss = instance.down_timer_adverts > DOWN_TIMER
+    return has_sent_priority_zero and not tolerates_loss
 
 
 def _cannot_serve(address: str, theirs: OtherInstance, ours: InstanceSnapshot) -> str:

@@ -12,7 +12,7 @@ import asyncio
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.core.drain.machines import connect_timeout
+from pyvrrp.core.drain.machines import NewMaster, connect_timeout
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -94,38 +94,63 @@ class StopDrain:
             await asyncio.sleep(_POLL_SECONDS)
 
     async def _wait_for_former_masters(self, groups: Sequence[Group]) -> None:
-        """Stay master while this director forwards for an earlier drain, which a third director could not continue."""
-        link, began, logged = self._link, monotonic(), set[str]()
-        while link is not None and link.drain_snapshots:
-            takeovers = self._takeovers()
-            possible = (group for group in groups if not self._obstacle(group, takeovers))
-            earlier = [(group, drain) for group in possible for drain in link.drains.endangered(group.instances)]
-            if not earlier:
-                return
-            failure = own_failure(self._states, takeovers, link.missing_ports)
+        """Stay master while this director forwards packets for an earlier drain.
+
+        A third director could not continue that drain.
+        """
+        link = self._link
+        if link is None:
+            return
+        began = monotonic()
+        logged: set[str] = set()
+        while earlier := self._drains_broken_by_handover(groups):
+            failure = own_failure(self._states, self._takeovers(), link.missing_ports)
             for group, drain in earlier:
-                if failure or monotonic() - began >= group.timeout:
-                    link.drains.abort(drain, f"the stop waits no longer: {failure or 'drain_timeout is over'}")
+                if failure:  # new clients come first
+                    link.drains.abort(drain, f"the stop waits no longer: {failure}")
+                elif monotonic() - began >= group.timeout:
+                    link.drains.abort(drain, "the stop waits no longer: drain_timeout is over")
                 elif drain.id not in logged:
                     logged.add(drain.id)
-                    wait = f"up to {format_seconds(group.timeout)} s until the drain of {drain.peer} has ended"
-                    self._log(group, f"the stop waits for {wait}; a second SIGTERM stops at once")
+                    self._log_wait(group, drain)
             self._daemon.service_manager.extend_timeout(self._connect_timeout)
             await asyncio.sleep(_POLL_SECONDS)
-            self._began = monotonic()  # a director may restart meanwhile
+            # A director may have begun to restart meanwhile, and gets its whole time to connect.
+            self._began = monotonic()
             await self._wait_for_backup(groups)
+
+    def _drains_broken_by_handover(self, groups: Sequence[Group]) -> list[tuple[Group, NewMaster]]:
+        """Return the drains of former masters for which the stop waits, each with its group."""
+        link = self._link
+        if link is None or not link.drain_snapshots:
+            return []
+        takeovers = self._takeovers()
+        found: list[tuple[Group, NewMaster]] = []
+        for group in groups:
+            if not self._obstacle(group, takeovers):  # otherwise it stops at once, without a drain
+                drains = link.drains.broken_by_handover(group.instances)
+                found += [(group, drain) for drain in drains]
+        return found
+
+    def _log_wait(self, group: Group, drain: NewMaster) -> None:
+        wait = f"up to {format_seconds(group.timeout)} s until the drain of {drain.peer} has ended"
+        self._log(group, f"the stop waits for {wait}; a second SIGTERM stops at once")
 
     @property
     def _is_connected(self) -> bool:
         return bool(self._link and self._link.directors)
 
     def _awaits_backup(self, *, is_ready: bool = False) -> bool:
-        """`is_ready`: a connected backup would take over. But one that restarts could still win the election."""
-        link, began, now = self._link, self._began, monotonic()
-        if link is None or now - began >= self._connect_timeout:
+        """Whether the stop still waits for a backup. `is_ready`: a connected one would take over."""
+        link = self._link
+        now = monotonic()
+        if link is None or now - self._began >= self._connect_timeout:
             return False
-        may_be_stale = awaits_status(changed_at=link.directors_changed_at, began=began, now=now)
-        return link.expects_director(began) or (self._is_connected and not is_ready and may_be_stale)
+        if link.expects_director(self._began):
+            return True  # a director that restarts can win the election against a ready one
+        if is_ready or not self._is_connected:
+            return False
+        return awaits_status(changed_at=link.directors_changed_at, began=self._began, now=now)
 
     async def _prepare(self, groups: Sequence[Group]) -> dict[str, Group]:
         """Return the groups whose drains are ready for the handover, by name."""
@@ -151,8 +176,10 @@ class StopDrain:
 
         try:
             drains = await connected_drains(self._daemon, group.instances)
-            if not drains.is_prepared(group.instances, group.timeout):  # a preemption would interrupt a new one
-                await drains.hand_over(group.instances, group.timeout, force=True)  # the VIPs move in any case
+            # If the successor has prepared a drain, its preemption would interrupt a new one.
+            if not drains.is_prepared(group.instances, group.timeout):
+                # The VIPs move in any case, so the drain keeps those connections that it can.
+                await drains.hand_over(group.instances, group.timeout, force=True)
         except BadRequestError as error:
             self._skip(group, str(error))
         else:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
+from types import ModuleType
 from typing import Any
 from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.commands import failover_drain
+from pyvrrp.daemon.commands import failover_drain, failover_tests
 from pyvrrp.daemon.connections import follower
+from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.units import SECOND
@@ -65,10 +67,25 @@ async def test_who_waits_for_a_director_that_restarts(cause: str, returns_at: in
     assert daemon.second == (0 if cause == "preemption" else min(returns_at, 4))
 
 
+@pytest.mark.parametrize("command", [failover_drain, failover_tests], ids=["drain", "test"])
+async def test_each_command_waits_for_a_director_that_restarts(
+    command: ModuleType, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    daemon = SlowDaemon(MASTER, 60, 99, 0)
+    daemon.link_changes[0] = {"expects_director.return_value": True}
+    daemon.link_changes[2] = {"expects_director.return_value": False}
+    next_step = Mock(side_effect=BadRequestError("the wait is over"))
+    daemon.mock.services.link.drains.hand_over = next_step
+    monkeypatch.setattr(failover_drain, "check_way_back", next_step)
+    with pytest.raises(BadRequestError, match="the wait is over"):
+        await daemon.run(command.run(daemon.mock, {"name": "a", "drain": 60 * SECOND}), 99)
+    assert daemon.second == 2
+
+
 @pytest.mark.parametrize(
     ("change", "ends_at", "reason", "drains"),
     [
-        ({"drains.endangered.return_value": []}, 20, "", True),
+        ({"drains.broken_by_handover.return_value": []}, 20, "", True),
         ({}, 60, "drain_timeout is over", True),
         ({"missing_ports": [CLOSED]}, 20, "TCP port 80 of 192.0.2.10 is closed here", True),
         ({"missing_ports": [replace(CLOSED, master=THIRD)]}, 60, "drain_timeout is over", True),
@@ -82,7 +99,7 @@ async def test_how_long_a_stop_waits_for_an_earlier_drain(
 ) -> None:
     daemon, earlier = SlowDaemon(MASTER, 60, 99, 0), [DRAIN]
     link = daemon.mock.services.link
-    link.state, link.drains.endangered.return_value = MASTER, earlier
+    link.state, link.drains.broken_by_handover.return_value = MASTER, earlier
     link.drain_snapshots = [replace(DRAIN, role="new master")]
     link.drains.abort.side_effect = lambda drain, _: earlier.remove(drain)
     daemon.mock.running.workers.instances = lambda: (link.state,)

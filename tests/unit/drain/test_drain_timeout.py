@@ -81,6 +81,25 @@ def test_how_long_the_stop_waits_for_a_silent_master(
 
 
 @pytest.mark.parametrize(
+    ("down_timer_adverts", "master_priority", "ends_at"),
+    [
+        (3, None, 3),
+        (4, None, 6),
+        (15, None, 17),
+        (15, 0, 3),  # the priority 0 of the new master was not lost
+    ],
+)
+def test_a_stop_with_a_long_down_timer_tolerates_a_lost_priority_zero(
+    down_timer_adverts: int, master_priority: int | None, ends_at: int
+) -> None:
+    instance = replace(config(60).vrrp_instances[0], down_timer_adverts=down_timer_adverts)
+    groups = draining_groups(Config(vrrp_instances=(instance,)))
+    seen = {"a": replace(BACKUP, cause=Cause.STOP_DRAIN, master_priority=master_priority)}
+    assert decisions.find_outage(groups, seen, {}, now=(ends_at - 1) * SECOND) is None
+    assert decisions.find_outage(groups, seen, {}, now=ends_at * SECOND) is not None
+
+
+@pytest.mark.parametrize(
     ("here", "there", "is_outage"),
     [
         ((), {}, True),
