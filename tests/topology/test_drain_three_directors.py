@@ -92,6 +92,18 @@ def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(sit
     site.finish(connections)
 
 
+def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site: Site, lab: Lab) -> None:
+    site.start_all()
+    connections = site.connect("d1")
+    successor = lab.hosts["d2"]
+    successor.run("sysctl", "-w", "net.ipv4.conf.eth0.promote_secondaries=1")
+    successor.run_ip("address add 192.0.2.77/24 dev eth0", "address delete 192.0.2.2/24 dev eth0")
+    lab.daemons["d1"].process.terminate()
+    site.until_serving("d2")
+    lab.until(lambda: site.drains("d1")[-1].peer == "192.0.2.77", what="d1 accepts the new address")
+    site.finish(connections)
+
+
 def test_a_new_master_stops_after_the_drain_of_the_former_one(site: Site, lab: Lab) -> None:
     site.start_all()
     first = site.connect("d1")

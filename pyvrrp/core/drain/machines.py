@@ -249,6 +249,8 @@ class OldMaster(Drain):
         self._segments: tuple[Segment, ...] = ()
         self._is_limited = True
         self._backups = Backups()
+        self._first_in_line: str | None = None
+        """The expected successor at the time of the offer. `peer` changes if that one is skipped."""
         self._answered_at: Micros | None = None
         self._probes: set[int] = set()
         self._counted_at = at
@@ -308,6 +310,7 @@ class OldMaster(Drain):
             services = [replace(service, required=()) for service in services]
         self._services, self._segments, self._senders = tuple(services), tuple(segments), tuple(senders)
         self._backups = Backups(heard_at=dict.fromkeys(backups, at))
+        self._first_in_line = successor
         self.peer = successor or ""
         self.since = self._heard_at = at
         if not backups:
@@ -353,7 +356,7 @@ class OldMaster(Drain):
     def receive(self, at: Micros, peer: str, message: Message) -> None:
         if message.role is not Role.NEW:
             return
-        if self.phase is Phase.OFFERED and peer in self._backups.heard_at:
+        if self.phase is Phase.OFFERED and self._counts_as_backup(peer):
             self._backups.heard_at[peer] = at
             if self.peer in ("", peer) and message.phase is not Phase.ENDED:
                 self._heard_at = at
@@ -370,6 +373,15 @@ class OldMaster(Drain):
             self._heard_at, self.peer = at, peer
             if self._forwarded_at is None:
                 self._forwarded_at = at
+
+    def _counts_as_backup(self, peer: str) -> bool:
+        """Whether this address may answer the offer. `keep_connections` has already admitted it."""
+        if peer in self._backups.heard_at:
+            return True
+        if self.terms.is_requested:
+            return False  # only the backup that has requested the drain is going to take over
+        # A successor that is silent may have got a new address, with which it wins the election.
+        return self._first_in_line is not None and self._first_in_line not in self._backups.answers
 
     def update(self, at: Micros, *, is_master: bool) -> None:
         self._limit_preparation(at)

@@ -25,6 +25,10 @@ from pyvrrp.units import MINUTE, SECOND, Micros
 
 OLD, NEW, STRANGER, VIP = "192.0.2.1", "192.0.2.2", "192.0.2.66", "192.0.2.10"
 ID = "0123456789abcdef"
+THIRD = "192.0.2.3"
+FORMER = "192.0.2.22"
+"""The address that NEW had before it was renumbered."""
+IS_READY = Message(id=ID, role=Role.NEW, phase=Phase.READY)
 TIMEOUT = 10 * SECOND
 SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
 SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,), clients=("192.0.2.50",))
@@ -418,6 +422,53 @@ def test_a_backup_that_exits_during_the_preparation_is_not_awaited() -> None:
     pair = Pair().offer((NEW, STRANGER))
     pair.old.receive(0, STRANGER, replace(pair.new.message, probes=(PROBE,)))
     assert pair.accept().old.phase is Phase.READY
+
+
+@pytest.mark.parametrize("backups", [(FORMER,), (FORMER, THIRD)])
+@pytest.mark.parametrize("connects_at", [1, 8])
+def test_a_successor_may_answer_from_a_new_address(backups: tuple[str, ...], connects_at: int) -> None:
+    pair = Pair().offer(backups, FORMER)
+    for second in range(15):
+        if THIRD in backups:
+            pair.old.receive(pair.now, THIRD, IS_READY)
+        pair.is_connected = second >= connects_at
+        if second == connects_at:
+            pair.accept(time=0)
+        pair.run(SECOND)
+    assert pair.old.phase is Phase.READY
+    pair.hand_over().run(2 * TIMEOUT)
+    assert pair.old.phase is Phase.ACTIVE
+    assert pair.old.peer == NEW
+
+
+def test_a_new_address_still_counts_after_the_successor_was_skipped() -> None:
+    pair = Pair().offer((FORMER, THIRD), FORMER)
+    pair.now = ANSWER_TIMEOUT
+    pair.old.receive(pair.now, THIRD, IS_READY)
+    pair.old.update(pair.now, is_master=True)
+    assert pair.old.peer == THIRD
+    assert pair.accept().hand_over().old.is_forwarded
+
+
+def test_no_new_address_counts_after_the_successor_has_answered() -> None:
+    pair = Pair().offer((THIRD,), THIRD)
+    pair.old.receive(0, THIRD, IS_READY)
+    assert not pair.accept().hand_over().old.is_forwarded
+
+
+def test_no_other_address_replaces_a_backup_that_has_requested_the_drain() -> None:
+    pair = Pair(is_requested=True).offer((THIRD,), THIRD).accept(time=ANSWER_TIMEOUT)
+    assert pair.old.reason.startswith(f"{THIRD} does not answer")
+
+
+@pytest.mark.parametrize("phase", [Phase.OFFERED, Phase.READY, Phase.ENDED])
+def test_a_director_that_joins_does_not_prevent_the_drain(phase: Phase) -> None:
+    pair = Pair().offer((NEW, THIRD), THIRD).accept()
+    for _ in range(8):
+        pair.old.receive(pair.now, STRANGER, replace(IS_READY, phase=phase))
+        pair.run(SECOND)
+    assert pair.old.phase is Phase.READY
+    assert pair.old.peer == NEW
 
 
 def test_a_known_cause_of_silence_replaces_the_blame() -> None:
