@@ -25,6 +25,12 @@ def listing(words: Iterable[object], others: int = 0, *, short: bool = False) ->
 
 
 def repeated_options(names: Iterable[str]) -> list[str]:
-    """Warnings for the options with one value that a command line has several times. Values can be secret."""
-    repeated = (name for name, count in Counter(names).items() if count > 1)
-    return [f"warning: {name} is given more than once, and only its last value is used" for name in repeated]
+    """Return a warning for each option that is in `names` more than once.
+
+    The warnings do not quote the values, because these can be secret.
+    """
+    warnings = []
+    for name, count in Counter(names).items():
+        if count > 1:
+            warnings.append(f"warning: {name} is given more than once, and only its last value is used")
+    return warnings

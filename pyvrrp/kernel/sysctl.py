@@ -30,5 +30,6 @@ class LinuxSysctls:
         """Devices with their own IPv4 settings, including ``default``."""
         try:
             return sorted(name for name in os.listdir(_ROOT / "net/ipv4/conf") if name != "all")
-        except OSError:
-            return sorted(["default", *(name for _, name in socket.if_nameindex())])
+        except OSError:  # a security policy can hide the folder
+            names = [name for _, name in socket.if_nameindex()]
+            return sorted(["default", *names])

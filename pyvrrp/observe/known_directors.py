@@ -69,11 +69,20 @@ class KnownDirector:
 
     def with_events(self, lines: Iterable[str], clock_ahead: Micros) -> KnownDirector:
         """Return a copy with these events. Those that are known already have the time of their first arrival."""
-        found = {event.line: event for event in self.events}
-        for line in lines:
-            if len(line) <= _MAX_LINE_LENGTH:
-                found.setdefault(line, HeardEvent(line=line, clock_ahead=clock_ahead))
-        return replace(self, events=tuple(found.values())[-MOST_EVENTS:])
+        usable = [line for line in lines if len(line) <= _MAX_LINE_LENGTH]
+        new = [HeardEvent(line=line, clock_ahead=clock_ahead) for line in usable]
+        return replace(self, events=merge_events(self.events, new)[-MOST_EVENTS:])
+
+
+def merge_events(known: Iterable[HeardEvent], new: Iterable[HeardEvent]) -> tuple[HeardEvent, ...]:
+    """Append the events that are not known yet.
+
+    A known event keeps its first clock offset, because a clock may have been set since then.
+    """
+    by_line = {event.line: event for event in known}
+    for event in new:
+        by_line.setdefault(event.line, event)
+    return tuple(by_line.values())
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

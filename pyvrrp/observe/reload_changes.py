@@ -20,7 +20,7 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.model.tracked import TRACKER_KINDS
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.observe.reload_plan import Change, How, Kept, Setting
-from pyvrrp.observe.reload_risks import split_brain_risks
+from pyvrrp.observe.reload_risks import RiskFinder
 from pyvrrp.units import format_seconds
 from pyvrrp.url_passwords import hide_url_passwords
 
@@ -129,8 +129,7 @@ def _simple_blocks(
 
 
 def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]:
-    owners = {vip: instance for instance in old.vrrp_instances for vip in _vips(instance)}
-    places = {(vip, instance.interface) for instance in new.vrrp_instances for vip in _vips(instance)}
+    risks = RiskFinder(old, new)
     for before, after, restarts in _instance_pairs(old, new):
         name = (after if before is None else before).name  # type: ignore[union-attr]
         inner: list[Change] = []
@@ -144,19 +143,8 @@ def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]
             inner += _simple_blocks(keyword, lines, new_lines, kept, (name,), counted_as)
         changes = _block("vrrp_instance", name, before, after, kept, inner=inner, restarts=restarts)
         if changes and after is not None:
-            gained = ((vip, owners[vip]) for vip in sorted(_vips(after) - _vips(before)) if vip in owners)
-            # A VIP that also stays on another interface does not move: two VRFs can have the same address.
-            donors = (of for vip, of in gained if of.interface == after.interface or (vip, of.interface) not in places)
-            formers = {former.name: former for former in (before, *donors) if former is not None}
-            risks = (risk for former in formers.values() for risk in split_brain_risks(former, after))
-            changes[0] = replace(changes[0], risks=tuple(dict.fromkeys(risks)))
+            changes[0] = replace(changes[0], risks=risks.find(before, after))
         yield from changes
-
-
-def _vips(instance: VrrpInstance | None) -> set[tuple[bytes, str]]:
-    """Its VIPs. Link-local ones come with their device, because each network can have the same."""
-    vips = instance.addresses if instance else ()
-    return {(vip.address.packed, vip.dev if vip.address.is_link_local else "") for vip in vips}
 
 
 def _instance_pairs(old: Config, new: Config) -> Iterator[tuple[VrrpInstance | None, VrrpInstance | None, bool]]:

@@ -69,6 +69,8 @@ class Change:
     """What happens to mastership or connections; null if nothing does."""
     risks: tuple[Risk, ...] | None = None
     """How the change of an instance can cause a split brain; null for other blocks."""
+    effect_lines: tuple[str, ...] = ()
+    """The `effect` on an instance, in the lines that the command prints; empty for other blocks."""
 
     @property
     def new_name(self) -> str:
@@ -155,11 +157,20 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
             continue
         instance = instances.get(change.name)
         risks = _risks(change, instance, connected, has_new_vips=change.name in with_new_vips)
-        effects = [*_instance_effects(change, instance, predicted.get(change.new_name)), *(risk.text for risk in risks)]
-        if orders := {risk.safe_order for risk in risks}:
-            effects.append(SAFE_ORDER + (orders.pop() if len(orders) == 1 else _STOP_BACKUPS))
-        found.append(replace(change, effect="; ".join(effects) or None, risks=risks))
+        effects = list(_instance_effects(change, instance, predicted.get(change.new_name)))
+        effects += [risk.text for risk in risks]
+        lines = ["; ".join(effects)] if effects else []
+        if risks:
+            lines.append(SAFE_ORDER + _safe_order(risks))
+        effect = "; ".join(lines) or None
+        found.append(replace(change, effect=effect, effect_lines=tuple(lines), risks=risks))
     return tuple(found)
+
+
+def _safe_order(risks: Iterable[Risk]) -> str:
+    """The steps that avoid all these risks. Stopping the backups avoids any combination."""
+    orders = {risk.safe_order for risk in risks}
+    return orders.pop() if len(orders) == 1 else _STOP_BACKUPS
 
 
 def side_effects(report: ReloadReport, status: Status) -> Iterator[tuple[str, str]]:
@@ -187,15 +198,26 @@ def _risks(
     """The risks that the status does not rule out. The `connected` directors run pyvrrp."""
     if instance is None or change.how is not How.CHANGED:
         return change.risks or ()
-    equal = _MUST_BE_EQUAL | {"advert_int"} if instance.version == 2 else _MUST_BE_EQUAL
-    if change.risks is None and (certain := equal.intersection(setting.keyword for setting in change.settings)):
-        return tuple(map(must_be_equal, sorted(certain)))
-    if change.risks is None and (has_new_vips or any(setting.keyword in _RISKY for setting in change.settings)):
-        return (Risk("this change may cause a split brain: the running daemon is too old to check that"),)
-    ruled_out = {new_source(instance.source_address)}
-    if connected and (instance.seen_priority is None or instance.seen_priority.address in connected):
+    if change.risks is None:
+        return _risks_by_keyword(change, instance, has_new_vips=has_new_vips)
+    ruled_out = {new_source(instance.source_address)}  # it already sends from this address
+    last_other_master = instance.seen_priority
+    if connected and (last_other_master is None or last_other_master.address in connected):
         ruled_out.add(OLD_KEEPALIVED)
-    return tuple(risk for risk in change.risks or () if risk not in ruled_out)
+    return tuple(risk for risk in change.risks if risk not in ruled_out)
+
+
+def _risks_by_keyword(change: Change, instance: InstanceSnapshot, *, has_new_vips: bool) -> tuple[Risk, ...]:
+    """Estimate the risks for a daemon before release 0.8.0, which reports none."""
+    changed = {setting.keyword for setting in change.settings}
+    shared = set(_MUST_BE_EQUAL)
+    if instance.version == 2:
+        shared.add("advert_int")
+    if certain := changed & shared:
+        return tuple(must_be_equal(keyword) for keyword in sorted(certain))
+    if has_new_vips or changed & _RISKY:
+        return (Risk("this change may cause a split brain: the running daemon is too old to check that"),)
+    return ()
 
 
 def _host(address: str) -> str:

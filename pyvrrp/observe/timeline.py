@@ -14,7 +14,7 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
 from pyvrrp.net import is_address
 from pyvrrp.observe.events import Event, read_event
-from pyvrrp.observe.known_directors import KnownDirector, own_changes, read_known_directors, saved_at
+from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
 from pyvrrp.units import MINUTE, SECOND, Micros
 
@@ -104,22 +104,31 @@ def read_timeline(directory: str, begin: Micros | None, end: Micros, live: Itera
     ended = last[0].at if last and last[0].state == OFF else end  # this daemon has received nothing since then
     lost: dict[str, Micros] = {}
     heard: dict[str, Micros] = {}
-    saved = ended if ended < end else min(end, saved_at(directory))
-    directors = {director.address: (director, saved) for director in read_known_directors(directory)}
-    for director in live:
-        older = directors[director.address][0].events if director.address in directors else ()
-        merged = {event.line: event for event in (*older, *director.events, *older)}  # the first clock offset counts
-        directors[director.address] = replace(director, events=tuple(merged.values())), ended
-    for director, known in directors.values():
+    has_stopped = ended < end
+    saved_until = ended if has_stopped else min(end, saved_at(directory))
+    received = {director.address: director for director in live}
+    for director in _merge_directors(read_known_directors(directory), received.values()):
+        known_until = ended if director.address in received else saved_until
         events = filter(None, (stored.read() for stored in director.events))
         found[director.address] = [event for event in events if event.at <= end]  # others would be from a wrong clock
-        lost[director.address] = known if director.is_there else min(director.since, known)
-        if director.is_there and director.since < known - _PROPAGATION_DELAY:
-            heard[director.address] = known - _PROPAGATION_DELAY
+        lost[director.address] = known_until if director.is_there else min(director.since, known_until)
+        complete_until = known_until - _PROPAGATION_DELAY  # later events may not have arrived
+        if director.is_there and director.since < complete_until:
+            heard[director.address] = complete_until
     if begin is None:
         times = [event.at for history in found.values() for event in history if event.kind == Kind.STATE] or [end]
         begin = max(min(end - _DAY, max(times) - _DAY // 24), min(times) - SECOND)
     return make_timeline(found, begin, end, lost, heard)
+
+
+def _merge_directors(saved: Iterable[KnownDirector], live: Iterable[KnownDirector]) -> Iterable[KnownDirector]:
+    """Combine both sources: the daemon knows the present state, and the file can have older events."""
+    by_address = {director.address: director for director in saved}
+    for director in live:
+        before = by_address.get(director.address)
+        events = merge_events(before.events if before else (), director.events)
+        by_address[director.address] = replace(director, events=events)
+    return by_address.values()
 
 
 def with_present_names(timeline: Timeline, instances: Iterable[InstanceSnapshot]) -> Timeline:

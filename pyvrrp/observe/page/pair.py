@@ -30,7 +30,9 @@ def boxes(status: Status, others: Sequence[OtherDirector]) -> Html:
     address = next((instance.source_address for instance in status.instances if instance.source_address), None) or ""
     found = [_box(status.daemon.router_id, address, [instance.state for instance in status.instances], "this director")]
     masters = {instance.second_master_address or instance.master_address for instance in status.instances}
-    is_split = any(each.is_master and each.second_master for each in status.instances) or status.unheard_masters
+    # A backup can also hear two masters, but its own connections say nothing about these.
+    hears_second_master = any(each.is_master and each.second_master for each in status.instances)
+    is_split = hears_second_master or status.unheard_masters
     for director in others:
         age = format_age(status.taken - director.since)
         if director.is_there and not is_split:

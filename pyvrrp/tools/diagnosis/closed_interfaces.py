@@ -35,8 +35,10 @@ def judge_interfaces(case: Case, opening: Opening, drop: Drop, *, is_settled: bo
         drops = find_drops(rules, "input", packet, opening.guess)
         if not any(found.chain is drop.chain and not found.extent.is_guess for found in drops):
             return drop
-        # Hosts that may reach everything can be the clients, unless a rule for the port says where the clients are.
-        if not admitted and Blocker(rules, drop.chain, "input", packet, opening.guess).admits_hosts:
+        if admitted:  # a rule for the port says where the clients are
+            continue
+        blocker = Blocker(rules, drop.chain, "input", packet, opening.guess)
+        if blocker.admits_hosts:  # the hosts that may reach every port can be the clients
             return drop
     text = f" on every interface that is up ({listing(names, short=True)})"
     if missing := sorted(name for name in admitted if not matching(host.devices, name)):

@@ -81,14 +81,14 @@ def _near(instance: VrrpInstance, host: Host) -> list[str]:
 
 def addresses(case: Case) -> Iterator[ConfigProblem]:
     """Each instance needs an address on its interface to send from, and each IPv6 VIP needs IPv6 on its device."""
-    ipv6_vips = {vip.dev: vip.address for one in case.instances for vip in one.addresses if vip.address.version == 6}
+    ipv6_vips = _ipv6_vips_by_device(case)
     for instance in case.instances:
         device = case.host.devices.get(instance.interface)
         if device is None or case.host.find_bridge(device.name) is not None:
             continue
         name, effect = device.name, f"{instance.name} stays in FAULT"
         if instance.mcast_dst_ip.version == 6 or instance.family == 6:
-            ipv6_vips.pop(name, None)
+            ipv6_vips.pop(name, None)  # one finding for each device is enough
             yield from _lacks_ipv6(case.host, device, effect)
         elif not any(held.version == 4 for held in device.addresses) and instance.mcast_src_ip is None:
             message = f"{name} has no IPv4 address of its own"
@@ -99,22 +99,36 @@ def addresses(case: Case) -> Iterator[ConfigProblem]:
                 message += f", but {others[0]} has one: write `interface {others[0]}`"
                 command, hint = machine.rename(use, others[0]), None
             yield finding("interface-address", message, effect, command, hint=hint)
-    # The daemon itself turns IPv6 on and off on VMAC devices, and on that of `dhcp_address`.
-    uplink, vmacs = find(case.loaded.config), {vmac.name for instance in case.instances for vmac in instance.vmacs}
     for name, vip in ipv6_vips.items():
-        if name in case.host.devices and name not in vmacs and (uplink is None or name != uplink.interface):
-            effect = f"nobody has the VIP {vip} while this director is master"
-            yield from _lacks_ipv6(case.host, case.host.devices[name], effect)
+        effect = f"nobody has the VIP {vip} while this director is master"
+        yield from _lacks_ipv6(case.host, case.host.devices[name], effect)
+
+
+def _ipv6_vips_by_device(case: Case) -> dict[str, Address]:
+    """One IPv6 VIP of each existing device on which the operator must provide IPv6."""
+    # The daemon itself turns IPv6 on and off on VMAC devices, and on that of `dhcp_address`.
+    managed = {vmac.name for instance in case.instances for vmac in instance.vmacs}
+    if (uplink := find(case.loaded.config)) is not None:
+        managed.add(uplink.interface)
+    found: dict[str, Address] = {}
+    for instance in case.instances:
+        for vip in instance.addresses:
+            if vip.address.version == 6 and vip.dev in case.host.devices and vip.dev not in managed:
+                found[vip.dev] = vip.address
+    return found
 
 
 def _lacks_ipv6(host: Host, device: Device, effect: str) -> Iterator[ConfigProblem]:
-    name, setting = device.name, f"net/ipv6/conf/{device.name}/disable_ipv6"
+    name = device.name
+    setting = f"net/ipv6/conf/{name}/disable_ipv6"
+    # Each device has this IPv4 setting. Without it, a missing IPv6 setting proves nothing.
+    can_read_sysctls = host.sysctls.get(f"net/ipv4/conf/{name}/tag") is not None
     if device.mtu < IPV6_MTU:
         message = f"{name} has an MTU of {device.mtu}, and IPv6 needs {IPV6_MTU}"
         yield finding("mtu", message, effect, f"ip link set dev {quote(name)} mtu 1500")
     elif host.sysctls.get(setting):
         yield finding("ipv6-disabled", f"IPv6 is off on {name}", effect, set_sysctls((setting, 0)))
-    elif host.sysctls.get(setting) is None and host.sysctls.get(f"net/ipv4/conf/{name}/tag") is not None:
+    elif host.sysctls.get(setting) is None and can_read_sysctls:
         hint = "if this shows ipv6.disable=1, remove that from the settings of the boot loader, and reboot"
         yield finding("ipv6-disabled", f"the kernel has only IPv4 on {name}", effect, "cat /proc/cmdline", hint=hint)
 

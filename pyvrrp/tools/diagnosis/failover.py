@@ -173,16 +173,25 @@ def _sides_of_nat_pools(case: Case) -> Iterator[ConfigProblem]:
         )
 
 
+def _forwarded_families(case: Case) -> Iterator[tuple[VrrpInstance, int]]:
+    """Yields each instance with each of its IP versions that this machine forwards."""
+    for instance in case.instances:
+        # Excluded VIPs can have the other version.
+        families = {instance.family} | {vip.address.version for vip in instance.addresses}
+        for family in sorted(families):
+            if case.host.sysctls.get(_FORWARDING[family]):
+                yield instance, family
+
+
 def _sides_of_a_router(case: Case) -> Iterator[ConfigProblem]:
     group_of = {name: group.name for group in case.config.vrrp_sync_groups for name in group.members}
     seen: dict[int, list[VrrpInstance]] = {4: [], 6: []}
-    families = ((one, {one.family, *(vip.address.version for vip in one.addresses)}) for one in case.instances)
-    for second, family in ((one, version) for one, versions in families for version in sorted(versions)):
+    for second, family in _forwarded_families(case):
         others = seen[family]
         for first in others:
             together = first.name in group_of and group_of[first.name] == group_of.get(second.name)
             together = together or _follow_each_other(first, second)
-            if first.interface != second.interface and not together and case.host.sysctls.get(_FORWARDING[family]):
+            if first.interface != second.interface and not together:
                 message = _can_separate(first, second)
                 effect = "this machine forwards packets: if one of the cables fails, no director can do so"
                 fix = f"put {first.name} and {second.name} into a vrrp_sync_group"

@@ -207,6 +207,16 @@ def _lacks_nonlocal_bind(case: Case, service: LocalService, version: int) -> Ite
                 return
 
 
+def _unbindable_vips(case: Case, vips: list[Address]) -> dict[str, Address]:
+    """Each `ip_nonlocal_bind` that is off, with the first VIP that needs it. IPv4 comes first."""
+    found: dict[str, Address] = {}
+    for vip in sorted(vips, key=lambda vip: vip.version):
+        setting = f"net/ipv{vip.version}/ip_nonlocal_bind"
+        if case.host.sysctls.get(setting) == 0:
+            found.setdefault(setting, vip)
+    return found
+
+
 def _not_running(case: Case, service: LocalService, target: Target, works: Observation) -> Iterator[ConfigProblem]:
     """A tracked program is missing on a backup, or before the first start. A master has the daemon's finding."""
     host, name, vips = case.host, service.name, [vip.address for vip in service.vips]
@@ -214,14 +224,12 @@ def _not_running(case: Case, service: LocalService, target: Target, works: Obser
         return
     # A script can also look for a process that only the primary of a database has.
     is_installed = bool(host.settings.get(name)) and not isinstance(target, Container)
-    settings = {f"net/ipv{vip.version}/ip_nonlocal_bind": vip for vip in reversed(vips)}
     unit = quote(f"{name}.service")
     hint, command = None, f"systemctl status {unit}" if unit in host.unit_files else f"pgrep -a {quote(name)}"
-    if off := {setting: str(vip) for setting, vip in sorted(settings.items()) if host.sysctls.get(setting) == 0}:
-        hint = (
-            f"start it. If it binds the VIP {' or '.join(off.values())}, a backup needs this first, on both directors"
-        )
-        command = set_sysctls(*((setting, 1) for setting in off))
+    if unbindable := _unbindable_vips(case, vips):
+        names = " or ".join(map(str, unbindable.values()))
+        hint = f"start it. If it binds the VIP {names}, a backup needs this first, on both directors"
+        command = set_sysctls(*((setting, 1) for setting in unbindable))
     if is_installed:
         message, effect = f"{name} does not run", "this director cannot serve clients"
         yield finding("service-down", message, effect, command, hint=hint, contradicted_by=works)

@@ -6,10 +6,10 @@ doctor captures packets after XDP, and before tc, the firewall and the IP stack.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from shlex import quote
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import VrrpInstance
@@ -18,6 +18,9 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device
 from pyvrrp.tools.diagnosis.finding import edit, finding
+
+if TYPE_CHECKING:
+    from pyvrrp.observe.others import OtherDirector
 
 UNLISTED: Final = "when this director is master, a director that it does not list becomes master too (split brain)"
 _THIS_MACHINE: Final = "this machine: tc or eBPF filters (bpftool net), the firewall, rp_filter and IPsec policies"
@@ -30,21 +33,40 @@ def unlisted_directors(case: Case) -> Iterator[ConfigProblem]:
         return
     from pyvrrp.daemon.connections.place import linked_instance  # `pyvrrp check` does not need it
 
-    vips = {instance.name: [str(vip.address) for vip in instance.addresses] for instance in case.instances}
-    shared = {other.address: other.counterparts(vips) for other in case.status.other_directors or () if other.is_there}
-    linked, own = linked_instance(case.config), case.host.own_addresses
-    for instance in (instance for instance in case.instances if instance.unicast_peer):
-        peers = {str(peer) for peer in instance.unicast_peer if peer not in own}
-        others = [address for address, names in shared.items() if instance.name in names]
-        if instance is linked and (missing := [address for address in others if address not in peers]):
+    directors = _connected_directors(case, case.status.other_directors or ())
+    linked = linked_instance(case.config)
+    own_addresses = case.host.own_addresses
+    for instance in case.instances:
+        if not instance.unicast_peer:
+            continue
+        peers = {str(peer) for peer in instance.unicast_peer if peer not in own_addresses}
+        others = directors.get(instance.name, [])
+        missing = [address for address in others if address not in peers]
+        # Their addresses are known only in the network of the linked instance. Elsewhere, count them.
+        if instance is linked and missing:
             lack = f"lacks {listing(missing)}, where the same instance runs"
-        elif 0 < len(peers) < len(others):  # in the network of this instance, they can have other addresses
+        elif 0 < len(peers) < len(others):
             lack = f"has only {len(peers)} of the {len(others)} other directors ({listing(others)})"
         else:
             continue
-        place, hint = case.place(instance, "unicast_peer"), "list all other directors, and then run pyvrrp reload"
+        message = f"unicast_peer of {instance.name} {lack}"
+        hint = "list all other directors, and then run pyvrrp reload"
+        place = case.place(instance, "unicast_peer")
         command = edit(place.file or case.file, place.line)
-        yield finding("differing-settings", f"unicast_peer of {instance.name} {lack}", UNLISTED, command, hint=hint)
+        yield finding("differing-settings", message, UNLISTED, command, hint=hint)
+
+
+def _connected_directors(case: Case, others: Iterable[OtherDirector]) -> dict[str, list[str]]:
+    """By instance: the addresses of the connected directors that have it too."""
+    vips = {}
+    for instance in case.instances:
+        vips[instance.name] = [str(vip.address) for vip in instance.addresses]
+    found: dict[str, list[str]] = {}
+    for other in others:
+        if other.is_there:
+            for name in other.counterparts(vips):
+                found.setdefault(name, []).append(other.address)
+    return found
 
 
 def unicast_interfaces(case: Case) -> Iterator[ConfigProblem]:

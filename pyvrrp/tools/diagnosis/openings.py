@@ -83,12 +83,7 @@ def _director_drops(case: Case, rules: Firewall) -> Iterator[tuple[Opening, Drop
     def neighbors(device: str, family: str) -> tuple[Network, ...]:
         return _networks((*devices[device].addresses, *virtual), family) if device in devices else ()
 
-    needed = list(openings(case.config))
-    parents = {vmac.name: vmac.parent for instance in case.instances for vmac in instance.vmacs}
-    for name in dict.fromkeys(vip.dev for one in case.instances for vip in one.addresses if vip.address.version == 6):
-        device = devices.get(parents.get(name, name))
-        if device is not None and not device.loopback and device.kind in _ETHERNET_KINDS:
-            needed += _neighbor_discovery(name, device.name)
+    needed = [*openings(case.config), *_discovery_of_ipv6_vips(case)]
     # All instances on an interface need the same packets.
     different = {(one.what, one.direction, one.neighbors_on, *one.packet.items()): one for one in needed}
     for listed in different.values():
@@ -237,9 +232,23 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
     yield from _neighbor_discovery(instance.advert_dev, instance.interface)
 
 
+def _discovery_of_ipv6_vips(case: Case) -> Iterator[Opening]:
+    """An IPv6 VIP needs neighbor discovery on its device, even if its instance advertises with IPv4."""
+    parents = {vmac.name: vmac.parent for instance in case.instances for vmac in instance.vmacs}
+    names = []
+    for instance in case.instances:
+        names += [vip.dev for vip in instance.addresses if vip.address.version == 6]
+    for name in dict.fromkeys(names):
+        device = case.host.devices.get(parents.get(name, name))
+        # Loopback devices and IP tunnels have no neighbors.
+        if device is not None and not device.loopback and device.kind in _ETHERNET_KINDS:
+            yield from _neighbor_discovery(name, device.name)
+
+
 def _neighbor_discovery(device: str, neighbors_on: str) -> Iterator[Opening]:
     effect = "other machines cannot find the IPv6 addresses of this machine"
-    here, there = ({key: device} if device else {} for key in ("iifname", "oifname"))
+    here = {"iifname": device} if device else {}
+    there = {"oifname": device} if device else {}
     question = _packet(6, ICMPV6, type=NEIGHBOR_SOLICITATION, state="untracked", **here)
     yield Opening("neighbor solicitations", effect, "input", question, neighbors_on)
     answer = _packet(6, ICMPV6, type=NEIGHBOR_ADVERTISEMENT, state="untracked", **there)

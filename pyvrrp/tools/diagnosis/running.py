@@ -74,10 +74,16 @@ def numbers_ahead(case: Case) -> Iterator[ConfigProblem]:
                 names.append(instance.name)
     if names:
         message = f"a sequence number of {listing(names, short=True)} (auth_hmac) is ahead of the clock"
-        effect = "after each stop and start of that director, its takeover causes a split brain for about four"
-        effect += " advertisements. A downgrade, or a change to `anti_replay time`, can cause a lasting one"
-        hint = "correct the clock that is behind. If the dates are right and this notice stays, stop the daemons of all"
-        hint += " directors before you start any again. Compare their dates with this command"
+        effect = (
+            "after each stop and start of that director, its takeover causes a split brain"
+            " for about four advertisements."
+            " A downgrade, or a change to `anti_replay time`, can cause a lasting one"
+        )
+        hint = (
+            "correct the clock that is behind. If the dates are right and this notice stays,"
+            " stop the daemons of all directors before you start any again."
+            " Compare their dates with this command"
+        )
         yield finding("sequence-number", message, effect, "date -u", Severity.NOTICE, hint)
 
 
