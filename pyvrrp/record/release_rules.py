@@ -11,8 +11,9 @@ from typing import Final
 
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 
+_BEFORE_0_9: Final = replace(DEFAULT_RULES, skips_hold_time=False, answers_returning_master=False)
 _BEFORE_0_8: Final = replace(
-    DEFAULT_RULES,
+    _BEFORE_0_9,
     min_successor_wait=0,
     keeps_successor_deadline=False,
     repeats_priority_zero=False,
@@ -26,4 +27,6 @@ def rules_of(release: str) -> ElectionRules:
     version = tuple(int(number) for number in re.findall(r"[0-9]+", release))
     if version < (0, 8):
         return _BEFORE_0_8
+    if version < (0, 9):
+        return _BEFORE_0_9
     return DEFAULT_RULES

@@ -6,6 +6,13 @@ Directors notice the same change at different times. So each change that could m
     lost       lowered after the hold time   lowered at once
     serving    restored at once              restored after the hold time
     unknown    restored at once              unchanged, and no preemption
+
+The hold time protects a master that has the clients. It must not let a director without servers displace that master.
+So a MASTER gets none in these cases:
+
+- Its first result is "lost", as after a boot behind a switch port that does not forward yet.
+- Its priority was already lowered when it became MASTER.
+- It hears a new second master that can serve. That one has replaced it during a gap in the network.
 """
 
 from __future__ import annotations
@@ -14,9 +21,11 @@ from typing import Final
 
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.core.vrrp.conditions import PriorityPart, effective_priority
+from pyvrrp.core.vrrp.rules import ElectionRules
 from pyvrrp.core.vrrp.snapshot import PoolTrackerSnapshot
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, Health, PoolResult
+from pyvrrp.net import Address
 from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
 
 BACKOFF: Final[Micros] = 2 * MINUTE
@@ -30,6 +39,9 @@ class PoolTracker:
     """The state of one instance. `PoolTrackerSnapshot` describes the attributes."""
 
     __slots__ = (
+        "_rules",
+        "_second_expires_at",
+        "_second_new_until",
         "backoff",
         "backoff_until",
         "deadline",
@@ -42,19 +54,37 @@ class PoolTracker:
         "since",
     )
 
-    def __init__(self, hold: Micros) -> None:
+    def __init__(self, hold: Micros, rules: ElectionRules) -> None:
+        self._rules = rules
         self.hold = hold
         self.adopt(PoolTrackerSnapshot(hold=hold))
         self.deadline: Micros | None = None
         """When `review` must be called."""
         self.is_taking_over = False
         """Whether this BACKUP preempts a master that cannot serve."""
+        self._second_expires_at: Micros = 0
+        """When a second master is forgotten, unless it advertises again."""
+        self._second_new_until: Micros = 0
+        """Until when that second master counts as new."""
 
     def adopt(self, previous: PoolTrackerSnapshot) -> None:
         """Continue with the state of another worker."""
         self.health, self.since, self.detail = previous.health, previous.since or 0, previous.detail
         self.is_lowered, self.master_usual_priority = previous.is_lowered, previous.master_usual_priority
         self.backoff, self.backoff_until = previous.backoff, previous.backoff_until or 0
+
+    def continue_as_master(self, at: Micros, listen_time: Micros) -> None:
+        """Keep the full hold time for a director that was MASTER before this tracker existed.
+
+        It may have served. A second master that is heard within `listen_time` may have been there for long.
+        """
+        self.since = self.since or at
+        self._second_expires_at = at + listen_time
+
+    @property
+    def is_new(self) -> bool:
+        """Whether it has no result yet, and does not continue for an earlier MASTER."""
+        return self.since == 0
 
     def snapshot(self) -> PoolTrackerSnapshot:
         return PoolTrackerSnapshot(
@@ -75,9 +105,11 @@ class PoolTracker:
         before, self.health, self.detail = self.health, result.health, result.detail
         if self.health is before:
             return []
+        if self.health is Health.LOST and self.is_new and self._rules.skips_hold_time:
+            self.is_lowered = True
         self.since, hold = at, format_seconds(self.hold)
         if self.health is Health.LOST:
-            effect = f"; lowering the priority in {hold} s" if is_master else ""
+            effect = f"; lowering the priority in {hold} s" if is_master and not self.is_lowered else ""
             return [_log(Level.WARNING, name, f"this director cannot serve: {self.detail}{effect}")]
         if self.health is Health.SERVING and (before is Health.LOST or self.is_lowered):
             effect = "" if is_master else f"; restoring the priority in {hold} s"
@@ -88,7 +120,8 @@ class PoolTracker:
         """Decide whether the priority is lowered, after a change of the health or the state, and at `deadline`."""
         is_lost, end = self.health is Health.LOST, self.since + self.hold
         if is_master:
-            self.is_lowered = is_lost and at >= end
+            stays_lowered = self.is_lowered and self._rules.skips_hold_time
+            self.is_lowered = is_lost and (stays_lowered or at >= end)
             waits = is_lost and not self.is_lowered
         else:
             self.is_lowered = is_lost or (self.is_lowered and not self._has_served_for_hold(at))
@@ -104,6 +137,35 @@ class PoolTracker:
         if effective_priority(parts) <= limit:
             return parts
         return *parts, (f"{KEYWORD} ({self.detail or 'hold time'})", limit - sum(value for _, value in parts))
+
+    # A second master.
+
+    def second_master_heard(self, at: Micros) -> None:
+        """Note an advertisement that arrives while this director is MASTER.
+
+        If one fault has caused both a takeover and the loss of our servers, the checks notice it within the hold
+        time. An older second master is probably deaf, and must not get the clients. The sender does not matter,
+        because several deaf backups advertise in turn.
+        """
+        if at >= self._second_expires_at:
+            self._second_new_until = at + self.hold
+        self._second_expires_at = at + self.hold
+
+    def is_replaced(self, at: Micros, theirs: int) -> bool:
+        """Whether the hold time must end for the second master, which has the priority `theirs`."""
+        if not self._rules.skips_hold_time or not self.is_in_hold_time:
+            return False
+        return theirs > CANNOT_SERVE_PRIORITY and at < self._second_new_until
+
+    def end_hold_time(self, name: str, other: Address) -> list[Log]:
+        """Lower the priority now, because the director `other` has taken over. Call `review` afterwards."""
+        self.is_lowered = True
+        text = f"{other} has taken over, and this director cannot serve: lowering the priority now"
+        return [_log(Level.NOTICE, name, text)]
+
+    @property
+    def is_in_hold_time(self) -> bool:
+        return self.health is Health.LOST and not self.is_lowered
 
     # Preemption.
 

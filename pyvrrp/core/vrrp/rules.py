@@ -22,6 +22,10 @@ class ElectionRules:
     """A BACKUP whose machine was paused listens for the master before it takes over."""
     drops_hmac_duplicates: bool = True
     """With auth_hmac, a copy of a recent advertisement is dropped, and is not reported as a replay."""
+    skips_hold_time: bool = True
+    """With track_virtual_servers, a MASTER gets no hold time if it has not served, or was replaced."""
+    answers_returning_master: bool = True
+    """With that keyword and nopreempt, a MASTER that can serve advertises once more before it yields."""
 
 
 DEFAULT_RULES: Final = ElectionRules()

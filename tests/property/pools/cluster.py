@@ -77,6 +77,10 @@ class Director:
         self.servers = {server: Server.WORKS for pool in cluster.settings.pools for server in pool}
         """Other servers refuse."""
         self.is_running = self.tracker_fails = False
+        self.is_mute = self.is_deaf = False
+        """Whether the network loses the advertisements from it, and those to it."""
+        self.announced_at: Micros = 0
+        """When it sent the last gratuitous ARP."""
         self.log: list[str] = []
         self._timers: dict[object, Micros | None] = {}
 
@@ -144,10 +148,12 @@ class Director:
                 at = cluster.now + MILLISECOND
                 datagram = vrrp.DatagramReceived(at, "eth0", self.address, VRRP_GROUP4, 255, action.message)
                 for other in cluster.directors:
-                    if other is not self:
+                    if other is not self and not self.is_mute and not other.is_deaf:
                         cluster.call_at(at, partial(other.to_router, datagram))
             elif type(action) is vrrp.ReportTransition:
                 cluster.transitions.append((self, action.transition))
+            elif type(action) is vrrp.SendGratuitousArps:
+                self.announced_at = cluster.now
             elif type(action) is Log:
                 self.log.append(action.text)
         self._set_timer(self.router, self.router.not_before, vrrp.TimePassed)

@@ -70,6 +70,9 @@ DEPENDS_ON_RULE = {
         "drops_hmac_duplicates",
     ),
     "pause-13c19c9f": ("listens_after_pause",),
+    "late-port-13c19c9f": ("skips_hold_time",),
+    "gap-13c19c9f": ("skips_hold_time",),
+    "displaced-13c19c9f": ("answers_returning_master",),
 }
 """Recordings, and the election rules that decide something in them."""
 RULE_CASES = [(name, rule) for name, rules in DEPENDS_ON_RULE.items() for rule in rules]

@@ -1,0 +1,212 @@
+"""`track_virtual_servers`: a director that cannot serve does not displace one that can."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
+from pyvrrp.model.tracked_pools import Health, PoolResult
+from tests.property.pools.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.test_histories import TIMERS_OF_INIT
+
+CHECKS = "delay_loop 3\nconnect_timeout 2\nretry 1\ndelay_before_retry 1"
+PLAIN = Settings(virtual=CHECKS)
+SITES = {
+    "pair": (PLAIN, (150, 100)),
+    "preemption": (replace(PLAIN, instance=""), (150, 100)),
+    "timers of init": (replace(PLAIN, timers=TIMERS_OF_INIT), (100, 90)),
+    "sync group": (replace(PLAIN, members=3), (150, 100)),
+    "three directors": (PLAIN, (150, 125, 100)),
+}
+
+
+@pytest.fixture(params=SITES)
+def cluster(request: pytest.FixtureRequest) -> Cluster:
+    return Cluster(*SITES[request.param])
+
+
+def run_until(cluster: Cluster, condition: Callable[[], bool], step: float = 0.1) -> None:
+    for _ in range(round(30 / step)):
+        if condition():
+            return
+        cluster.run(step)
+    pytest.fail("the condition is still false after 30 s")
+
+
+def is_lost(director: Director) -> bool:
+    return director.view.track_virtual_servers.health is Health.LOST
+
+
+def cut_off(director: Director, *, is_deaf: bool = True) -> None:
+    """Disconnect a director, and wait until it is a master without servers."""
+    director.is_mute, director.is_deaf = True, is_deaf
+    director.set_servers(Server.SILENT)
+    run_until(director.cluster, lambda: director.is_master and is_lost(director))
+    director.cluster.transitions.clear()
+
+
+def reconnect_before_advert(director: Director, first: Director) -> None:
+    """End the gap of a director, so that the next advertisement is that of `first`."""
+    cluster = director.cluster
+    due = min(machine.master.advert_at for machine in first.router.machines)
+    cluster.run((due - 1 - cluster.now) / 1e6)
+    director.is_mute = director.is_deaf = False
+
+
+def has_changed_state(director: Director) -> bool:
+    return any(who is director for who, _ in director.cluster.transitions)
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_boot_behind_a_late_port(cluster: Cluster, first: int) -> None:
+    a, b, *_ = cluster.directors
+    a.is_running = False
+    cluster.run(5)
+    a.set_servers(Server.SILENT)
+    a.start()
+    cut_off(a)
+    cluster.run(0.1)
+    reconnect_before_advert(a, cluster.directors[first])
+    cluster.run(1)
+    assert cluster.master is b
+    assert not has_changed_state(b)
+    assert not any("lowering the priority in" in line for line in a.log)
+
+
+def test_a_returning_master_hears_its_successor_first(cluster: Cluster) -> None:
+    a, b, *_ = cluster.directors
+    cut_off(a)
+    reconnect_before_advert(a, b)
+    announced_at = a.announced_at
+    cluster.run(0.01)
+    assert cluster.master is b
+    cluster.run(6)
+    assert not has_changed_state(b)
+    assert a.announced_at == announced_at
+
+
+def test_a_successor_that_has_yielded_takes_over_again(cluster: Cluster) -> None:
+    a, b, *_ = cluster.directors
+    cut_off(a)
+    reconnect_before_advert(a, a)
+    cluster.run(0.01)
+    assert cluster.master is a, "somebody must have the VIP"
+    cluster.run(0.7)
+    assert cluster.master is b
+
+
+@pytest.mark.parametrize("members", [1, 3])
+def test_the_vip_is_announced_if_the_successor_does_not_return(members: int) -> None:
+    cluster = Cluster(replace(PLAIN, members=members))
+    a, b = cluster.directors
+    cut_off(a)
+    reconnect_before_advert(a, a)
+    cluster.run(0.01)
+    b.is_running = False
+    yielded_at = cluster.now
+    cluster.run(6 if members > 1 else 1.3)
+    assert cluster.master is a
+    assert a.announced_at > yielded_at
+
+
+def test_a_mute_master_yields_before_it_is_heard_again(cluster: Cluster) -> None:
+    a, b, *_ = cluster.directors
+    cut_off(a, is_deaf=False)
+    cluster.run(2.1)
+    assert cluster.master is b
+
+
+@pytest.mark.parametrize("members", [1, 3])
+@pytest.mark.parametrize("priorities", [(100, 150), (100, 100)])
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_backup_returns_from_a_gap_as_master(first: int, priorities: tuple[int, int], members: int) -> None:
+    cluster = Cluster(replace(PLAIN, members=members), priorities)
+    a, b = cluster.directors
+    cut_off(b)
+    reconnect_before_advert(b, cluster.directors[first])
+    cluster.run(0.7)
+    assert cluster.master is a
+
+
+def test_a_backup_without_servers_stays_lowered_as_master() -> None:
+    cluster = Cluster(PLAIN, (100, 150))
+    _, b = cluster.directors
+    b.set_servers(Server.REFUSES)
+    run_until(cluster, lambda: is_lost(b))
+    cut_off(b)
+    assert b.view.effective_priority == 3
+
+
+def test_a_start_without_any_servers_moves_nothing(cluster: Cluster) -> None:
+    a, *others = cluster.directors
+    for director in cluster.directors:
+        director.is_running = False
+        director.set_servers(Server.REFUSES)
+    for director in cluster.directors:
+        director.start()
+        cluster.run(4)
+    for director in cluster.directors:
+        director.set_servers(Server.WORKS)
+    cluster.run(2 * cluster.hold)
+    assert cluster.master is a
+    assert not any(who in others and change.new == "MASTER" for who, change in cluster.transitions)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_backups_that_have_long_been_deaf_do_not_end_the_hold_time(cluster: Cluster, restarts: bool) -> None:
+    a, *others = cluster.directors
+    for other in others:
+        other.is_deaf = True
+    cluster.run(4 + cluster.hold)
+    if restarts:
+        a.restart()
+    a.set_servers(Server.REFUSES)
+    run_until(cluster, lambda: is_lost(a))
+    cluster.run(cluster.hold - 1)
+    assert a.view.effective_priority == a.priority
+
+
+def test_a_second_master_without_servers_does_not_end_the_hold_time() -> None:
+    cluster = Cluster(PLAIN)
+    a, b = cluster.directors
+    b.set_servers(Server.REFUSES)
+    cluster.run(5)
+    cut_off(a, is_deaf=False)
+    cluster.run(3)
+    assert b.is_master
+    assert a.view.effective_priority == 150
+
+
+def add_the_keyword(director: Director) -> None:
+    for config in (replace(director.config, tracked_pools=()), director.config):
+        director.to_router(Reconfigured(director.cluster.now, config))
+
+
+@pytest.mark.parametrize(
+    "change", [Director.restart, Director.replace_vrrp_worker, Director.replace_checkers_worker, add_the_keyword]
+)
+def test_a_master_that_has_served_keeps_its_hold_time(change: Callable[[Director], None]) -> None:
+    cluster = Cluster(PLAIN)
+    a = cluster.master
+    a.set_servers(Server.REFUSES)
+    change(a)
+    a.to_router(PoolsChanged(cluster.now, (PoolResult(("V0",), Health.LOST),)))
+    cluster.run(cluster.hold - 0.1)
+    assert a.view.effective_priority == 150
+    cluster.run(0.2)
+    assert a.view.effective_priority == 3
+
+
+@pytest.mark.parametrize("crashed", [False, True])
+def test_a_new_vrrp_worker_does_not_restore_a_skipped_hold_time(crashed: bool) -> None:
+    cluster = Cluster(PLAIN)
+    a = cluster.master
+    a.set_servers(Server.SILENT)
+    a.start()
+    cut_off(a)
+    a.replace_vrrp_worker(crashed=crashed)
+    cluster.run(1)
+    assert a.view.effective_priority == 3
