@@ -11,6 +11,10 @@ from pyvrrp.units import Micros
 from pyvrrp.wire.frames import Advert
 
 
+def describe_refusal(rejected: Rejected | None) -> str | None:
+    return None if rejected is None else f"{rejected.reason.value}: {rejected.detail}"
+
+
 class Validator:
     """Checks advertisements against a configuration, including replay protection."""
 
@@ -26,10 +30,17 @@ class Validator:
 
         `at`: microseconds since 1970. `interface`: where the packet arrived; empty if unknown.
         """
-        instance = self._instance(interface, advert)
-        if instance is None:
+        name, rejected = self.judge(at, interface, advert)
+        if not name:
             where = f" on {interface}" if interface else ""
             return "", f"no instance has virtual router id {advert.virtual_router_id}{where}"
+        return name, describe_refusal(rejected)
+
+    def judge(self, at: Micros, interface: str, advert: Advert) -> tuple[str, Rejected | None]:
+        """As `check`, but with the refusal as a value. It is also None if no instance matches."""
+        instance = self._instance(interface, advert)
+        if instance is None:
+            return "", None
         datagram = DatagramReceived(
             at,
             instance.interface,
@@ -42,7 +53,7 @@ class Validator:
         )
         result = validate(instance, datagram, self._credentials[instance.name])
         if isinstance(result, Rejected) and result is not DUPLICATE:
-            return instance.name, f"{result.reason.value}: {result.detail}"
+            return instance.name, result
         return instance.name, None
 
     def _instance(self, interface: str, advert: Advert) -> VrrpInstance | None:
