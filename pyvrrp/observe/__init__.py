@@ -22,6 +22,7 @@
 | the output of a dry run; what a reload has restored | `reload_plan`, `reload_repairs` |
 | **Ports and failovers** | |
 | the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
+| the time of a takeover, and whether it is too long | `down_timer` |
 | IPv6 VIPs whose device has no IPv6 | `disabled_ipv6` |
 | instances that a NAT pool needs on the same director | `nat_sides` |
 | which ports of the master would be closed here after a takeover | `port_comparison` |

@@ -19,6 +19,7 @@ from pyvrrp.model.lvs import ServiceKey, VirtualServer
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.model.tracked import TRACKER_KINDS
 from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.observe.down_timer import DownTimer
 from pyvrrp.observe.reload_plan import Change, How, Kept, Setting
 from pyvrrp.observe.reload_risks import RiskFinder
 from pyvrrp.units import format_seconds
@@ -143,7 +144,12 @@ def _instances(old: Config, new: Config, kept: Counter[str]) -> Iterator[Change]
             inner += _simple_blocks(keyword, lines, new_lines, kept, (name,), counted_as)
         changes = _block("vrrp_instance", name, before, after, kept, inner=inner, restarts=restarts)
         if changes and after is not None:
-            changes[0] = replace(changes[0], risks=risks.find(before, after))
+            changes[0] = replace(
+                changes[0],
+                risks=risks.find(before, after),
+                old_timer=None if before is None else DownTimer.of(before),
+                new_timer=DownTimer.of(after),
+            )
         yield from changes
 
 

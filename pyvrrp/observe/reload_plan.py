@@ -11,6 +11,8 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.observe.down_timer import DownTimer, describe_slowdown, master_interval
+
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -71,6 +73,10 @@ class Change:
     """How the change of an instance can cause a split brain; null for other blocks."""
     effect_lines: tuple[str, ...] = ()
     """The `effect` on an instance, in the lines that the command prints; empty for other blocks."""
+    old_timer: DownTimer | None = None
+    """What decides the takeover time of a changed instance now; null otherwise."""
+    new_timer: DownTimer | None = None
+    """The same after the reload, also for an added instance."""
 
     @property
     def new_name(self) -> str:
@@ -133,8 +139,12 @@ class ReloadReport:
 
 
 OLD_KEEPALIVED: Final = Risk(
+    f"if another director runs keepalived before 2.3.3, {TWO_MASTERS} until all have the same virtual_ipaddress"
+)
+_FORMER_OLD_KEEPALIVED: Final = Risk(
     f"if another director runs keepalived before 2.4, {TWO_MASTERS} until all have the same virtual_ipaddress"
 )
+"""The same risk, as a daemon of release 0.8.0 reports it."""
 _MUST_BE_EQUAL: Final = frozenset(
     {"virtual_router_id", "version", "mcast_dst_ip", "v3_checksum_as_v2", "authentication", "auth_type", "auth_pass"}
 )
@@ -162,9 +172,19 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
         lines = ["; ".join(effects)] if effects else []
         if risks:
             lines.append(SAFE_ORDER + _safe_order(risks))
+        if slowdown := _slowdown(change, instance):
+            lines.append(slowdown)
         effect = "; ".join(lines) or None
         found.append(replace(change, effect=effect, effect_lines=tuple(lines), risks=risks))
     return tuple(found)
+
+
+def _slowdown(change: Change, instance: InstanceSnapshot | None) -> str | None:
+    if change.new_timer is None:  # the instance is removed, or the daemon is older than 0.9.0
+        return None
+    keeps_its_master = change.how is How.CHANGED and not change.restarts
+    interval = master_interval(instance) if keeps_its_master else None
+    return describe_slowdown(change.old_timer, change.new_timer, interval)
 
 
 def _safe_order(risks: Iterable[Risk]) -> str:
@@ -203,7 +223,7 @@ def _risks(
     ruled_out = {new_source(instance.source_address)}  # it already sends from this address
     last_other_master = instance.seen_priority
     if connected and (last_other_master is None or last_other_master.address in connected):
-        ruled_out.add(OLD_KEEPALIVED)
+        ruled_out |= {OLD_KEEPALIVED, _FORMER_OLD_KEEPALIVED}
     return tuple(risk for risk in change.risks if risk not in ruled_out)
 
 

@@ -249,7 +249,7 @@ def test_an_unknown_director_may_run_an_old_keepalived(changed: str) -> None:
         return play(old, new, changed, is_connected=False)[1]
 
     for old, new in permutations((instance(), instance(vips=BOTH), instance(vips=2 * BOTH)), 2):
-        assert warning(old, new).startswith("if another director runs keepalived before 2.4, more than one is MASTER")
+        assert warning(old, new).startswith("if another director runs keepalived before 2.3.3, more than one is MASTER")
     assert not warning(instance(vips=BOTH), instance(vips=BOTH[::-1]))
     assert not warning(instance(), instance(EXCLUDED))
     assert not warning(instance(signed()), instance(signed(), vips=BOTH))

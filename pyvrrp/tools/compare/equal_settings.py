@@ -30,7 +30,10 @@ _EFFECTS: Final[Mapping[str, tuple[Severity, str]]] = {
     "dhcp_address": (Severity.ERROR, "after a takeover, there is no Internet connection"),
     "keep_connections": (Severity.WARNING, f"no connections are copied, and a takeover cuts them; {_PYVRRP_ONLY}"),
     "run_unit": (Severity.WARNING, f"the other pyvrrpd neither starts nor stops the unit; {_PYVRRP_ONLY}"),
-    "virtual_ipaddress": (Severity.ERROR, f"{_MISSING}; with keepalived before 2.4, both become master (split brain)"),
+    "virtual_ipaddress": (
+        Severity.ERROR,
+        f"{_MISSING}; with keepalived before 2.3.3, both become master (split brain)",
+    ),
     "virtual_ipaddress_excluded": (Severity.WARNING, _MISSING),
     "virtual_routes": (Severity.WARNING, "after a failover the routes are missing"),
     "virtual_rules": (Severity.WARNING, "after a failover the rules are missing"),

@@ -4,23 +4,23 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from itertools import pairwise
 from math import ceil
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
+from pyvrrp.observe.down_timer import USUAL_WAIT, DownTimer, format_time, master_interval
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.finding import edit, finding
+from pyvrrp.tools.diagnosis.finding import edit, finding, with_command
 from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
-    from pyvrrp.core.vrrp.snapshot import Transition
+    from pyvrrp.config.language.source import Line
+    from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Transition
 
-_USUAL_WAIT: Final[Micros] = 3 * SECOND
-_LONGEST_TAKEOVER: Final[Micros] = 10 * SECOND
 _MAX_ADVERTS: Final = 100
 """The highest value of `down_timer_adverts`."""
 _MARGIN: Final = 1.25
@@ -28,85 +28,176 @@ _MARGIN: Final = 1.25
 _MAX_AGE: Final[Micros] = 30 * 24 * 60 * MINUTE
 
 
+# ---- The interval is too long.
+
+
 def slow_takeovers(case: Case) -> Iterator[ConfigProblem]:
     """Finds a `down_timer_adverts` that was probably chosen for a shorter `advert_int`."""
-    reported = set()
+    snapshots = {snapshot.name: snapshot for snapshot in case.snapshots}
+    notices = []
     for instance in case.instances:
-        count, interval = instance.down_timer_adverts, instance.advert_int
-        if count <= DOWN_TIMER or (time := _takeover_time(instance, count)) <= _LONGEST_TAKEOVER:
+        own = DownTimer.of(instance)
+        present = own.following(master_interval(snapshots.get(instance.name)))
+        if not _has_too_many_adverts(own) or present.wait > own.wait:  # `slower_masters` reports the latter
             continue
-        line = case.line(instance, word := "down_timer_adverts")
-        if line is case.line(instance):
-            line = case.line("global_defs", word := f"vrrp_{word}")
-        if (place := case.span(line)) not in reported:
-            reported.add(place)
-            message = f"with {word} {count} and advert_int {format_seconds(interval)}, a takeover takes {_text(time)}"
-            effect = f"if the master loses power, nobody has the VIPs of {instance.name} for this time"
-            fix = f"if that is too long, write `{word} {max(DOWN_TIMER, _USUAL_WAIT // interval)}` on all directors"
-            yield case.problem(line, message, effect, fix, Severity.NOTICE)
+        keyword, line = _setting(case, instance)
+        message = own.describe(keyword)
+        if present != own:
+            message += f" once the master has this advert_int too (now {format_time(present.takeover_time)})"
+        fix = f"if that is too long, write `{keyword} {own.usual_adverts}` on all directors"
+        notices.append(case.problem(line, message, _outage(instance), fix, Severity.NOTICE))
+    yield from _once_per_line(notices)
+
+
+def slower_masters(case: Case) -> Iterator[ConfigProblem]:
+    """Finds a takeover that is slow because the master has a longer `advert_int` than this file."""
+    snapshots = {snapshot.name: snapshot for snapshot in case.snapshots}
+    notices = []
+    for instance in case.instances:
+        own = DownTimer.of(instance)
+        interval = master_interval(snapshots.get(instance.name)) or _heard_interval(case, instance)
+        present = own.following(interval)
+        if present.wait <= own.wait or not _has_too_many_adverts(present):
+            continue
+        keyword, line = _setting(case, instance)
+        message = present.describe(keyword, is_masters_interval=True)
+        fix = f"if that is too long, write `{keyword} {present.usual_adverts}` on all directors"
+        if not own.is_slow:
+            fix += f", or give the master `advert_int {format_seconds(own.advert_int)}`"
+        notices.append(case.problem(line, message, _outage(instance), fix, Severity.NOTICE))
+    yield from map(with_command, _once_per_line(notices))
+
+
+def _heard_interval(case: Case, instance: VrrpInstance) -> Micros | None:
+    """The interval in the advertisements of the master. This needs no running daemon."""
+    senders = case.host.heard.senders.get(instance.name, {}).values()
+    return max((sender.interval for sender in senders if sender.refusal is None), default=None)
+
+
+def _has_too_many_adverts(timer: DownTimer) -> bool:
+    """With the number of the standard, only a long `advert_int` is slow, and that is no oversight."""
+    return timer.is_slow and timer.down_timer_adverts > DOWN_TIMER
+
+
+def _setting(case: Case, instance: VrrpInstance) -> tuple[str, Line]:
+    """The keyword and the line from which an instance has its `down_timer_adverts`."""
+    line = case.line(instance, "down_timer_adverts")
+    if line is not case.line(instance):  # a missing keyword gives the first line of the block
+        return "down_timer_adverts", line
+    return "vrrp_down_timer_adverts", case.line("global_defs", "vrrp_down_timer_adverts")
+
+
+def _outage(instance: VrrpInstance) -> str:
+    return f"if the master loses power, nobody has the VIPs of {instance.name} for this time"
+
+
+def _once_per_line(notices: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:
+    """Many instances can share the line in `global_defs`."""
+    reported = set()
+    for notice in notices:
+        if notice.span not in reported:
+            reported.add(notice.span)
+            yield notice
+
+
+# ---- The interval is too short.
+
+
+class _NeedlessTakeovers(NamedTuple):
+    """An instance, and the gaps that a higher `down_timer_adverts` would have tolerated."""
+
+    instance: VrrpInstance
+    timer: DownTimer
+    gaps: list[Micros]
 
 
 def short_gaps(case: Case) -> Iterator[ConfigProblem]:
     """Finds repeated takeovers of this director that a longer master down interval would have prevented."""
     if case.status is None:
         return
-    instances, since = {instance.name: instance for instance in case.instances}, case.status.taken - _MAX_AGE
-    groups: dict[str, list[Transition]] = {}
+    # The advice depends on the interval, so each interval gets one notice.
+    by_interval: dict[Micros, list[_NeedlessTakeovers]] = {}
+    for found in _needless_takeovers(case, since=case.status.taken - _MAX_AGE):
+        by_interval.setdefault(found.timer.advert_int, []).append(found)
+    for affected in by_interval.values():
+        yield _gap_notice(case, affected)
+
+
+def _needless_takeovers(case: Case, since: Micros) -> Iterator[_NeedlessTakeovers]:
+    instances = {instance.name: instance for instance in case.instances}
+    # In a sync group, one member can notice the start of a gap, and another one its end.
+    groups: dict[str, list[InstanceSnapshot]] = {}
     for snapshot in case.snapshots:
         if snapshot.name in instances:
-            groups.setdefault(snapshot.sync_group or snapshot.name, []).extend(snapshot.transitions)
-    found: dict[Micros, tuple[list[Micros], list[VrrpInstance]]] = {}  # one notice for each advert_int
-    for transitions in groups.values():
-        all_gaps = list(_gaps(transition for transition in transitions if transition.at > since))
-        for instance in (instances[name] for name in dict.fromkeys(transition.instance for transition in transitions)):
-            if len(gaps := [gap for gap in all_gaps if _needed_adverts(instance, gap)]) > 1:
-                longest, members = found.setdefault(instance.advert_int, (gaps, []))
-                longest[:] = max(longest, gaps, key=max)
-                members.append(instance)
-    for gaps, members in found.values():
-        yield _gap_notice(case, members, gaps)
+            groups.setdefault(snapshot.sync_group or snapshot.name, []).append(snapshot)
+    for members in groups.values():
+        all_gaps = list(_gaps(members, since))
+        for member in members:
+            instance = instances[member.name]
+            timer = DownTimer.of(instance).following(master_interval(member))
+            gaps = [gap for gap in all_gaps if _needed_adverts(timer, gap)]
+            if len(gaps) > 1:  # a single gap is no pattern
+                yield _NeedlessTakeovers(instance, timer, gaps)
 
 
-def _gaps(transitions: Iterable[Transition]) -> Iterator[Micros]:
+def _gaps(members: Iterable[InstanceSnapshot], since: Micros) -> Iterator[Micros]:
     """The length of each silence of a master that caused a takeover, and that ended with its next advertisement."""
     from pyvrrp.core.vrrp.snapshot import Cause  # `pyvrrp check` does not need this large module
 
-    own = sorted((each for each in transitions if each.cause is not Cause.GROUP), key=lambda each: each.at)
-    for takeover, end in pairwise(own):
-        silence = re.match(r"the last one came ([\d.]+) s before, from (\S+)", takeover.detail)
-        if silence is None or end.cause not in (Cause.PREEMPTED, Cause.LOST_TIE):
+    transitions: list[Transition] = []
+    for member in members:
+        recent = [each for each in member.transitions if each.at > since]
+        transitions += [_with_peer(each) for each in recent if each.cause is not Cause.GROUP]
+    transitions.sort(key=lambda each: each.at)
+    for takeover, end in pairwise(transitions):
+        if takeover.silence is None or end.cause not in (Cause.PREEMPTED, Cause.LOST_TIE):
             continue
         # Another member of a sync group knows the master by another address.
-        if end.detail.startswith(f"{silence[2]},") or end.instance != takeover.instance:
-            yield round(float(silence[1]) * SECOND) + end.at - takeover.at
+        if end.peer == takeover.peer or end.instance != takeover.instance:
+            yield takeover.silence + end.at - takeover.at
 
 
-def _needed_adverts(instance: VrrpInstance, gap: Micros) -> int:
+def _with_peer(transition: Transition) -> Transition:
+    """Fill in `peer` and `silence` for a release before 0.9.0, which has them only in the text."""
+    if transition.peer is not None:
+        return transition
+    if found := re.match(r"the last one came ([\d.]+) s before, from (\S+)", transition.detail):
+        return replace(transition, peer=found[2], silence=round(float(found[1]) * SECOND))
+    if found := re.match(r"(\S+), priority ", transition.detail):
+        return replace(transition, peer=found[1])
+    return transition
+
+
+def _needed_adverts(timer: DownTimer, gap: Micros) -> int:
     """The `down_timer_adverts` that tolerates a gap. 0 if the present value does, or if the gap is too long."""
-    count = min(_MAX_ADVERTS, ceil(max(_USUAL_WAIT, gap * _MARGIN) / instance.advert_int))
-    present, needed = _takeover_time(instance, instance.down_timer_adverts), _takeover_time(instance, count)
-    return count if present < gap < needed <= _LONGEST_TAKEOVER else 0
+    wait = max(USUAL_WAIT, gap * _MARGIN)
+    count = min(_MAX_ADVERTS, ceil(wait / timer.advert_int))
+    longer = replace(timer, down_timer_adverts=count)
+    helps = timer.takeover_time < gap < longer.takeover_time
+    return count if helps and not longer.is_slow else 0
 
 
-def _gap_notice(case: Case, instances: list[VrrpInstance], gaps: list[Micros]) -> ConfigProblem:
-    first, names = instances[0], listing([instance.name for instance in instances], short=True)
-    count = max(_needed_adverts(instance, max(gaps)) for instance in instances)
-    message = f"this director took over {names} {len(gaps)} times during short gaps in the master's advertisements"
-    message += f" ({', '.join(map(_text, gaps))})"
+def _gap_notice(case: Case, affected: list[_NeedlessTakeovers]) -> ConfigProblem:
+    first = affected[0]
+    worst = max(affected, key=lambda each: max(each.gaps))
+    count = max(_needed_adverts(each.timer, max(worst.gaps)) for each in affected)
+    advised = replace(first.timer, down_timer_adverts=count)
+
+    names = listing([each.instance.name for each in affected], short=True)
+    lengths = ", ".join(map(format_time, worst.gaps))
+    message = (
+        f"this director took over {names} {len(worst.gaps)} times"
+        f" during short gaps in the master's advertisements ({lengths})"
+    )
     effect = "each takeover can break connections. A paused virtual machine or packet loss causes such gaps"
-    # With preemption, a master also returns after a crash or a fault.
-    hint = "if the master's log shows no crash or fault at those times, " if first.preempt else ""
-    hint += f"write `down_timer_adverts {count}` into the vrrp_instance on all directors, and reload the backup first"
-    hint += f". A takeover after a power loss then takes {_text(_takeover_time(first, count))}"
-    if first.strict_mode:
+    hint = (
+        f"write `down_timer_adverts {count}` into the vrrp_instance on all directors,"
+        " and reload the backup first."
+        f" A takeover after a power loss then takes {format_time(advised.takeover_time)}"
+    )
+    if first.instance.preempt:  # then a master also returns after a crash or a fault
+        hint = f"if the master's log shows no crash or fault at those times, {hint}"
+    if first.instance.strict_mode:
         hint += ". The line needs `strict_mode off`"
-    place = case.place(first, "down_timer_adverts")
+    place = case.place(first.instance, "down_timer_adverts")
     return finding("short-gaps", message, effect, edit(place.file, place.line), Severity.NOTICE, hint)
-
-
-def _takeover_time(instance: VrrpInstance, count: int) -> Micros:
-    return master_down_interval(instance.version, instance.priority, instance.advert_int, count)
-
-
-def _text(time: Micros) -> str:
-    return f"{time / SECOND:.1f} s"

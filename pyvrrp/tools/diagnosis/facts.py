@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final, Literal
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
 from pyvrrp.net import Address, Interface, Network
+from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
@@ -118,6 +119,7 @@ class Sender:
     adverts: int = 0
     refusal: str | None = None
     addresses: tuple[Address, ...] = ()
+    interval: Micros = 0
 
 
 @dataclass(frozen=True, slots=True)

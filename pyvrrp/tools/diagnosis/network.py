@@ -19,6 +19,7 @@ from pyvrrp.observe.summary import refused_signature
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.down_timer import slower_masters
 from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
@@ -85,6 +86,7 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                         continue  # a later advertisement has overtaken this one
                     sender.adverts += 1
                     sender.refusal, sender.addresses = refusal, advert.addresses
+                    sender.interval = advert.interval
                 elif name and advert.priority and _is_from_clone(case, name, device, advert):
                     neighborhood.answers.setdefault((device, advert.source), advert.mac)
                 elif not name and advert.priority and advert.source not in case.host.own_addresses:
@@ -388,7 +390,13 @@ def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
             yield finding("no-master", message, "clients are not served", command, hint=hint)
 
 
-NETWORK: Final[tuple[Examination, ...]] = (other_masters, duplicate_addresses, silent_machines, missing_primaries)
+NETWORK: Final[tuple[Examination, ...]] = (
+    other_masters,
+    duplicate_addresses,
+    silent_machines,
+    missing_primaries,
+    slower_masters,
+)
 """The examinations that need `Host.heard`."""
 
 

@@ -106,7 +106,7 @@ def test_a_sync_group_without_a_preferred_director() -> None:
 def test_different_addresses_matter_for_an_old_keepalived() -> None:
     """keepalived 2.4 and our daemon accept the advertisements (tests/interop/test_refused_advertisements.py)."""
     effects = [problem.effect for problem in compared(ONE, TWO.replace("10.0.0.1/24", "10.0.0.8/24"))]
-    assert effects[0].startswith("after a failover the address is missing; with keepalived before 2.4, both")
+    assert effects[0].startswith("after a failover the address is missing; with keepalived before 2.3.3, both")
     effects = [problem.effect for problem in compared(ONE, TWO.replace("10.0.0.1/24", "10.0.0.1/25"))]
     assert effects[0] == "after a failover the address has another prefix length"
     effects = [problem.effect for problem in compared(ONE, TWO.replace("10.1.0.1", "10.1.0.2"))]

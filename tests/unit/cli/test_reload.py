@@ -18,9 +18,12 @@ from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line, error_line, status_line
+from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import Change, How, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.observe.reload_plan import Change, How, Kept, ReloadReport, Risk, Setting, with_effects
 from pyvrrp.observe.status import Status
+from pyvrrp.units import SECOND
+from tests.topology import lab
 from tests.unit.config.files import source
 from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WORST, FakeDaemon
 
@@ -285,3 +288,72 @@ def test_states_after_a_restart(after: tuple[InstanceSnapshot, ...], text: str) 
         return replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=instances))
 
     assert compare_states(status((MASTER, BACKUP)), status(after)) == text
+
+
+def timers(interval: float, count: int = 3, **options: Any) -> str:
+    return lab.instance(interval=interval, more=f"down_timer_adverts {count}", **options)
+
+
+def edit(old: str, new: str) -> tuple[Change, ...]:
+    return compare(load(source(old)).config, load(source(new)).config)[0]
+
+
+GLOBAL_TIMER = "global_defs {\n vrrp_down_timer_adverts 15\n}\n"
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "master_interval", "warning"),
+    [
+        (timers(0.2, 15), timers(1, 15), None, "15 and advert_int 1, a takeover takes 15.6 s"),
+        (timers(0.2, 15), timers(1, 15), 0.2, "15 and advert_int 1, a takeover takes 15.6 s"),
+        (timers(0.2), timers(0.2, 15), 1, "15 and the master's advert_int 1, a takeover takes 15.6 s"),
+        (timers(1, version=2), timers(1, 10, version=2), 1, "a takeover takes 10.6 s"),
+        (lab.instance(interval=1), GLOBAL_TIMER + lab.instance(interval=1), None, "takes 15.6 s"),
+        (timers(1, 15), timers(1, 20), None, "takes 20.6 s"),
+        (timers(1), timers(5), None, "lower advert_int on all directors"),
+        ("", timers(1, 15), None, "takes 15.6 s"),
+        (timers(0.2), timers(0.2, 15), 0.2, None),
+        (timers(1), timers(1, 9), None, None),
+        (timers(1, 20), timers(1, 15), None, None),
+        (timers(1, 15), timers(1, 15, priority=50), 1, None),
+        (timers(1, 15), "", None, None),
+    ],
+    ids=lambda value: "file" if "{" in str(value) else None,
+)
+def test_which_edits_make_a_takeover_slow(
+    old: str, new: str, master_interval: float | None, warning: str | None
+) -> None:
+    snapshot = MASTER
+    if master_interval is not None:
+        snapshot = replace(BACKUP, master_advert_int=round(master_interval * SECOND))
+    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=(replace(snapshot, name="VI_1"),)))
+    effect = with_effects(edit(old, new), status)[0].effect or ""
+    if warning is None:
+        assert "takeover" not in effect
+    else:
+        assert warning in effect
+
+
+@pytest.mark.parametrize("plan", [True, False])
+def test_a_slow_takeover_gets_its_own_line_and_keeps_the_exit_status(
+    daemon: Reloading, capsys: pytest.CaptureFixture[str], plan: bool
+) -> None:
+    report = replace(PLAN, changes=edit(timers(0.2, 15), timers(1, 15, vrid=52)))
+    assert daemon.run(report, replace(report, applied=True), plan=plan) == 0
+    assert capsys.readouterr().out.splitlines()[3:5] == [
+        f"      {ORDER}",
+        (
+            "      with down_timer_adverts 15 and advert_int 1, a takeover takes 15.6 s if the master loses power."
+            " If that is too long, write `down_timer_adverts 3` on all directors"
+        ),
+    ]
+
+
+@pytest.mark.parametrize("version", ["2.3.3", "2.4"], ids=["this daemon", "a daemon of 0.8.0"])
+def test_a_connected_director_rules_out_keepalived(version: str) -> None:
+    text = f"if another director runs keepalived before {version}, more than one is MASTER"
+    risk = Risk(f"{text} until all have the same virtual_ipaddress")
+    change = Change(what="vrrp_instance", name=MASTER.name, how=How.CHANGED, risks=(risk,))
+    connected = (OtherDirector(address="192.0.2.2", is_there=True, since=0),)
+    assert with_effects((change,), replace(EXAMPLE_STATUS, other_directors=()))[0].risks == (risk,)
+    assert with_effects((change,), replace(EXAMPLE_STATUS, other_directors=connected))[0].risks == ()
