@@ -132,9 +132,14 @@ def services() -> Services:
 def used_marks() -> set[bytes]:
     """Return the firewall marks whose servers have got packets, as virtual addresses. Raises KernelError."""
     with closing(LinuxIpvs()) as ipvs:
-        pools = ipvs.dump({key: pool for key, pool in ipvs.table().items() if key.endpoint is None})
-    used = (key for key, (state, _) in pools.items() if state.traffic.in_packets)
-    return {key.fwmark.to_bytes(4, "big") + bytes(0 if key.family == socket.AF_INET else 12) for key in used}
+        marked = {key: pool for key, pool in ipvs.table().items() if key.endpoint is None}
+        pools = ipvs.dump(marked)
+    used = set()
+    for key, (state, _) in pools.items():
+        if state.traffic.in_packets:
+            address_size = 4 if key.family == socket.AF_INET else 16
+            used.add(key.fwmark.to_bytes(4, "big").ljust(address_size, b"\0"))
+    return used
 
 
 def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
@@ -261,7 +266,8 @@ class Receiver:
 
     def detach(self, stale: list[bytes], held: Container[bytes] = ()) -> None:
         """Allow these templates to expire (`detached`). The connections of the `held` VIPs stay as they are."""
-        records = detached(map(bytes.split, _list(with_origin=True).lines), stale, services().methods)
+        rows = map(bytes.split, _list(with_origin=True).lines)
+        records = detached(rows, stale, services().methods)
         self.add([record for record in records if virtual_address(record) not in held])
 
     def close(self) -> None:

@@ -157,8 +157,10 @@ def stop_stream(saved: SavedSettings) -> None:
 def _change_sysctls(saved: SavedSettings) -> None:
     sysctls = LinuxSysctls()
     for path, value in STREAM_SYSCTLS.items():
-        if (original := sysctls.read(path)) is None:  # its value could not be restored
-            raise KernelError(errno.EACCES, _OPERATION, KernelFault.OTHER, f"/proc/sys/{path} cannot be read")
+        original = sysctls.read(path)
+        if original is None:  # its value could not be restored
+            reason = f"/proc/sys/{path} cannot be read"
+            raise KernelError(errno.EACCES, _OPERATION, KernelFault.OTHER, reason)
         if original != value:
             saved.save(path, original)
             sysctls.write(path, value)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
-from pyvrrp.daemon.connections.other_directors import may_have_been_master
+from pyvrrp.daemon.connections.other_directors import may_have_released_vips
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.place import (
     DirectorPlace,
@@ -119,15 +119,34 @@ class ConnectionsProcess(StateFollower):
         """Whether a director that was there shortly before `at` is not connected, and may be restarting."""
         if self.directors and not self._is_master:  # a backup connects only to the master
             return False
-        return any(at - self._seen_at[address] < _RESTART_TIME for address in self._seen_at.keys() - self.directors)
+        missing = self._seen_at.keys() - self.directors
+        return any(at - self._seen_at[address] < _RESTART_TIME for address in missing)
 
     def why_unreachable(self, address: str) -> str:
         """Say why a running director gets no messages of a drain from this one; empty if it gets them."""
-        is_there = any(other.is_there and other.address == address for other in self.other_directors)
-        if self._instance is None or self._is_master or not (is_there and self.directors) or address in self.directors:
+        if self._instance is None or self._is_master:  # all directors connect to the master
             return ""
-        cause = f"keep_connections connects both only to {self.directors[0]}, the master of {self._instance.name}"
-        return f"this director has no connection to {address}, because {cause}"
+        if not self.directors or address in self.directors:
+            return ""
+        if address not in self._running_directors():
+            return ""
+        master = self.directors[0]
+        return (
+            f"this director has no connection to {address}, because keep_connections "
+            f"connects both only to {master}, the master of {self._instance.name}"
+        )
+
+    def _running_directors(self) -> list[str]:
+        """Return the addresses of the directors that are connected to this one or to its master."""
+        return [other.address for other in self.other_directors if other.is_there]
+
+    def _note_seen(self, addresses: Sequence[str], now: Instant) -> None:
+        """Record that these directors are there, and forget those that left over a minute ago."""
+        for address, seen_at in list(self._seen_at.items()):
+            if now - seen_at >= MINUTE:
+                del self._seen_at[address]
+        for address in addresses:
+            self._seen_at[address] = now
 
     def successor(self, name: str) -> str | None:
         return self._pair.successor(name)
@@ -227,8 +246,8 @@ class ConnectionsProcess(StateFollower):
 
     def reported(self, snapshot: ConnectionsSnapshot) -> None:
         before, self._state = self.directors, snapshot
-        now, seen = monotonic(), (*before, *(other.address for other in self.other_directors if other.is_there))
-        self._seen_at = {key: at for key, at in self._seen_at.items() if now - at < MINUTE} | dict.fromkeys(seen, now)
+        now = monotonic()
+        self._note_seen(before + self._running_directors(), now)
         if set(before) != set(self.directors):
             self.directors_changed_at = now
         if self._other_master is not None and self._other_master not in snapshot.directors:
@@ -275,6 +294,17 @@ class ConnectionsProcess(StateFollower):
         if self._drains is not None:
             self._drains.update()
 
+    def _should_announce_vips(self, peer: str, description: str) -> bool:
+        """Whether to send gratuitous ARP because a director has just connected.
+
+        A split brain may have ended, after which the neighbors still send to that director.
+        """
+        if may_have_released_vips(description):
+            return True
+        # A missing director may be a second master. An announcement would take its clients away.
+        connected = {peer, *self.directors}
+        return connected.issuperset(self._pair.addresses)
+
     def _received(self, word: str, text: str) -> None:
         if word == INTERNET:
             self._internet = from_json(InternetSnapshot, json.loads(text), lenient=True) if text else None
@@ -285,8 +315,7 @@ class ConnectionsProcess(StateFollower):
             super()._received(word, text)
             return
         peer, topic, content = json.loads(text)
-        # It has just connected, perhaps after a split brain. But a missing director may be a master that has clients.
-        if topic == DIRECTOR and (may_have_been_master(content) or {*self._pair.addresses} <= {peer, *self.directors}):
+        if topic == DIRECTOR and self._should_announce_vips(peer, content):
             self._workers.send(SendGarps(None), "vrrp")
         if peer in self._virtual_addresses:  # a master that is asked for its own address
             if topic == DIRECTOR and self._pair.find(content):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
@@ -93,6 +94,9 @@ def find_place(
     others = peers or (*others, *(str(vip.ip) for vip in inside[:1]))
     # `unicast_peer` often lists all directors, so that they can share one file.
     others = tuple(address for address in others if address != state.get("source_address"))
+    held_addresses: tuple[str, ...] = ()
+    if is_balancer and not is_master:
+        held_addresses = _addresses(filter(acts_as_master, states))
     return DirectorPlace(
         instance=instance.name,
         is_master=is_master,
@@ -104,20 +108,35 @@ def find_place(
         keys=keys,
         is_balancer=is_balancer,
         virtual_addresses=(*_addresses(states), *services),
-        held_addresses=_addresses(list(filter(acts_as_master, states))) if is_balancer and not is_master else (),
+        held_addresses=held_addresses,
         dhcp_address=shared_address(instance),
         gateway=next((str(vip) for vip in inside if vip.version == 4), None),
     )
 
 
-def _addresses(states: list[dict[str, Any]]) -> tuple[str, ...]:
-    return tuple(address["address"].partition("/")[0] for state in states for address in state["addresses"])
+def _addresses(states: Iterable[dict[str, Any]]) -> tuple[str, ...]:
+    """Return the VIPs of these instances, without their prefix lengths."""
+    vips: list[str] = []
+    for state in states:
+        vips += [address["address"].partition("/")[0] for address in state["addresses"]]
+    return tuple(vips)
 
 
 def linked_instance(config: Config) -> VrrpInstance | None:
-    """The instance to whose master the other directors connect."""
-    found = (instance for instance in config.vrrp_instances if instance.options and instance.options.keep_connections)
-    return max(found, key=lambda instance: shared_address(instance) is not None, default=None)
+    """Return the instance to whose master the other directors connect.
+
+    It is the first one with `keep_connections`. One with `dhcp_address` has priority, because its
+    master sends the lease over the same connection.
+    """
+    first = None
+    for instance in config.vrrp_instances:
+        if instance.options is None or not instance.options.keep_connections:
+            continue
+        if shared_address(instance) is not None:
+            return instance
+        if first is None:
+            first = instance
+    return first
 
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:

@@ -32,6 +32,8 @@ class Pool(NamedTuple):
     """Empty if it has a firewall mark or an address that is no VIP. Its clients can then come through any instance."""
     has_ha_suspend: bool
     """If so, a backup runs no health checks, and has only old results."""
+    has_protocol: bool
+    """A firewall mark has none."""
 
 
 def configured_pools(config: Config) -> Iterator[Pool]:
@@ -42,7 +44,7 @@ def configured_pools(config: Config) -> Iterator[Pool]:
         if vips.isdisjoint(addresses) and not virtual.announce:
             addresses = []
         title = f"{key.protocol.name if key.protocol else 'FWM'} {key.endpoint or key}"
-        yield Pool(str(key), title, frozenset(map(str, addresses)), virtual.ha_suspend)
+        yield Pool(str(key), title, frozenset(map(str, addresses)), virtual.ha_suspend, key.protocol is not None)
 
 
 class Servers(NamedTuple):
@@ -91,7 +93,7 @@ def with_unusable_pools(
 
 
 def _describe(pool: Pool, states: Counter[str]) -> InstanceTracker:
-    name = pool.name if pool.title.startswith("FWM") else pool.title
+    name = pool.title if pool.has_protocol else pool.name
     if states.keys() == {_DOWN}:
         return InstanceTracker(kind="virtual_server", name=name, failure=_ALL_DOWN)
     detail = ", ".join(f"{count} {state}" for state, count in sorted(states.items()))

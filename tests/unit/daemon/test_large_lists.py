@@ -102,6 +102,8 @@ class Follower:
         self.receiver = Mock(add=self._write)
         monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: self.receiver, is_empty=bool))
         backup.ipvs_connections.templates = lambda: self.kernel.records(self.now) if self.can_list else []
+        self.used_marks: set[bytes] = set()
+        backup.ipvs_connections.used_marks = lambda: self.used_marks
         place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=(), held_addresses=())
         conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
         self.copies = {key(copy): copy for copy in copies}
@@ -210,7 +212,7 @@ async def test_the_entries_of_a_held_vip_stay(monkeypatch: pytest.MonkeyPatch, p
     follower = Follower(monkeypatch, [live])
     follower.kernel.add([live], 0)
     follower.can_list = kind != "connection"
-    backup.ipvs_connections.used_marks = lambda: {ipvs.virtual_address(live)}
+    follower.used_marks = {ipvs.virtual_address(live)}
     follower._role.hold((str(ip_address(ipvs.virtual_address(record(1, prefix=prefix)))),))
     for change in (Kind.WHOLE, Kind.ENDED, Kind.WHOLE):
         await follower.follow(*frames(change, [other]), *5 * [COMPLETE])
@@ -227,7 +229,7 @@ async def test_the_entries_of_a_held_vip_stay(monkeypatch: pytest.MonkeyPatch, p
 async def test_the_first_client_of_a_mark_stays_before_it_is_counted(monkeypatch: pytest.MonkeyPatch) -> None:
     follower, live = Follower(monkeypatch, []), mark_template(21, IPV4)
     follower.kernel.add([live], 0)
-    follower.can_list, backup.ipvs_connections.used_marks = True, set
+    follower.can_list = True
     follower._role.hold(("192.0.2.10",))
     await follower.follow(*frames(Kind.WHOLE, [mark_template(22, IPV4)]), *5 * [COMPLETE])
     assert follower.kernel.records(follower.now) == [live]
@@ -243,7 +245,6 @@ async def test_the_last_connections_of_the_former_holder_arrive(monkeypatch: pyt
 async def test_a_held_vip_does_not_affect_other_services(monkeypatch: pytest.MonkeyPatch) -> None:
     old, new = ([record(1, server=server), mark_template(server, IPV4)] for server in (21, 22))
     follower = Follower(monkeypatch, [])
-    backup.ipvs_connections.used_marks = set
     follower._role.hold(("192.0.2.11",))
     await follower.follow(*frames(Kind.WHOLE, old))
     await follower.follow(*frames(Kind.WHOLE, new), *3 * [COMPLETE])
