@@ -12,7 +12,7 @@ import math
 import os
 import socket
 import time
-from collections.abc import Container, Generator, Iterable, Sequence
+from collections.abc import Callable, Container, Generator, Iterable, Sequence
 from contextlib import closing, suppress
 from ipaddress import IPv4Address
 from itertools import islice
@@ -31,8 +31,8 @@ from pyvrrp.wire.ipvs_connections import (
     Services,
     detached,
     encode,
-    is_template,
     message,
+    read_templates,
     taken_over,
     uncertain,
     virtual_address,
@@ -79,10 +79,13 @@ def _list(*, with_origin: bool = False) -> Listing:
     return read_connections(max_rows=50_000, max_seconds=0.5, with_origin=with_origin)
 
 
-def templates() -> list[bytes]:
-    """Return the persistence templates, or a part of them if the table is large. Raises OSError."""
-    records = (encode(line.split(), {}) for line in _list().lines if b" 0000 " in line)
-    return list(filter(is_template, records))
+def templates(complete: Callable[[bytes], bytes] = bytes) -> list[bytes]:
+    """Return the persistence templates, or a part of them if the table is large. Raises OSError.
+
+    See `read_templates` for `complete`.
+    """
+    rows = (line.split() for line in _list(with_origin=True).lines if b" 0000 " in line)
+    return list(read_templates(rows, complete))
 
 
 def scheduled() -> int:
@@ -264,11 +267,16 @@ class Receiver:
         records = filter(None, (uncertain(line.split()) for line in _list().lines))
         self.add([record for record in records if virtual_address(record) not in held])
 
-    def detach(self, stale: list[bytes], held: Container[bytes] = ()) -> None:
-        """Allow these templates to expire (`detached`). The connections of the `held` VIPs stay as they are."""
+    def detach(
+        self, stale: list[bytes], held: Container[bytes] = (), complete: Callable[[bytes], bytes] = bytes
+    ) -> None:
+        """Allow these templates to expire (`detached`). The connections of the `held` VIPs stay as they are.
+
+        `complete` adds the firewall mark to the copy that replaces a connection.
+        """
         rows = map(bytes.split, _list(with_origin=True).lines)
         records = detached(rows, stale, services().methods)
-        self.add([record for record in records if virtual_address(record) not in held])
+        self.add([complete(record) for record in records if virtual_address(record) not in held])
 
     def close(self) -> None:
         self._socket.close()

@@ -88,6 +88,22 @@ COPIES = {
 """The table of a backup: `simulated_ipvs.BackupTable`. A case has the client's port, the records with their servers,
 and the servers that the table has in the end. `wait` lets an ended entry expire."""
 
+BINDINGS = {
+    "a template without the port": (80, "template:7:0", False),
+    "a template with the port": (80, "template:7:80", True),
+    "a template for a server without a port": (0, "template:7:0", True),
+    "a template keeps its port": (80, "template:7:0 template:7:80", False),
+    "a template stays bound": (80, "template:7:80 template:7:0", True),
+    "a connection without the mark": (80, "connection:0:80", False),
+    "a connection with the mark": (80, "connection:7:80", True),
+    "a connection to a server without a port": (0, "connection:7:80", True),
+    "a connection to another port": (80, "connection:7:443", False),
+    "a connection keeps its mark": (80, "connection:0:80 connection:7:80", False),
+    "a connection stays bound": (80, "connection:7:80 connection:0:80", True),
+}
+"""The same table, beside a NAT pool with the mark 7. A case has the port of the pool's server, the records with their
+marks and real ports, and whether the entry is bound to the server in the end."""
+
 LISTINGS = {
     "empty": (0, 10, True),
     "one page": (3, 10, True),

@@ -13,10 +13,12 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind
+from pyvrrp.daemon.connections.binding_pools import binding_pools
 from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
 from pyvrrp.daemon.connections.other_directors import may_have_released_vips
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.place import (
+    BindingPool,
     DirectorPlace,
     Keys,
     find_place,
@@ -64,6 +66,7 @@ class ConnectionsProcess(StateFollower):
         self._is_balancer = self._has_servers = self._has_mixed_families = False
         self._services: tuple[str, ...] = ()
         """The addresses of the virtual servers."""
+        self._binding_pools: tuple[BindingPool, ...] = ()
         self._devices: tuple[str, ...] = ()
         self._state: ConnectionsSnapshot | None = None
         self.directors_changed_at: Instant | None = None
@@ -197,6 +200,9 @@ class ConnectionsProcess(StateFollower):
         self._has_servers = bool(config.virtual_servers)
         self._is_balancer = self._has_servers and is_plain
         self._has_mixed_families = self._is_balancer and has_mixed_families(config)
+        self._binding_pools = ()
+        if self._is_balancer:
+            self._binding_pools = binding_pools(config, partial(self._workers.snapshot, "checkers"))
         self._own_name = config.global_defs.router_id or os.uname().nodename
         endpoints = (virtual.key.endpoint for virtual in config.virtual_servers)
         self._services = tuple(str(endpoint.address) for endpoint in endpoints if endpoint is not None)
@@ -220,7 +226,16 @@ class ConnectionsProcess(StateFollower):
         """A killed process leaves the settings of the interface to the provider, and the sync daemon of IPVS."""
         if desired.dhcp_address is None and not desired.is_balancer:
             return None
-        return replace(desired, is_master=False, master_address=None, others=(), keys=Keys(), messages=(), devices=())
+        return replace(
+            desired,
+            is_master=False,
+            master_address=None,
+            others=(),
+            keys=Keys(),
+            messages=(),
+            devices=(),
+            binding_pools=(),
+        )
 
     def privileges(self, desired: DirectorPlace) -> frozenset[str]:
         return frozenset({"CAP_NET_RAW"} if desired.dhcp_address is not None else ())
@@ -242,6 +257,7 @@ class ConnectionsProcess(StateFollower):
             messages=tuple(self._messages.items()),
             devices=self._devices,
             has_mixed_families=self._has_mixed_families,
+            binding_pools=() if place.is_master else self._binding_pools,
         )
 
     def reported(self, snapshot: ConnectionsSnapshot) -> None:

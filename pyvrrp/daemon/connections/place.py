@@ -29,6 +29,19 @@ class Keys:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class BindingPool:
+    """What `binding` needs to know about a virtual server."""
+
+    servers: tuple[tuple[str, int], ...]
+    """The addresses and ports of its real servers, and then those of its sorry server."""
+    is_persistent: bool
+    marks: tuple[int, ...]
+    protocol: int = 0
+    ranges: tuple[tuple[str, str, int], ...] = ()
+    """The first VIP, the last VIP and the port. There are none if only the firewall knows them."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DirectorPlace:
     instance: str
     """The instance with the keyword."""
@@ -60,6 +73,8 @@ class DirectorPlace:
     """See the function with this name."""
     held_addresses: tuple[str, ...] = ()
     """On a backup, the VIPs of the other instances that are MASTER here. A permanent VIP on lo is not among them."""
+    binding_pools: tuple[BindingPool, ...] = ()
+    """Only a backup gets them. See the module with this name."""
 
 
 def find_place(

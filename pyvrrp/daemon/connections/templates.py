@@ -6,7 +6,7 @@ one must expire first, and its replacement waits for that.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final
 
 from pyvrrp.wire import ipvs_connections as ipvs
@@ -52,9 +52,16 @@ class Templates:
             ends.append(ipvs.ended(record))
         return ends
 
-    def correct(self, present: Iterable[bytes], now: float) -> list[bytes]:
-        """End those templates of the kernel that have another server on the master."""
-        wrong = [old for old in present if not ipvs.has_same_server(old, self.wanted.get(ipvs.flow(old), old))]
+    def correct(self, present: Iterable[bytes], now: float, complete: Callable[[bytes], bytes] = bytes) -> list[bytes]:
+        """End those templates of the kernel that have another server on the master.
+
+        `complete` gives a template of the master the form of those in `present`.
+        """
+        wrong = []
+        for old in present:
+            wanted = self.wanted.get(ipvs.flow(old))
+            if wanted is not None and not ipvs.has_same_server(old, complete(wanted)):
+                wrong.append(old)
         self._gone_at |= dict.fromkeys(map(ipvs.flow, wrong), now + _EXPIRY_SECONDS)
         return list(map(ipvs.ended, wrong))
 

@@ -41,6 +41,14 @@ def record(client: int, state: str = "ESTABLISHED", **options) -> bytes:
     return ipvs.read_row(row(client, state, **options).split(), {})[0]
 
 
+def mark_template(server: int = 21, prefix: str = IPV4) -> bytes:
+    """The template of client 1 for the firewall mark 7. It has no ports."""
+    fields = row(1, port=0, server=server, prefix=prefix).replace(b" 0050", b" 0000").split()
+    fields[0] = b"IP"
+    fields[3] = b"00000007".ljust(32 if prefix else 8, b"0")
+    return ipvs.encode(fields, {})
+
+
 @cache
 def _describe(line: bytes) -> tuple[int, bytes | None]:
     """Return the server of a row, and its state. A template has no state."""
@@ -63,10 +71,17 @@ class BackupTable:
                     kept = old  # only its timer changes
                 elif new == ipvs.inactive(new):
                     continue
+            elif expires_at > now:
+                kept = ipvs.with_mark(new, ipvs.mark(old))  # an entry keeps its first mark
             self._entries[ipvs.flow(new)] = kept, now + ipvs.timeout(new) * 9 / 8  # a timer can be late
 
     def records(self, now: float) -> list[bytes]:
         return [copy for copy, expires_at in self._entries.values() if expires_at > now]
+
+    def count_bound(self, mark: int, server_port: int, now: float) -> int:
+        """Count the entries that find their server in the pool of this mark."""
+        marked = [copy for copy in self.records(now) if ipvs.mark(copy) == mark]
+        return sum(server_port in (0, ipvs.destination(copy)[2]) for copy in marked)
 
 
 class Kernel:

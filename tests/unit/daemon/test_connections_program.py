@@ -22,6 +22,7 @@ class Task:
     is_balancer: bool = False
     has_mixed_families: bool = False
     held_addresses: tuple = ()
+    binding_pools: tuple = ()
 
 
 @pytest.fixture
@@ -37,6 +38,9 @@ def play(monkeypatch):
 
         def hold(self, vips):
             steps[-1].extend(vips)
+
+        def use_pools(self, pools):
+            steps[-1].extend(pools)
 
         async def stop(self, *, taken_over):
             steps[-1].append("keep copies" if taken_over else "stop")
@@ -114,6 +118,10 @@ async def test_a_backup_learns_of_a_held_vip_without_a_restart(play) -> None:
         ["192.0.2.11"],
         ["stop"],
     ]
+
+
+async def test_a_backup_learns_of_new_pools_without_a_restart(play) -> None:
+    assert await play(Task(False), Task(False, binding_pools=("pool",))) == [["Backup"], ["pool"], ["stop"]]
 
 
 async def test_a_new_message_does_not_restart_the_role(play) -> None:

@@ -6,7 +6,7 @@ import asyncio
 from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
 from itertools import pairwise
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import ANY, AsyncMock, Mock
 
 import pytest
 
@@ -20,7 +20,7 @@ from pyvrrp.daemon.connections.place import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
 from tests.unit.config.files import source
-from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, record, row
+from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, mark_template, record, row
 
 WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
 TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
@@ -101,10 +101,12 @@ class Follower:
         monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
         self.receiver = Mock(add=self._write)
         monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: self.receiver, is_empty=bool))
-        backup.ipvs_connections.templates = lambda: self.kernel.records(self.now) if self.can_list else []
+        backup.ipvs_connections.templates = lambda _: self.kernel.records(self.now) if self.can_list else []
         self.used_marks: set[bytes] = set()
         backup.ipvs_connections.used_marks = lambda: self.used_marks
-        place = Mock(is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=(), held_addresses=())
+        place = Mock(
+            is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=(), held_addresses=(), binding_pools=()
+        )
         conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
         self.copies = {key(copy): copy for copy in copies}
         self._role = backup.Backup(place, conntrack, self.copies, Mock(state=self.states.append))
@@ -182,13 +184,7 @@ async def test_a_former_master_detaches_the_connections_of_an_old_template(monke
     follower.kernel.add([old], 0)
     follower.can_list = True
     await follower.follow(*frames(Kind.WHOLE, [record(1, port=0, server=22)]), COMPLETE)
-    follower.receiver.detach.assert_called_once_with([ipvs.ended(old)], set())
-
-
-def mark_template(server: int, prefix: str) -> bytes:
-    fields = row(1, port=0, server=server, prefix=prefix).split()
-    fields[0], fields[3], fields[4] = b"IP", b"00000007".ljust(32 if prefix else 8, b"0"), b"0000"
-    return ipvs.encode(fields, {})
+    follower.receiver.detach.assert_called_once_with([ipvs.ended(old)], set(), ANY)
 
 
 @pytest.mark.parametrize("prefix", [IPV4, IPV6])

@@ -27,10 +27,10 @@ from pyvrrp.model.globals import IpvsTimeouts
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.wire import ipvs_connections as wire
 from tests.fakes.ipvs import FakeIpvs
-from tests.fakes.ipvs_cases import COPIES, KEY, LISTINGS, OPERATIONS, TRAFFIC, Case
+from tests.fakes.ipvs_cases import BINDINGS, COPIES, KEY, LISTINGS, OPERATIONS, TRAFFIC, Case
 from tests.kernel.packet_director import CLIENT, SERVER, VIP, PacketDirector
 from tests.topology.net import inside
-from tests.unit.daemon.simulated_ipvs import BackupTable, Kernel, record, row
+from tests.unit.daemon.simulated_ipvs import BackupTable, Kernel, mark_template, record, row
 from tests.unit.kernel.connection_table import fake_connections
 from tests.waiting import until
 
@@ -164,6 +164,34 @@ def test_copies_in_the_kernel(name: str) -> None:
             until(lambda marker=marker: rows(marker), "the kernel has read the records")
             until(lambda: all(int(fields[8]) > 2 for fields in rows(1)), "the ended entries expire")
     assert [int(fields[5][-2:], 16) for fields in rows(1)] == servers
+
+
+def marked_records(steps: str) -> Iterator[bytes]:
+    for step in steps.split():
+        kind, mark, port = step.split(":")
+        copy = mark_template() if kind == "template" else record(1)
+        yield wire.with_real_port(wire.with_mark(copy, int(mark)), int(port))
+
+
+@pytest.mark.parametrize("name", BINDINGS)
+def test_bindings_in_the_fake(name: str) -> None:
+    port, steps, is_bound = BINDINGS[name]
+    table = BackupTable()
+    table.add(marked_records(steps), 0)
+    assert table.count_bound(7, port, 0) == int(is_bound)
+
+
+@real
+@pytest.mark.parametrize("name", BINDINGS)
+def test_bindings_in_the_kernel(name: str, director: PacketDirector) -> None:
+    port, steps, is_bound = BINDINGS[name]
+    director.ipvsadm("-A", "-f", "7", "-s", "rr", "-p")
+    director.ipvsadm("-a", "-f", "7", "-r", f"{SERVER}:{port}", "-m")
+    with closing(ipvs_connections.Receiver()) as receiver:
+        receiver.add([*marked_records(steps), record(2)])
+        until(lambda: len(listed()) == 2, "the kernel has read the records")
+    counters = director.ipvsadm("-Ln", "--persistent-conn")[-1].split()[-3:]
+    assert sum(map(int, counters)) == int(is_bound)
 
 
 def check_listing(count: int, limit: int, is_complete: bool) -> None:

@@ -1,0 +1,63 @@
+"""With `keep_connections`, the copies of a firewall mark are bound to their real servers."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+
+from tests.kernel.copying_pair import INSIDE, copied
+from tests.kernel.traffic_bed import CLIENT, CLIENT6, FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
+from tests.topology.lab import instance
+
+pytestmark = [pytest.mark.uml, pytest.mark.root]
+COST = 20
+
+INSIDE6 = "fd71::1"
+
+
+def configuration(chosen: str, *, has_others: bool = True) -> str:
+    """Each IP version has a persistent NAT pool with a mark. New clients get the `chosen` server."""
+    excluded = f"virtual_ipaddress_excluded {{\n{VIP6}/64\n{INSIDE6}/64 dev eth1\n}}"
+    more = f"nopreempt\nkeep_connections\ndown_timer_adverts 8\n{excluded}"
+    text = instance("web", interval=0.5, vips=(f"{VIP}/24", f"{INSIDE}/24 dev eth1"), more=more)
+    weights = (int(chosen == "rs1"), int(chosen == "rs2"), 0)
+    for family, vip in FAMILIES.items():
+        servers = pool(family=family, weights=weights) if has_others else server(chosen, family)
+        block = virtual(servers, family=family, more="persistence_timeout 900")
+        text += block.replace(f"{vip} {PORT}", "fwmark 7").replace("protocol TCP", f"ip_family {family}")
+    return text
+
+
+def prepare(bed: TrafficBed) -> None:
+    for host in bed.servers.values():
+        host.run_ip(f"route replace {CLIENT}/32 via {INSIDE}", f"route replace {CLIENT6}/128 via {INSIDE6}")
+    for host in bed.directors.values():
+        host.run("tc", "qdisc", "add", "dev", "eth0", "ingress")
+        for match in (f"protocol ip u32 match ip dst {VIP}", f"protocol ipv6 u32 match ip6 dst {VIP6}"):
+            host.run(*f"tc filter add dev eth0 ingress {match} action skbedit mark 7".split())
+
+
+def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path: Path) -> None:
+    with closing(TrafficBed(tmp_path, directors=2)) as bed, ExitStack() as stack:
+        prepare(bed)
+        flows = [stack.enter_context(bed.datagrams(family, patience=1)) for family in FAMILIES]
+
+        def wait_for_flows(name: str) -> None:
+            bed.until(lambda: {ask() for ask in flows} == {name}, what=f"the UDP flows reach {name}")
+
+        bed.start(configuration("rs1"), "d1")
+        bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 8, what="d1 balances")
+        wait_for_flows("rs1")
+        bed.start(configuration("rs2"), "d2")
+        bed.until(lambda: copied(bed, "d2") >= 4, what="d2 has the flows and their templates")
+        for device in ("eth0", "eth1"):
+            bed.net.set_cable(bed.directors["d1"], device, up=False)
+        bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")
+        wait_for_flows("rs1")
+        assert [bed.ask(family) for family in FAMILIES] == ["rs1", "rs1"]
+
+        bed.directors["d2"].set_sysctls("net.ipv4.vs.expire_nodest_conn=1")
+        bed.reload(configuration("rs2", has_others=False), "d2")
+        wait_for_flows("rs2")
