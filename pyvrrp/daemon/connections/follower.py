@@ -29,7 +29,7 @@ from pyvrrp.daemon.connections.place import (
 )
 from pyvrrp.daemon.connections.supervisor_reports import HEARD, INTERNET
 from pyvrrp.daemon.connections.watchdog import Watchdog
-from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient, SendGarps
+from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient, NoteDirectorConnected
 from pyvrrp.daemon.state_follower import StateFollower
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json
@@ -332,7 +332,7 @@ class ConnectionsProcess(StateFollower):
             return
         peer, topic, content = json.loads(text)
         if topic == DIRECTOR and self._should_announce_vips(peer, content):
-            self._workers.send(SendGarps(None), "vrrp")
+            self._workers.send(NoteDirectorConnected(), "vrrp")
         if peer in self._virtual_addresses:  # a master that is asked for its own address
             if topic == DIRECTOR and self._pair.find(content):
                 self.status_changed()
