@@ -7,9 +7,11 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.kernel.ipvs_connections import counters
 from tests.kernel.copying_pair import INSIDE, copied
 from tests.kernel.traffic_bed import CLIENT, CLIENT6, FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
 from tests.topology.lab import instance
+from tests.topology.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 20
@@ -39,6 +41,13 @@ def prepare(bed: TrafficBed) -> None:
             host.run(*f"tc filter add dev eth0 ingress {match} action skbedit mark 7".split())
 
 
+def counted(bed: TrafficBed) -> tuple[int, int]:
+    """Return how many connections the real servers of d2 have, and how many of them are active."""
+    with inside(bed.directors["d2"].namespace):
+        found = counters()
+    return found.entries, found.active
+
+
 def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path: Path) -> None:
     with closing(TrafficBed(tmp_path, directors=2)) as bed, ExitStack() as stack:
         prepare(bed)
@@ -52,6 +61,7 @@ def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path
         wait_for_flows("rs1")
         bed.start(configuration("rs2"), "d2")
         bed.until(lambda: copied(bed, "d2") >= 4, what="d2 has the flows and their templates")
+        bed.until(lambda: counted(bed) == (2, 0), what="the flows are bound, but not active")
         for device in ("eth0", "eth1"):
             bed.net.set_cable(bed.directors["d1"], device, up=False)
         bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")

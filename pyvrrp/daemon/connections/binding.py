@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import lru_cache
 from ipaddress import ip_address
+from socket import IPPROTO_UDP
 from typing import Final
 
 from pyvrrp.daemon.connections.place import BindingPool
@@ -39,6 +40,20 @@ class Binder:
         # A large table has many records for few destinations.
         self._cached_port = lru_cache(_CACHED_DESTINATIONS)(self._find_port)
         self._cached_mark = lru_cache(_CACHED_DESTINATIONS)(self._find_mark)
+
+    def prepare(self, records: list[bytes]) -> list[bytes]:
+        """Return what the kernel must get for these records, in this order."""
+        if not self.pools:
+            return records
+        prepared = []
+        for record in map(self.complete, records):
+            prepared.append(record)
+            is_udp_flow = ipvs.protocol(record) == IPPROTO_UDP and not ipvs.is_template(record)
+            if is_udp_flow and ipvs.mark(record):
+                # The counters of a mark mix all protocols, so `drain --wait` would take an active
+                # flow for a TCP connection. But only an active record can change a flow's server.
+                prepared.append(ipvs.inactive(record))
+        return prepared
 
     def complete(self, record: bytes) -> bytes:
         """Return the record in the form that this director's kernel needs."""

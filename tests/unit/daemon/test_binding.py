@@ -14,7 +14,7 @@ from pyvrrp.daemon.connections.place import BindingPool
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Kind, frames
 from tests.unit.config.files import source
-from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, mark_template, record, row
+from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, mark_template, record, row
 from tests.unit.daemon.test_large_lists import COMPLETE, Follower
 
 pytestmark = pytest.mark.parametrize("prefix", [IPV4, IPV6], ids=["IPv4", "IPv6"])
@@ -93,6 +93,14 @@ def test_an_ftp_transfer_gets_no_mark_of_another_pool(prefix: str) -> None:
     transfer = ipvs.encode(row(1, prefix=prefix).replace(b"0050", b"9000").split(), {})
     binder = Binder(pools_of(pool("VIP 21", 21, more=PERSISTENT) + pool("fwmark 7", 0), prefix))
     assert binder.complete(transfer) == transfer
+
+
+def test_a_udp_flow_of_a_mark_gets_its_new_server_and_is_inactive(prefix: str) -> None:
+    binder = Binder(pools_of(pool("fwmark 7", 0), prefix))
+    flow = record(1, "UDP", prefix=prefix)
+    table = BackupTable()
+    table.add(binder.prepare([record(1, "UDP", server=22, prefix=prefix), flow]), 0)
+    assert table.records(0) == [ipvs.inactive(ipvs.with_mark(flow, 7))]
 
 
 def test_a_reported_mark_stays(prefix: str) -> None:
