@@ -25,7 +25,7 @@ from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
 from pyvrrp.tools.diagnosis.openings import blocked_director, is_reported
 from pyvrrp.tools.sniff.output import mac_text
-from pyvrrp.tools.sniff.validation import Validator
+from pyvrrp.tools.sniff.validation import Validator, describe_refusal
 from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert, is_virtual_mac
 
@@ -36,6 +36,7 @@ LISTEN_MAX_SECONDS: Final = 10.0
 """Maximum time to listen, unless the user sets it."""
 _ARP_SECONDS: Final = 0.5
 """Time for an answer, also over Wi-Fi."""
+_REPLAYS: Final = (Reason.HMAC_REPLAY, Reason.AH_REPLAY)
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
 """Words in the name or command of a script that asks for the role of a database."""
@@ -79,13 +80,14 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
         for time in (seconds, min(LISTEN_MAX_SECONDS, interval) - seconds):
             for at, device, advert in neighborhood.adverts(max(0, time)):
                 heard.used.add(advert.virtual_router_id)
-                name, refusal = validator.check(at, device, advert)
+                name, rejected = validator.judge(at, device, advert)
                 if name and advert.priority and advert.source not in case.host.own_addresses:
                     sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
-                    if sender.adverts and refusal and refusal.startswith((Reason.HMAC_REPLAY, Reason.AH_REPLAY)):
+                    if sender.adverts and rejected is not None and rejected.reason in _REPLAYS:
                         continue  # a later advertisement has overtaken this one
                     sender.adverts += 1
-                    sender.refusal, sender.addresses = refusal, advert.addresses
+                    sender.refusal = describe_refusal(rejected)
+                    sender.addresses = advert.addresses
                     sender.interval = advert.interval
                 elif name and advert.priority and _is_from_clone(case, name, device, advert):
                     neighborhood.answers.setdefault((device, advert.source), advert.mac)
