@@ -85,6 +85,25 @@ def test_file_names_that_are_not_taken_for_values(tmp_path: Path, monkeypatch: p
     assert set(tmp_path.iterdir()) == {tmp_path / name for name in names.split()}
 
 
+@pytest.mark.parametrize(
+    ("kind", "expected"),
+    [
+        ("", True),
+        ("--preempt", True),
+        ("--password abc", True),
+        ("--service nginx", False),
+        ("--server 192.0.2.21:80", False),
+    ],
+)
+def test_a_yielding_master_advertises_unless_it_keeps_connections(tmp_path: Path, kind: str, expected: bool) -> None:
+    paths = [tmp_path / name for name in "abc"]
+    init(*paths, *VIP, *kind.split())
+    assert [written(path).higher_prio_send_advert for path in paths] == [expected] * 3
+    # The other director may still have a file without the keyword.
+    paths[1].write_text(paths[1].read_text().replace("higher_prio_send_advert", ""))
+    assert against_other(str(paths[0]), [str(paths[1])]) == ()
+
+
 def test_a_program_can_still_pass_one_vip_as_a_string() -> None:
     assert str(choose(Options(vip="192.0.2.10/24", interface="eth0")).vip) == "192.0.2.10/24"
 
