@@ -244,6 +244,8 @@ def _wrong_source(case: Case, answer: VipAnswer, failed: PortAnswer, what: str, 
     command = _sockets(failed.port)
     if failed.port.is_virtual_server:
         hint, command = "the real server must answer from the VIP, or through the master with NAT", "pyvrrp doctor"
+    if failed.port.protocol == "udp" and failed.sender in failed.port.ops_servers:
+        hint = "with `ops` and NAT, IPVS does not translate the answers: delete `ops`, or use DR or TUN"
     message = f"the answer of {what} comes from {failed.sender}"
     return finding("answer-source", message, "clients drop it", command, hint=hint, machine=master)
 

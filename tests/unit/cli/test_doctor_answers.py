@@ -75,6 +75,14 @@ def test_the_first_lines() -> None:
     assert json.loads(to_json([], 0, nothing))["not_asked"] == nothing.why_not
 
 
+def test_an_untranslated_answer_names_ops() -> None:
+    server = ip_address("10.0.0.5")
+    port = Port(53, "udp", is_virtual_server=True, ops_servers=frozenset({server}))
+    wrong = answer(PortAnswer(port, Result.OTHER_ADDRESS, sender=server))
+    (found,) = failures(case_of(CONF % ("", wrong.vip.address), HOST), Seen((wrong,)))
+    assert "delete `ops`" in found.suggestion
+
+
 def test_a_thousand_vips_fit_on_the_screen() -> None:
     vips = [f"10.0.{number // 250}.{number % 250 + 1}/16" for number in range(1000)]
     answers = [answer(PortAnswer(Port(number + 1), Result.REFUSED), vip=vip) for number, vip in enumerate(vips)]
