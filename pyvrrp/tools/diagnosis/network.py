@@ -80,7 +80,7 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
         for time in (seconds, min(LISTEN_MAX_SECONDS, interval) - seconds):
             for at, device, advert in neighborhood.adverts(max(0, time)):
                 heard.used.add(advert.virtual_router_id)
-                name, rejected = validator.judge(at, device, advert)
+                name, rejected = validator.find_refusal(at, device, advert)
                 if name and advert.priority and advert.source not in case.host.own_addresses:
                     sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
                     if sender.adverts and rejected is not None and rejected.reason in _REPLAYS:

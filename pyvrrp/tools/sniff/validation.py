@@ -30,13 +30,13 @@ class Validator:
 
         `at`: microseconds since 1970. `interface`: where the packet arrived; empty if unknown.
         """
-        name, rejected = self.judge(at, interface, advert)
+        name, rejected = self.find_refusal(at, interface, advert)
         if not name:
             where = f" on {interface}" if interface else ""
             return "", f"no instance has virtual router id {advert.virtual_router_id}{where}"
         return name, describe_refusal(rejected)
 
-    def judge(self, at: Micros, interface: str, advert: Advert) -> tuple[str, Rejected | None]:
+    def find_refusal(self, at: Micros, interface: str, advert: Advert) -> tuple[str, Rejected | None]:
         """As `check`, but with the refusal as a value. It is also None if no instance matches."""
         instance = self._instance(interface, advert)
         if instance is None:
