@@ -19,6 +19,7 @@ from typing import Any
 from typer._completion_shared import get_completion_script
 from typer.main import get_command
 
+from pyvrrp import __version__
 from pyvrrp.cli.compat import FLAGS, Argument, Flag
 from pyvrrp.cli.parser import app, with_default
 
@@ -296,6 +297,12 @@ def with_example(name: str, output: str) -> str:
     return f"{before}{begin}```\n{example}\n```\n{end}{after}"
 
 
+def show_example() -> str:
+    """Return the expected output of a test, with this version instead of the test's fixed one."""
+    output = (ROOT / "tests/golden/show/ordinary-80.txt").read_text()
+    return re.sub(r"pyvrrpd [0-9.]+", f"pyvrrpd {__version__}", output)
+
+
 def generate() -> dict[str, str]:
     """Return the text of each generated file by its path in the checkout."""
     state_diagram = runpy.run_path(str(ROOT / "conf/pages/state_diagram.py"))
@@ -314,7 +321,7 @@ def generate() -> dict[str, str]:
         "docs/reference/all-keywords.md": keywords["document"](),
         "docs/reference/doctor-checks.md": runpy.run_path(str(ROOT / "conf/pages/doctor_checks.py"))["document"](),
         "docs/reference/json.md": runpy.run_path(str(ROOT / "conf/pages/json_keys.py"))["document"](),
-        "docs/show.md": with_example("docs/show.md", (ROOT / "tests/golden/show/ordinary-80.txt").read_text()),
+        "docs/show.md": with_example("docs/show.md", show_example()),
         "docs/simulate.md": with_example("docs/simulate.md", simulation["example"]()),
         "docs/development/architecture.md": state_diagram["insert"](
             (ROOT / "docs/development/architecture.md").read_text()
