@@ -12,6 +12,8 @@ So a MASTER gets none in these cases:
 
 - Its first result is "lost", as after a boot behind a switch port that does not forward yet.
 - Its priority was already lowered when it became MASTER.
+- It has taken over from a silent master less than a hold time ago. Probably one gap has cut it off from both that
+  master and the servers. With its usual priority, it would look like a director that can serve.
 - It hears a new second master that can serve. That one has replaced it during a gap in the network.
 """
 
@@ -100,12 +102,13 @@ class PoolTracker:
 
     # The priority.
 
-    def update(self, at: Micros, result: PoolResult, name: str, *, is_master: bool) -> list[Log]:
+    def update(self, at: Micros, result: PoolResult, name: str, *, is_master: bool, may_be_cut_off: bool) -> list[Log]:
         """Use a new result. Call `review` afterwards."""
         before, self.health, self.detail = self.health, result.health, result.detail
         if self.health is before:
             return []
-        if self.health is Health.LOST and self.is_new and self._rules.skips_hold_time:
+        is_unproven = self.is_new or may_be_cut_off
+        if self.health is Health.LOST and is_unproven and self._rules.skips_hold_time:
             self.is_lowered = True
         self.since, hold = at, format_seconds(self.hold)
         if self.health is Health.LOST:

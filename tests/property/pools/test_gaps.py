@@ -129,6 +129,35 @@ def test_a_backup_returns_from_a_gap_as_master(first: int, priorities: tuple[int
     reconnect_before_advert(b, cluster.directors[first])
     cluster.run(0.7)
     assert cluster.master is a
+    assert not has_changed_state(a)
+
+
+@pytest.mark.parametrize("first", [0, 1])
+def test_a_gap_for_all_directors_does_not_move_the_vip(cluster: Cluster, first: int) -> None:
+    a = cluster.master
+    for director in cluster.directors:
+        director.is_mute = director.is_deaf = True
+        director.set_servers(Server.SILENT)
+    run_until(cluster, lambda: all(each.is_master and is_lost(each) for each in cluster.directors))
+    cluster.run(0.1)
+    reconnect_before_advert(a, cluster.directors[first])
+    for director in cluster.directors:
+        director.is_mute = director.is_deaf = False
+        director.set_servers(Server.WORKS)
+    cluster.run(2 * cluster.hold)
+    assert cluster.master is a
+    assert not has_changed_state(a)
+
+
+def test_a_successor_that_has_served_gets_its_hold_time(cluster: Cluster) -> None:
+    a, b, *_ = cluster.directors
+    a.is_running = False
+    run_until(cluster, lambda: b.is_master)
+    cluster.run(cluster.hold)
+    b.set_servers(Server.REFUSES)
+    run_until(cluster, lambda: is_lost(b))
+    cluster.run(cluster.hold - 1)
+    assert b.view.effective_priority == b.priority
 
 
 def test_a_backup_without_servers_stays_lowered_as_master() -> None:
@@ -210,3 +239,15 @@ def test_a_new_vrrp_worker_does_not_restore_a_skipped_hold_time(crashed: bool) -
     a.replace_vrrp_worker(crashed=crashed)
     cluster.run(1)
     assert a.view.effective_priority == 3
+
+
+@pytest.mark.parametrize("timers", ["", TIMERS_OF_INIT], ids=["default", "init"])
+def test_a_third_director_ignores_a_backup_that_returns_without_servers(timers: str) -> None:
+    cluster = Cluster(replace(PLAIN, timers=timers), (100, 90, 80))
+    a, b, c = cluster.directors
+    cut_off(b)
+    cluster.run(0.1)
+    reconnect_before_advert(b, b)
+    cluster.run(5)
+    assert cluster.master is a
+    assert not has_changed_state(c)
