@@ -114,13 +114,19 @@ PROFILES: Final = {
 """The well-known ports."""
 
 
+def _profile_of_ports(vip_port: int, server_port: int) -> Profile:
+    """With NAT, the two ports can differ. Clients use that of the VIP, so it says more."""
+    if vip_port in PROFILES:
+        return PROFILES[vip_port]
+    profile = PROFILES.get(server_port, _OTHER_TCP)
+    if profile.is_web:  # many other programs also use ports such as 5000 or 8080
+        return _OTHER_TCP
+    return profile
+
+
 def find_profile(vip_port: int, server_port: int, protocol: Protocol | None) -> Profile:
     """Return the profile of a pool. `protocol` is None if the command line names none."""
-    profile = PROFILES.get(server_port)
-    # With NAT, the two ports can differ. Many programs use ports such as 5000 or 8080,
-    # so the port of the VIP says more in that case.
-    if profile is None or profile.is_web:
-        profile = PROFILES.get(vip_port, _OTHER_TCP)
+    profile = _profile_of_ports(vip_port, server_port)
     if protocol is None:
         return profile
     if protocol is Protocol.UDP and protocol not in profile.protocols:
