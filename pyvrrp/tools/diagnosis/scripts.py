@@ -12,7 +12,9 @@ from pyvrrp.config.language.commands import split_command, words_in_newer_keepal
 from pyvrrp.config.process_searches import Process, finds_itself, with_values
 from pyvrrp.config.scripts import ScriptKind, ScriptUse
 from pyvrrp.config.useless_checks import LINE_MAX, why_it_ends_well, why_it_succeeds
+from pyvrrp.core.lvs.nftables_marks import MarkAllocator
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.script_texts import SHELLS, command_text, texts_of, without_comments
@@ -74,6 +76,16 @@ def other_names(case: Case) -> Iterator[ConfigProblem]:
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 
+def _own_services(case: Case) -> Iterator[ServiceKey]:
+    """With nftables_ipvs, a group has a mark, or its addresses if the firewall refuses the rules."""
+    pools = list(case.config.virtual_servers)
+    firewall = case.config.global_defs.firewall
+    if firewall is not None and firewall.nftables_ipvs is not None:
+        pools += MarkAllocator({}).apply(pools, firewall)
+    for pool in pools:
+        yield from pool.services()
+
+
 def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
     """Scripts that change the IPVS table behind the daemon's back. It leaves other programs' services alone."""
     if not case.config.virtual_servers:
@@ -81,8 +93,7 @@ def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
 
     def is_undone(match: re.Match[str]) -> bool:
         whole_command = re.split(r"[;&|#]", match.string[match.start() :])[0]
-        services = (key for pool in case.config.virtual_servers for key in pool.services())
-        return may_change(whole_command, services)
+        return may_change(whole_command, _own_services(case))
 
     for use, command, match in _commands(case, _IPVSADM, is_undone):
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"

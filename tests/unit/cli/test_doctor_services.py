@@ -138,3 +138,11 @@ def test_the_daemon_undoes_ipvsadm_only_for_its_own_services(script: str, is_und
     conf += service("fd00::10 53", "protocol TCP").removeprefix(VIPS).replace("10.0.0.", "fd00::")
     found = examine(conf, None, [foreign_changes], {"/prog": f"#!/bin/sh\n{script}\n"}.get)
     assert len(found) == is_undone
+
+
+@pytest.mark.parametrize(("mark", "is_undone"), [("1000", True), ("$MARK", True), ("7", False)])
+def test_the_daemon_undoes_ipvsadm_for_the_marks_of_nftables_ipvs(mark: str, is_undone: bool) -> None:
+    conf = "global_defs {\nnftables_ipvs\n}\n" + GROUP % "192.0.2.10-11 53"
+    conf += service("group g", "protocol TCP", "quorum_down /prog", port=53)
+    found = examine(conf, None, [foreign_changes], {"/prog": f"#!/bin/sh\nipvsadm -D -f {mark}\n"}.get)
+    assert len(found) == is_undone
