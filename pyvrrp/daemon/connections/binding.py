@@ -5,8 +5,11 @@ address and port. Two kinds of records lack a part of that:
 
 - The template of a mark, or of all ports of a VIP, has the real port 0 even if its server has a
   port. IPVS discards an unbound template, so the client would get another server.
-- A connection from /proc/net/ip_vs_conn has no mark. `expire_nodest_conn` misses an unbound
-  connection, so a UDP flow would stay with a failed server.
+- A UDP flow from /proc/net/ip_vs_conn has no mark. `expire_nodest_conn` misses an unbound flow, so
+  it would stay with a failed server.
+
+TCP and SCTP connections get no mark. They cannot move to another server, and IPVS would drop their
+bound copies if a check fails only on the backup.
 
 The missing parts come from the configuration, because IPVS lacks a server while its check fails,
 and never changes the mark or the port of an existing entry.
@@ -18,28 +21,53 @@ from collections.abc import Sequence
 from functools import lru_cache
 from ipaddress import ip_address
 from socket import IPPROTO_UDP
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.daemon.connections.place import BindingPool
 from pyvrrp.wire import ipvs_connections as ipvs
 
-_CACHED_DESTINATIONS: Final = 4096
-_FTP_DATA_PORT: Final = 20
-_FTP_PORT: Final = 21
-_FIRST_HIGH_PORT: Final = 1024
+_CACHED_SERVICES: Final = 4096
+
+
+class _VipRange(NamedTuple):
+    first: bytes
+    last: bytes
+    marks: tuple[int, ...]
+    ports: dict[bytes, int]
+    """The port of each real server."""
 
 
 class Binder:
+    """Hundreds of pools can share their real servers, so it looks them up in indexes."""
+
     def __init__(self, pools: Sequence[BindingPool]) -> None:
         self.pools = pools
-        self._by_server: dict[bytes, list[tuple[BindingPool, int]]] = {}
-        """For the address of each real server: its pools, and its port in each."""
+        self._servers: set[bytes] = set()
+        self._ranges: dict[tuple[int, int], list[_VipRange]] = {}
+        """The VIPs for each protocol and virtual port."""
+        self._template_ports: dict[tuple[int, bytes], int] = {}
+        """The real port for each mark and real server."""
+        self._firewall_marks: dict[tuple[bytes, int], set[tuple[int, ...]]] = {}
+        """The marks of the pools without VIPs, by real server and port. Port 0: it is not translated."""
         for pool in pools:
-            for address, port in pool.servers:
-                self._by_server.setdefault(ip_address(address).packed, []).append((pool, port))
-        # A large table has many records for few destinations.
-        self._cached_port = lru_cache(_CACHED_DESTINATIONS)(self._find_port)
-        self._cached_mark = lru_cache(_CACHED_DESTINATIONS)(self._find_mark)
+            self._add_pool(pool)
+        # A large table has many records for few services.
+        self._cached_ranges = lru_cache(_CACHED_SERVICES)(self._find_ranges)
+
+    def _add_pool(self, pool: BindingPool) -> None:
+        ports: dict[bytes, int] = {}
+        for address, port in pool.servers:
+            server = ip_address(address).packed
+            self._servers.add(server)
+            ports.setdefault(server, port)
+            for mark in pool.marks:
+                self._template_ports.setdefault((mark, server), port)
+            if not pool.ranges:
+                translated_port = 0 if pool.is_persistent else port
+                self._firewall_marks.setdefault((server, translated_port), set()).add(pool.marks)
+        for first, last, virtual_port in pool.ranges:
+            vips = _VipRange(ip_address(first).packed, ip_address(last).packed, pool.marks, ports)
+            self._ranges.setdefault((pool.protocol, virtual_port), []).append(vips)
 
     def prepare(self, records: list[bytes]) -> list[bytes]:
         """Return what the kernel must get for these records, in this order."""
@@ -58,17 +86,19 @@ class Binder:
     def complete(self, record: bytes) -> bytes:
         """Return the record in the form that this director's kernel needs."""
         server = ipvs.real_address(record)
-        if server not in self._by_server:
+        if server not in self._servers:
             return record
         protocol, virtual_port, real_port, _ = ipvs.destination(record)
         vip = ipvs.virtual_address(record)
         if ipvs.is_template(record):
             if real_port:
                 return record
-            return ipvs.with_real_port(record, self._cached_port(protocol, vip, server))
+            return ipvs.with_real_port(record, self._find_port(protocol, vip, server))
+        if protocol != IPPROTO_UDP:
+            return record
         if ipvs.mark(record):  # the master's sync daemon has reported it
             return record
-        mark = self._cached_mark(protocol, vip, virtual_port, server, real_port)
+        mark = self._find_mark(vip, virtual_port, server, real_port)
         return ipvs.with_mark(record, mark)
 
     def _find_port(self, protocol: int, target: bytes, server: bytes) -> int:
@@ -77,47 +107,37 @@ class Binder:
         If the pool has the address twice, either port leads the client to the same place: IPVS does
         not translate the ports of such a template's connections.
         """
-        for pool, port in self._by_server[server]:
-            if protocol:
-                if _has_service(pool, protocol, target, 0):
-                    return port
-            elif int.from_bytes(target[:4], "big") in pool.marks:
-                return port
+        if not protocol:
+            mark = int.from_bytes(target[:4], "big")
+            return self._template_ports.get((mark, server), 0)
+        for vips in self._cached_ranges(protocol, target, 0):
+            if server in vips.ports:
+                return vips.ports[server]
         return 0
 
-    def _find_mark(self, protocol: int, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> int:
-        """Return the mark for a connection. It is 0 unless exactly one pool can have the connection.
+    def _find_mark(self, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> int:
+        """Return the mark for a UDP flow. It is 0 unless exactly one pool can have the flow.
 
-        With the mark of a wrong pool, a failed check of that pool would end a working connection.
+        With the mark of a wrong pool, a failed check of that pool would end a working flow.
         """
-        by_address: set[tuple[int, ...]] = set()
-        by_firewall: set[tuple[int, ...]] = set()
-        for pool, port in self._by_server[server]:
-            if pool.ranges:
-                if _has_service(pool, protocol, vip, virtual_port):
-                    by_address.add(pool.marks)
-                continue
-            # Only the firewall knows the VIPs and ports of this pool, so the real port must decide.
-            keeps_port = pool.is_persistent or port == 0
-            if real_port == (virtual_port if keeps_port else port):
-                by_firewall.add(pool.marks)
-        candidates = by_address or by_firewall
+        ranges = self._cached_ranges(IPPROTO_UDP, vip, virtual_port)
+        candidates = {vips.marks for vips in ranges if server in vips.ports}
+        if not candidates:
+            # Only the firewall knows the VIPs of the other pools, so the real port must decide.
+            candidates.update(self._firewall_marks.get((server, real_port), ()))
+            if real_port == virtual_port:
+                candidates.update(self._firewall_marks.get((server, 0), ()))
         if len(candidates) != 1:
             return 0
         marks = candidates.pop()
         return marks[0] if marks else 0  # the marks of one group share their health checks
 
-
-def _has_service(pool: BindingPool, protocol: int, vip: bytes, port: int) -> bool:
-    """Whether the pool has this VIP and port among its addresses."""
-    if protocol != pool.protocol:
-        return False
-    service_ports = {port, 0}
-    if pool.is_persistent and (port == _FTP_DATA_PORT or port >= _FIRST_HIGH_PORT):
-        service_ports.add(_FTP_PORT)  # IPVS gives such a service the data connections too
-    for first, last, service_port in pool.ranges:
-        if service_port in service_ports:
-            lowest = ip_address(first).packed
-            if len(vip) == len(lowest) and lowest <= vip <= ip_address(last).packed:
-                return True
-    return False
+    def _find_ranges(self, protocol: int, vip: bytes, port: int) -> list[_VipRange]:
+        """Return the ranges that have this VIP, with this port or with all ports."""
+        found = []
+        for service_port in {port, 0}:
+            for vips in self._ranges.get((protocol, service_port), ()):
+                is_same_family = len(vip) == len(vips.first)
+                if is_same_family and vips.first <= vip <= vips.last:
+                    found.append(vips)
+        return found

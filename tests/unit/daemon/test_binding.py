@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from ipaddress import ip_address
+from socket import IPPROTO_UDP
+from time import thread_time
 
 import pytest
 
@@ -23,7 +26,7 @@ PERSISTENT = "persistence_timeout 600"
 NFTABLES = "global_defs {\nnftables_ipvs\nnftables_ipvs_start_fwmark 7\n}\n"
 
 
-def pool(name: str, *ports: int, more: str = "", method: str = "NAT", protocol: str = "TCP") -> str:
+def pool(name: str, *ports: int, more: str = "", method: str = "NAT", protocol: str = "UDP") -> str:
     servers = "".join(f"real_server SERVER {port} {{\n}}\n" for port in ports)
     return f"virtual_server {name} {{\nlb_kind {method}\nprotocol {protocol}\n{more}\n{servers}}}\n"
 
@@ -60,7 +63,7 @@ CONNECTION_MARKS = {
     "a service for the VIP": (pool("VIP 80", 80) + pool("fwmark 7", 0), 0),
     "a service for all ports": (pool("VIP 0", 0, more=PERSISTENT) + pool("fwmark 7", 0), 0),
     "a service for another port": (pool("VIP 81", 80) + pool("fwmark 7", 0), 7),
-    "a service for another protocol": (pool("VIP 80", 80, protocol="UDP") + pool("fwmark 7", 0), 7),
+    "a service for another protocol": (pool("VIP 80", 80, protocol="TCP") + pool("fwmark 7", 0), 7),
     "a group of marks": (group("g", "fwmark 6", "fwmark 7") + pool("group g", 80), 6),
     "the address of a mixed group": (group("g", "fwmark 7", "VIP 80") + pool("group g", 80), 0),
     "nftables_ipvs": (
@@ -79,20 +82,36 @@ def test_the_port_of_a_template(name: str, prefix: str) -> None:
 
 def test_the_port_of_a_template_for_all_ports_of_a_vip(prefix: str) -> None:
     template = ipvs.encode(row(1, port=0, prefix=prefix).replace(b"0050", b"0000").split(), {})
-    binder = Binder(pools_of(pool("VIP 25", 25) + pool("VIP 0", 80, more=PERSISTENT), prefix))
+    text = pool("VIP 25", 25, protocol="TCP") + pool("VIP 0", 80, more=PERSISTENT, protocol="TCP")
+    binder = Binder(pools_of(text, prefix))
     assert binder.complete(template) == ipvs.with_real_port(template, 80)
 
 
 @pytest.mark.parametrize("name", CONNECTION_MARKS)
-def test_the_mark_of_a_connection(name: str, prefix: str) -> None:
+def test_the_mark_of_a_udp_flow(name: str, prefix: str) -> None:
     text, mark = CONNECTION_MARKS[name]
-    assert ipvs.mark(Binder(pools_of(text, prefix)).complete(record(1, prefix=prefix))) == mark
+    assert ipvs.mark(Binder(pools_of(text, prefix)).complete(record(1, "UDP", prefix=prefix))) == mark
 
 
-def test_an_ftp_transfer_gets_no_mark_of_another_pool(prefix: str) -> None:
-    transfer = ipvs.encode(row(1, prefix=prefix).replace(b"0050", b"9000").split(), {})
-    binder = Binder(pools_of(pool("VIP 21", 21, more=PERSISTENT) + pool("fwmark 7", 0), prefix))
-    assert binder.complete(transfer) == transfer
+def test_a_tcp_connection_gets_no_mark(prefix: str) -> None:
+    """With expire_nodest_conn, a check that fails briefly on the backup would delete a bound copy."""
+    connection = record(1, prefix=prefix)
+    assert Binder(pools_of(pool("fwmark 7", 0), prefix)).prepare([connection]) == [connection]
+
+
+def test_many_pools_with_the_same_server_do_not_stall_the_backup(prefix: str) -> None:
+    (marked,) = pools_of(pool("fwmark 7", 0), prefix)
+    flow = record(1, "UDP", prefix=prefix)
+    vip = ipvs.virtual_address(flow)
+    others = [ip_address(vip) + number for number in range(1, 1001)]
+    pools = [marked]
+    for other in map(str, others):
+        ranges = ((other, other, 80),)
+        pools.append(replace(marked, marks=(), protocol=IPPROTO_UDP, ranges=ranges))
+    flows = [flow.replace(vip, other.packed) for other in others]
+    began = thread_time()
+    assert Binder(pools).prepare(flows) == flows
+    assert thread_time() - began < 2  # CPU seconds; it needs about 0.1
 
 
 def test_a_udp_flow_of_a_mark_gets_its_new_server_and_is_inactive(prefix: str) -> None:
@@ -104,12 +123,12 @@ def test_a_udp_flow_of_a_mark_gets_its_new_server_and_is_inactive(prefix: str) -
 
 
 def test_a_reported_mark_stays(prefix: str) -> None:
-    reported = ipvs.with_mark(record(1, prefix=prefix), 9)
+    reported = ipvs.with_mark(record(1, "UDP", prefix=prefix), 9)
     assert Binder(pools_of(pool("fwmark 7", 80), prefix)).complete(reported) == reported
 
 
 def test_a_group_keeps_the_mark_from_before_a_reload(prefix: str) -> None:
-    snapshot = json.dumps({"marks": [["g", "TCP", 9]]}).encode()
+    snapshot = json.dumps({"marks": [["g", "UDP", 9]]}).encode()
     (found,) = pools_of(NFTABLES + group("g", "VIP 80") + pool("group g", 80), prefix, snapshot)
     assert found.marks == (9,)
 
