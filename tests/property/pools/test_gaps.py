@@ -9,6 +9,7 @@ import pytest
 
 from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
 from pyvrrp.model.tracked_pools import Health, PoolResult
+from pyvrrp.model.vrrp import Failover
 from tests.property.pools.cluster import Cluster, Director, Server, Settings
 from tests.property.pools.test_histories import TIMERS_OF_INIT
 
@@ -158,6 +159,21 @@ def test_a_successor_that_has_served_gets_its_hold_time(cluster: Cluster) -> Non
     run_until(cluster, lambda: is_lost(b))
     cluster.run(cluster.hold - 1)
     assert b.view.effective_priority == b.priority
+
+
+def test_a_master_that_found_no_successor_keeps_its_hold_time() -> None:
+    cluster = Cluster(PLAIN)
+    a, b = cluster.directors
+    b.is_running = False
+    config = a.router.config
+    resigned = replace(config.vrrp_instances[0], failover=Failover.ON)
+    a.to_router(Reconfigured(cluster.now, replace(config, vrrp_instances=(resigned,))))
+    assert not a.is_master
+    run_until(cluster, lambda: a.is_master)
+    a.to_router(Reconfigured(cluster.now, config))
+    a.set_servers(Server.REFUSES)
+    run_until(cluster, lambda: is_lost(a))
+    assert a.view.effective_priority == a.priority
 
 
 def test_a_backup_without_servers_stays_lowered_as_master() -> None:
