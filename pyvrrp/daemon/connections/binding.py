@@ -9,7 +9,8 @@ address and port. Two kinds of records lack a part of that:
   it would stay with a failed server.
 
 TCP and SCTP connections get no mark. They cannot move to another server, and IPVS would drop their
-bound copies if a check fails only on the backup.
+bound copies if a check fails only on the backup. The exception is TUN: an unbound copy forwards
+nothing, because the settings of the tunnel belong to the real server.
 
 The missing parts come from the configuration, because IPVS lacks a server while its check fails,
 and never changes the mark or the port of an existing entry.
@@ -20,13 +21,16 @@ from __future__ import annotations
 from collections.abc import Sequence
 from functools import lru_cache
 from ipaddress import ip_address
-from socket import IPPROTO_UDP
+from socket import IPPROTO_TCP, IPPROTO_UDP
 from typing import Final, NamedTuple
 
 from pyvrrp.daemon.connections.place import BindingPool
 from pyvrrp.wire import ipvs_connections as ipvs
 
 _CACHED_SERVICES: Final = 4096
+_FTP_DATA_PORT: Final = 20
+_FTP_PORT: Final = 21
+_FIRST_HIGH_PORT: Final = 1024
 
 
 class _VipRange(NamedTuple):
@@ -94,11 +98,11 @@ class Binder:
             if real_port:
                 return record
             return ipvs.with_real_port(record, self._find_port(protocol, vip, server))
-        if protocol != IPPROTO_UDP:
+        if protocol != IPPROTO_UDP and not ipvs.is_tunneled(record):
             return record
         if ipvs.mark(record):  # the master's sync daemon has reported it
             return record
-        mark = self._find_mark(vip, virtual_port, server, real_port)
+        mark = self._find_mark(protocol, vip, virtual_port, server, real_port)
         return ipvs.with_mark(record, mark)
 
     def _find_port(self, protocol: int, target: bytes, server: bytes) -> int:
@@ -115,12 +119,12 @@ class Binder:
                 return vips.ports[server]
         return 0
 
-    def _find_mark(self, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> int:
-        """Return the mark for a UDP flow. It is 0 unless exactly one pool can have the flow.
+    def _find_mark(self, protocol: int, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> int:
+        """Return the mark for a flow. It is 0 unless exactly one pool can have the flow.
 
         With the mark of a wrong pool, a failed check of that pool would end a working flow.
         """
-        ranges = self._cached_ranges(IPPROTO_UDP, vip, virtual_port)
+        ranges = self._cached_ranges(protocol, vip, virtual_port)
         candidates = {vips.marks for vips in ranges if server in vips.ports}
         if not candidates:
             # Only the firewall knows the VIPs of the other pools, so the real port must decide.
@@ -135,7 +139,10 @@ class Binder:
     def _find_ranges(self, protocol: int, vip: bytes, port: int) -> list[_VipRange]:
         """Return the ranges that have this VIP, with this port or with all ports."""
         found = []
-        for service_port in {port, 0}:
+        service_ports = {port, 0}
+        if protocol == IPPROTO_TCP and (port == _FTP_DATA_PORT or port >= _FIRST_HIGH_PORT):
+            service_ports.add(_FTP_PORT)  # IPVS can give such a service the data connections too
+        for service_port in service_ports:
             for vips in self._ranges.get((protocol, service_port), ()):
                 is_same_family = len(vip) == len(vips.first)
                 if is_same_family and vips.first <= vip <= vips.last:

@@ -14,6 +14,7 @@ from pyvrrp.config import load
 from pyvrrp.daemon.connections.binding import Binder
 from pyvrrp.daemon.connections.binding_pools import binding_pools
 from pyvrrp.daemon.connections.place import BindingPool
+from pyvrrp.model.real_server import Forwarding
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Kind, frames
 from tests.unit.config.files import source
@@ -97,6 +98,15 @@ def test_a_tcp_connection_gets_no_mark(prefix: str) -> None:
     """With expire_nodest_conn, a check that fails briefly on the backup would delete a bound copy."""
     connection = record(1, prefix=prefix)
     assert Binder(pools_of(pool("fwmark 7", 0), prefix)).prepare([connection]) == [connection]
+
+
+@pytest.mark.parametrize(("port", "mark"), [(b"0050", 7), (b"9000", 0)], ids=["web", "FTP transfer"])
+def test_a_tunneled_connection_gets_the_mark_of_its_own_pool(prefix: str, port: bytes, mark: int) -> None:
+    methods = {ipvs.real_address(record(1, prefix=prefix)): int(Forwarding.TUN)}
+    connection = ipvs.encode(row(1, prefix=prefix).replace(b"0050", port).split(), methods)
+    ftp = pool("VIP 21", 21, more=PERSISTENT, method="TUN", protocol="TCP")
+    binder = Binder(pools_of(ftp + pool("fwmark 7", 0, method="TUN"), prefix))
+    assert ipvs.mark(binder.complete(connection)) == mark
 
 
 def test_many_pools_with_the_same_server_do_not_stall_the_backup(prefix: str) -> None:
