@@ -10,7 +10,7 @@ address and port. Two kinds of records lack a part of that:
 
 TCP and SCTP connections get no mark. They cannot move to another server, and IPVS would drop their
 bound copies if a check fails only on the backup. The exception is TUN: an unbound copy forwards
-nothing, because the settings of the tunnel belong to the real server.
+nothing to the real server.
 
 The missing parts come from the configuration, because IPVS lacks a server while its check fails,
 and never changes the mark or the port of an existing entry.
