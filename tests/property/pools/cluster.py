@@ -24,6 +24,8 @@ from pyvrrp.net import VRRP_GROUP4
 from pyvrrp.units import MILLISECOND, SECOND, Micros
 from tests.unit.config.files import loaded
 
+TIMERS_OF_INIT = "version 3\nadvert_int 0.2\ndown_timer_adverts 15"
+
 
 class Server(Enum):
     """How a real server behaves towards one director."""

@@ -10,8 +10,7 @@ import pytest
 from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
 from pyvrrp.model.tracked_pools import Health, PoolResult
 from pyvrrp.model.vrrp import Failover
-from tests.property.pools.cluster import Cluster, Director, Server, Settings
-from tests.property.pools.test_histories import TIMERS_OF_INIT
+from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
 
 CHECKS = "delay_loop 3\nconnect_timeout 2\nretry 1\ndelay_before_retry 1"
 PLAIN = Settings(virtual=CHECKS)

@@ -16,11 +16,10 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros
-from tests.property.pools.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)
 PREEMPT_DELAY = 3
-TIMERS_OF_INIT = "version 3\nadvert_int 0.2\ndown_timer_adverts 15"
 
 
 class History:

@@ -18,8 +18,8 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Kind, frames
 from tests.unit.config.files import source
+from tests.unit.daemon.simulated_backup import COMPLETE, Follower
 from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, mark_template, record, row
-from tests.unit.daemon.test_large_lists import COMPLETE, Follower
 
 pytestmark = pytest.mark.parametrize("prefix", [IPV4, IPV6], ids=["IPv4", "IPv6"])
 

@@ -3,10 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterable, Iterator
 from ipaddress import ip_address
 from itertools import pairwise
-from unittest.mock import ANY, AsyncMock, Mock
+from unittest.mock import ANY, Mock
 
 import pytest
 
@@ -20,11 +19,11 @@ from pyvrrp.daemon.connections.place import has_mixed_families
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, Way, encode, frames, key, records
 from tests.unit.config.files import source
-from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, mark_template, record, row
+from tests.unit.daemon.simulated_backup import COMPLETE, PARTIAL, Follower
+from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, mark_template, record, row
 
 WAY = Way(bytes((192, 0, 2, 1)), bytes((192, 0, 2, 2)), 1024, 80)
 TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
-PARTIAL, COMPLETE = bytes((Kind.PARTIAL,)), bytes((Kind.COMPLETE,))
 
 
 class Link:
@@ -83,49 +82,6 @@ def test_an_older_backup_waits_for_the_list_until_it_must_renew(monkeypatch: pyt
         clock.return_value = now
         sender.send_heartbeat(is_complete=False, has_polled=False)
         assert link.last is kind
-
-
-class Follower:
-    """A backup that receives one frame in each second."""
-
-    def __init__(self, monkeypatch: pytest.MonkeyPatch, copies: Iterable[bytes]) -> None:
-        self.now = 0
-        self.written: dict[bytes, list[int]] = {}
-        """When IPVS has got each record."""
-        self.states = []
-        self.kernel = BackupTable()
-        self.can_list = False
-        self._link = Mock(unread=0, peer="127.0.0.1", introduce=AsyncMock(), receive=self._receive)
-        monkeypatch.setattr(backup, "monotonic", lambda: self.now)
-        monkeypatch.setattr(backup, "start_task", lambda work: work.close())
-        monkeypatch.setattr(backup, "connect", AsyncMock(return_value=self._link))
-        self.receiver = Mock(add=self._write)
-        monkeypatch.setattr(backup, "ipvs_connections", Mock(Receiver=lambda: self.receiver, is_empty=bool))
-        backup.ipvs_connections.templates = lambda _: self.kernel.records(self.now) if self.can_list else []
-        self.used_marks: set[bytes] = set()
-        backup.ipvs_connections.used_marks = lambda: self.used_marks
-        place = Mock(
-            is_balancer=True, dhcp_address=None, virtual_addresses=(), devices=(), held_addresses=(), binding_pools=()
-        )
-        conntrack = Mock(add=lambda *_: [], replace=lambda *_: [], keep=lambda *_: [])
-        self.copies = {key(copy): copy for copy in copies}
-        self._role = backup.Backup(place, conntrack, self.copies, Mock(state=self.states.append))
-
-    async def follow(self, *sent: bytes) -> None:
-        self._frames: Iterator[bytes] = iter(sent)
-        with pytest.raises(EOFError):
-            await self._role._follow("127.0.0.1")
-
-    async def _receive(self) -> bytes:
-        self.now += 1
-        for frame in self._frames:
-            return frame
-        raise EOFError
-
-    def _write(self, found: list[bytes]) -> None:
-        self.kernel.add(found, self.now)
-        for copy in found:
-            self.written.setdefault(copy, []).append(self.now)
 
 
 async def test_copies_are_renewed_for_as_long_as_the_list_is_partial(monkeypatch: pytest.MonkeyPatch) -> None:
