@@ -31,7 +31,8 @@ RATE = 10
 """New connections in a second."""
 TAKEOVER_SECONDS = 4
 """After this time, each of the pairs has reacted to a fault."""
-RECOVERY_SECONDS = 60
+RECOVERY_SECONDS = 120
+"""A client can keep the MAC address of the wrong director for more than a minute."""
 FAST_KERNEL = Path(sys.prefix, "kernel")
 """`tests/run kernel` unpacks it. It lacks iptables."""
 
