@@ -1,4 +1,4 @@
-"""Waits until the packet counters of IPVS stand still, for `pyvrrp drain`."""
+"""Waits until the packet counters of IPVS stop increasing, for `pyvrrp drain`."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ _POLL_SECONDS: Final = 1.0
 _COUNTER_DELAY_SECONDS: Final = 2.0
 """The kernel updates the counters every two seconds."""
 MIN_SILENCE_SECONDS: Final = 3.0
-"""In a shorter time, the counters can stand still although packets arrive."""
+"""In a shorter time, the counters can remain unchanged although packets arrive."""
 
 
 class Measurement(NamedTuple):
@@ -26,7 +26,7 @@ def wait_for_silence(
     silences: Mapping[str, float],
     deadline: float | None,
 ) -> Measurement:
-    """Wait until each counter has stood still for its time in `silences`, and return 0 packets.
+    """Wait until each counter has not changed for its time in `silences`, and return 0 packets.
 
     If a packet arrives after the deadline, return the packets of the whole wait instead.
     Without a deadline, the first packet ends the wait.
