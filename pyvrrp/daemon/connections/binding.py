@@ -22,7 +22,7 @@ from collections.abc import Sequence
 from functools import lru_cache
 from ipaddress import ip_address
 from socket import IPPROTO_TCP, IPPROTO_UDP
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.daemon.connections.place import BindingPool
 from pyvrrp.wire import ipvs_connections as ipvs
@@ -32,11 +32,30 @@ _FTP_DATA_PORT: Final = 20
 _FTP_PORT: Final = 21
 _FIRST_HIGH_PORT: Final = 1024
 
+_Marks: TypeAlias = tuple[int, ...]
+"""The firewall marks of one pool. A group can have several, and a pool for a VIP has none."""
+
+
+class _VirtualPort(NamedTuple):
+    protocol: int
+    port: int
+
+
+class _MarkedServer(NamedTuple):
+    mark: int
+    server: bytes
+
+
+class _RealPort(NamedTuple):
+    server: bytes
+    port: int
+    """0 if IPVS does not translate the port."""
+
 
 class _VipRange(NamedTuple):
     first: bytes
     last: bytes
-    marks: tuple[int, ...]
+    marks: _Marks
     ports: dict[bytes, int]
     """The port of each real server."""
 
@@ -47,12 +66,12 @@ class Binder:
     def __init__(self, pools: Sequence[BindingPool]) -> None:
         self.pools = pools
         self._servers: set[bytes] = set()
-        self._ranges: dict[tuple[int, int], list[_VipRange]] = {}
+        self._ranges: dict[_VirtualPort, list[_VipRange]] = {}
         """The VIPs for each protocol and virtual port."""
-        self._template_ports: dict[tuple[int, bytes], int] = {}
+        self._template_ports: dict[_MarkedServer, int] = {}
         """The real port for each mark and real server."""
-        self._firewall_marks: dict[tuple[bytes, int], set[tuple[int, ...]]] = {}
-        """The marks of the pools without VIPs, by real server and port. Port 0: it is not translated."""
+        self._firewall_marks: dict[_RealPort, set[_Marks]] = {}
+        """The marks of the pools without VIPs."""
         for pool in pools:
             self._add_pool(pool)
         # A large table has many records for few services.
@@ -65,13 +84,13 @@ class Binder:
             self._servers.add(server)
             ports.setdefault(server, port)
             for mark in pool.marks:
-                self._template_ports.setdefault((mark, server), port)
+                self._template_ports.setdefault(_MarkedServer(mark, server), port)
             if not pool.ranges:
-                translated_port = 0 if pool.is_persistent else port
-                self._firewall_marks.setdefault((server, translated_port), set()).add(pool.marks)
+                real_port = _RealPort(server, 0 if pool.is_persistent else port)
+                self._firewall_marks.setdefault(real_port, set()).add(pool.marks)
         for first, last, virtual_port in pool.ranges:
             vips = _VipRange(ip_address(first).packed, ip_address(last).packed, pool.marks, ports)
-            self._ranges.setdefault((pool.protocol, virtual_port), []).append(vips)
+            self._ranges.setdefault(_VirtualPort(pool.protocol, virtual_port), []).append(vips)
 
     def prepare(self, records: list[bytes]) -> list[bytes]:
         """Return what the kernel must get for these records, in this order."""
@@ -102,7 +121,8 @@ class Binder:
             return record
         if ipvs.mark(record):  # the master's sync daemon has reported it
             return record
-        mark = self._find_mark(protocol, vip, virtual_port, server, real_port)
+        candidates = self._find_marks(protocol, vip, virtual_port, server, real_port)
+        mark = _choose_mark(candidates, is_tunneled=ipvs.is_tunneled(record))
         return ipvs.with_mark(record, mark)
 
     def _find_port(self, protocol: int, target: bytes, server: bytes) -> int:
@@ -113,28 +133,22 @@ class Binder:
         """
         if not protocol:
             mark = int.from_bytes(target[:4], "big")
-            return self._template_ports.get((mark, server), 0)
+            return self._template_ports.get(_MarkedServer(mark, server), 0)
         for vips in self._cached_ranges(protocol, target, 0):
             if server in vips.ports:
                 return vips.ports[server]
         return 0
 
-    def _find_mark(self, protocol: int, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> int:
-        """Return the mark for a flow. It is 0 unless exactly one pool can have the flow.
-
-        With the mark of a wrong pool, a failed check of that pool would end a working flow.
-        """
+    def _find_marks(self, protocol: int, vip: bytes, virtual_port: int, server: bytes, real_port: int) -> set[_Marks]:
+        """Return the marks of each pool that can have this flow."""
         ranges = self._cached_ranges(protocol, vip, virtual_port)
         candidates = {vips.marks for vips in ranges if server in vips.ports}
         if not candidates:
             # Only the firewall knows the VIPs of the other pools, so the real port must decide.
-            candidates.update(self._firewall_marks.get((server, real_port), ()))
+            candidates.update(self._firewall_marks.get(_RealPort(server, real_port), ()))
             if real_port == virtual_port:
-                candidates.update(self._firewall_marks.get((server, 0), ()))
-        if len(candidates) != 1:
-            return 0
-        marks = candidates.pop()
-        return marks[0] if marks else 0  # the marks of one group share their health checks
+                candidates.update(self._firewall_marks.get(_RealPort(server, 0), ()))
+        return candidates
 
     def _find_ranges(self, protocol: int, vip: bytes, port: int) -> list[_VipRange]:
         """Return the ranges that have this VIP, with this port or with all ports."""
@@ -143,8 +157,20 @@ class Binder:
         if protocol == IPPROTO_TCP and (port == _FTP_DATA_PORT or port >= _FIRST_HIGH_PORT):
             service_ports.add(_FTP_PORT)  # IPVS can give such a service the data connections too
         for service_port in service_ports:
-            for vips in self._ranges.get((protocol, service_port), ()):
+            for vips in self._ranges.get(_VirtualPort(protocol, service_port), ()):
                 is_same_family = len(vip) == len(vips.first)
                 if is_same_family and vips.first <= vip <= vips.last:
                     found.append(vips)
         return found
+
+
+def _choose_mark(candidates: set[_Marks], *, is_tunneled: bool) -> int:
+    """Return the mark for a flow that belongs to one of these pools, or 0.
+
+    With the mark of a wrong pool, a failed check of that pool would end a working flow. Only a
+    tunneled flow takes that risk, because it would always break without a mark.
+    """
+    if len(candidates) > 1 and not is_tunneled:
+        return 0
+    marks = min(candidates, default=())
+    return marks[0] if marks else 0  # the marks of one group share their health checks

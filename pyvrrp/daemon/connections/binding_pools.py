@@ -6,7 +6,7 @@ import json
 from collections.abc import Callable, Iterator, Sequence
 
 from pyvrrp.core.lvs.nftables_marks import MarkAllocator
-from pyvrrp.daemon.connections.place import BindingPool
+from pyvrrp.daemon.connections.place import BindingPool, PoolServer, PoolVips
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AddressRange, Protocol, VirtualServer
 
@@ -20,13 +20,13 @@ def binding_pools(config: Config, read_snapshot: Callable[[], bytes | None]) -> 
     virtuals = _with_nftables_marks(config, read_snapshot)
     addresses = set()
     for virtual in filter(_needs_binding, virtuals):
-        for address, _ in _servers(virtual):
-            addresses.add(address)
+        for server in _servers(virtual):
+            addresses.add(server.address)
     if not addresses:
         return ()
     pools: list[BindingPool] = []
     for virtual in virtuals:
-        servers = tuple(server for server in _servers(virtual) if server[0] in addresses)
+        servers = tuple(server for server in _servers(virtual) if server.address in addresses)
         if servers:
             pools.extend(_describe(virtual, servers))
     return tuple(pools)
@@ -54,7 +54,7 @@ def _needs_binding(virtual: VirtualServer) -> bool:
     return any(span.port == 0 for span in _ranges(virtual))
 
 
-def _describe(virtual: VirtualServer, servers: tuple[tuple[str, int], ...]) -> Iterator[BindingPool]:
+def _describe(virtual: VirtualServer, servers: tuple[PoolServer, ...]) -> Iterator[BindingPool]:
     """A group can have both marks and addresses, and is then two pools."""
     is_persistent = virtual.persistence_timeout > 0
     if marks := _configured_marks(virtual):
@@ -65,16 +65,16 @@ def _describe(virtual: VirtualServer, servers: tuple[tuple[str, int], ...]) -> I
             is_persistent=is_persistent,
             marks=_nftables_marks(virtual),
             protocol=int(virtual.key.protocol or 0),
-            ranges=tuple((str(span.first), str(span.last), span.port) for span in ranges),
+            ranges=tuple(PoolVips(str(span.first), str(span.last), span.port) for span in ranges),
         )
 
 
-def _servers(virtual: VirtualServer) -> Iterator[tuple[str, int]]:
+def _servers(virtual: VirtualServer) -> Iterator[PoolServer]:
     for endpoint, _ in virtual.real_servers.places():
-        yield str(endpoint.address), endpoint.port
+        yield PoolServer(str(endpoint.address), endpoint.port)
     if virtual.sorry_server is not None:
         endpoint = virtual.sorry_server.endpoint
-        yield str(endpoint.address), endpoint.port
+        yield PoolServer(str(endpoint.address), endpoint.port)
 
 
 def _configured_marks(virtual: VirtualServer) -> tuple[int, ...]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyvrrp.daemon.takeover_time import acts_as_master
 from pyvrrp.model.auth_hmac import HmacMode
@@ -28,17 +28,30 @@ class Keys:
     """Whether the other director must have one of them."""
 
 
+class PoolServer(NamedTuple):
+    address: str
+    port: int
+
+
+class PoolVips(NamedTuple):
+    """A range of VIPs with one virtual port."""
+
+    first: str
+    last: str
+    port: int
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class BindingPool:
     """What `binding` needs to know about a virtual server."""
 
-    servers: tuple[tuple[str, int], ...]
-    """The addresses and ports of its real servers, and then those of its sorry server."""
+    servers: tuple[PoolServer, ...]
+    """Its real servers, and then its sorry server."""
     is_persistent: bool
     marks: tuple[int, ...]
     protocol: int = 0
-    ranges: tuple[tuple[str, str, int], ...] = ()
-    """The first VIP, the last VIP and the port. There are none if only the firewall knows them."""
+    ranges: tuple[PoolVips, ...] = ()
+    """There are none if only the firewall knows the VIPs."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -7,17 +7,22 @@ from dataclasses import replace
 from ipaddress import ip_address
 from socket import IPPROTO_UDP
 from time import thread_time
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.config import load
 from pyvrrp.daemon.connections.binding import Binder
 from pyvrrp.daemon.connections.binding_pools import binding_pools
-from pyvrrp.daemon.connections.place import BindingPool
+from pyvrrp.daemon.connections.follower import ConnectionsProcess
+from pyvrrp.daemon.connections.place import BindingPool, PoolVips
+from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
+from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Kind, frames
 from tests.unit.config.files import source
+from tests.unit.daemon.directors import state
 from tests.unit.daemon.simulated_backup import COMPLETE, Follower
 from tests.unit.daemon.simulated_ipvs import IPV4, IPV6, BackupTable, mark_template, record, row
 
@@ -36,12 +41,16 @@ def group(name: str, *entries: str) -> str:
     return "\n".join((f"virtual_server_group {name} {{", *entries, "}\n"))
 
 
-def pools_of(text: str, prefix: str, snapshot: bytes | None = None) -> tuple[BindingPool, ...]:
+def config_of(text: str, prefix: str) -> Config:
     """VIP and SERVER stand for the addresses of `record`."""
     sample = record(1, prefix=prefix)
     text = text.replace("VIP", str(ip_address(ipvs.virtual_address(sample))))
     text = text.replace("SERVER", str(ip_address(ipvs.real_address(sample))))
-    return binding_pools(load(source(text)).config, lambda: snapshot)
+    return load(source(text)).config
+
+
+def pools_of(text: str, prefix: str, snapshot: bytes | None = None) -> tuple[BindingPool, ...]:
+    return binding_pools(config_of(text, prefix), lambda: snapshot)
 
 
 TEMPLATE_PORTS = {
@@ -109,6 +118,37 @@ def test_a_tunneled_connection_gets_the_mark_of_its_own_pool(prefix: str, port: 
     assert ipvs.mark(binder.complete(connection)) == mark
 
 
+@pytest.mark.parametrize("protocol", ["TCP", "UDP"])
+@pytest.mark.parametrize("more", ["", PERSISTENT])
+def test_a_tunneled_flow_of_two_possible_pools_gets_the_lower_mark(prefix: str, protocol: str, more: str) -> None:
+    fields = row(1, "UDP" if protocol == "UDP" else "ESTABLISHED", prefix=prefix).split()
+    methods = {ipvs.real_address(record(1, prefix=prefix)): int(Forwarding.TUN)}
+    text = pool("fwmark 8", 80, method="TUN") + pool("fwmark 7", 443, more=more, method="TUN")
+    binder = Binder(pools_of(text, prefix))
+    assert ipvs.mark(binder.complete(ipvs.encode(fields, methods))) == 7
+
+
+@pytest.mark.parametrize(("role", "marks"), [("BACKUP", [(7,)]), ("MASTER", [])])
+def test_only_a_worker_that_receives_copies_gets_the_pools(prefix: str, role: str, marks: list) -> None:
+    instance = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
+    process = ConnectionsProcess(Mock(snapshot=lambda _: None), Mock(), Mock())
+    process.configure(config_of(instance + pool("fwmark 7", 80), prefix))
+    place = process.desired({"instances": [state(state=role, master_address=None)]})
+    assert [found.marks for found in place.binding_pools] == marks
+
+
+def test_servers_and_vips_reach_the_worker_as_arrays(prefix: str) -> None:
+    """The supervisor of 0.9.0 writes them in this form."""
+    (sent,) = pools_of(pool("VIP 0", 80, more=PERSISTENT), prefix)
+    message = to_json(sent)
+    vip = sent.ranges[0].first
+    assert message["servers"] == [[sent.servers[0].address, 80]]
+    assert message["ranges"] == [[vip, vip, 0]]
+    received = from_json(BindingPool, message)
+    assert received == sent
+    assert received.servers[0].port == 80
+
+
 def test_many_pools_with_the_same_server_do_not_stall_the_backup(prefix: str) -> None:
     (marked,) = pools_of(pool("fwmark 7", 0), prefix)
     flow = record(1, "UDP", prefix=prefix)
@@ -116,7 +156,7 @@ def test_many_pools_with_the_same_server_do_not_stall_the_backup(prefix: str) ->
     others = [ip_address(vip) + number for number in range(1, 1001)]
     pools = [marked]
     for other in map(str, others):
-        ranges = ((other, other, 80),)
+        ranges = (PoolVips(other, other, 80),)
         pools.append(replace(marked, marks=(), protocol=IPPROTO_UDP, ranges=ranges))
     flows = [flow.replace(vip, other.packed) for other in others]
     began = thread_time()
