@@ -128,7 +128,10 @@ class Pool:
                 " If other services listen there, protect them with a firewall."
             )
         elif profile.has_data_connections:
-            yield "With NAT, passive FTP needs the kernel module ip_vs_ftp on each director."
+            yield (
+                "With NAT, passive FTP needs the kernel module ip_vs_ftp on each director."
+                " If the port of the VIP is not 21, name it in the module's option `ports`."
+            )
 
     def commands(self, vip: Interface) -> list[str]:
         """What to run on each real server. With DR and TUN, the last command only checks the result."""

@@ -55,7 +55,7 @@ _DNS: Final = Profile(
     # A client repeats its query over TCP if the answer is too large for UDP.
     protocols=(Protocol.UDP, Protocol.TCP),
     checks=("DNS_CHECK",),
-    # Resolvers without their upstream all fail the check, but they still answer for local names.
+    # Resolvers without their upstream can all fail the check, but they still answer for local names.
     fail_open=True,
     hint=(
         "Each DNS_CHECK asks over UDP for the SOA record of the root zone, which only a resolver answers."
@@ -81,7 +81,6 @@ PROFILES: Final = {
     21: Profile(has_data_connections=True),
     25: _SMTP,
     53: _DNS,
-    69: _usually_udp("TFTP"),
     80: _HTTP,
     123: _usually_udp("NTP"),
     161: _usually_udp("SNMP"),

@@ -6,6 +6,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
+from pyvrrp.core.lvs.failed_servers import GONE
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol, ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding
@@ -83,7 +84,9 @@ def ftp_persistence(case: Case) -> Iterator[ConfigProblem]:
         message = f"FTP at {frontend} has no persistence_timeout"
         effect = "clients can log in, but passive transfers through the VIP fail"
         hint = "add `persistence_timeout 300`"
-        if any(real.inhibit_on_failure for real in pool.real_servers.kinds()):
+        has_inhibit = any(real.inhibit_on_failure for real in pool.real_servers.kinds())
+        # With expire_nodest_conn, only that line keeps the open sessions when a check fails.
+        if has_inhibit and not case.host.sysctls.get(GONE):
             hint += ", and delete inhibit_on_failure"
         if frontend.key.fwmark:
             hint += ". The firewall must give the passive ports the same mark"

@@ -52,6 +52,16 @@ def test_ftp_without_nat_needs_persistence(place: str, lines: str, expected: str
     assert names(ftp_persistence(case)) == expected
 
 
+@pytest.mark.parametrize("method", ["DR", "TUN"])
+@pytest.mark.parametrize("expires", [0, 1])
+def test_ftp_keeps_inhibit_on_failure_with_expire_nodest_conn(method: str, expires: int) -> None:
+    conf = service("192.0.2.10 21", "protocol TCP", f"lb_kind {method}", "inhibit_on_failure")
+    case = director(conf, "")
+    case = replace(case, host=replace(case.host, sysctls={GONE: expires}))
+    (found,) = ftp_persistence(case)
+    assert ("delete inhibit_on_failure" in found.suggestion) == (not expires)
+
+
 @pytest.mark.parametrize("version", [4, 6])
 @pytest.mark.parametrize(
     ("conf", "rules", "has_notice"),

@@ -94,6 +94,8 @@ def test_virtual_servers(tmp_path: Path, arguments: str, expected: list[str]) ->
         ("10.0.0.21:3306 --port 3307", "max_connect_errors", True),
         ("192.0.2.21:21", "ports from 1024", True),
         ("10.0.0.21:21", "ip_vs_ftp", True),
+        ("10.0.0.21:21 --port 2121", "option `ports`", True),
+        ("192.0.2.21:69", "69/udp", False),  # IPVS does not forward the transfers of TFTP
     ],
 )
 def test_hints(tmp_path: Path, arguments: str, hint: str, is_printed: bool) -> None:
