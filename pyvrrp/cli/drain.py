@@ -39,7 +39,7 @@ _STATELESS: Final = ("UDP", "FWM")
 _MAX_SILENCE_SECONDS: Final = 30.0
 """Idle VPN clients and senders of metrics usually send more often than this."""
 _SHORT_SILENCE_SECONDS: Final = 5.0
-"""Enough for DNS, whose clients use a new port for each query, and for marks, which often carry only TCP."""
+"""Usually enough for DNS, whose clients rarely reuse a port, and for marks, which often carry only TCP."""
 _STEADY_SENDERS: Final = (
     "A UDP client stays with its server for as long as it sends from the same port."
     " With the sysctl net.ipv4.vs.expire_nodest_conn=1, it moves when the server is removed from the pool."

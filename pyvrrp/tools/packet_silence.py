@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 _POLL_SECONDS: Final = 1.0
 _COUNTER_DELAY_SECONDS: Final = 2.0
-"""The kernel updates the counters every two seconds."""
+"""The kernel updates the counters every two seconds, unless its estimator is turned off."""
 MIN_SILENCE_SECONDS: Final = 3.0
 """In a shorter time, the counters can remain unchanged although packets arrive."""
 

@@ -35,6 +35,13 @@ def until_master(machines: Machines, name: str) -> None:
     until(lambda: "This machine has 192.0.2.10" in machines.run(name, "pyvrrp show"), f"{name} has the address")
 
 
+def without_counters(shown: str) -> str:
+    """Remove what differs between runs from the output of `pyvrrp show`."""
+    shown = re.sub(r" \(commit [^)]*\)|pid \d+|\b(\d+[ms])+\b", "", shown)
+    shown = re.sub(r"(?m)(?<=192\.0\.2\.1) +\d+ +\d+(?= +0$)", "", shown)  # sent and received
+    return re.sub(" +", " ", shown)
+
+
 def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machines, tmp_path: Path) -> None:
     *steps, (_, test) = commands(README, {"the first": [FIRST], "each": [FIRST, SECOND]})
     for where, block in steps:
@@ -42,6 +49,9 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
     until_master(machines, FIRST)
     said = "192.0.2.1 has 192.0.2.10; this machine can take over."
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director hears the first one")
+    printed = re.findall(r"```\n(This machine has .*?)```", (ROOT / "README.md").read_text(), re.DOTALL)[0]
+    expected = without_counters(printed)
+    assert without_counters(machines.run(FIRST, "pyvrrp show"))[: len(expected)] == expected
     assert "The test passed: 192.0.2.2 took over" in machines.run(FIRST, test)
 
     block = re.search(r" +auth_hmac \{.*?\}\n", SECURITY, re.DOTALL)
