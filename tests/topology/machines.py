@@ -5,7 +5,9 @@ Each has its own network, processes and files, as on a page, so that its command
 
 from __future__ import annotations
 
+import os
 import re
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator, Mapping, Sequence
@@ -47,6 +49,7 @@ class Machines:
 
     def __init__(self, directory: Path, addresses: Mapping[str, Sequence[str]], stack: ExitStack) -> None:
         self._directory = directory
+        self._addresses = addresses
         self._pids: dict[str, int] = {}
         programs = directory / "programs"
         programs.mkdir()
@@ -86,6 +89,12 @@ class Machines:
         """Move a network device. The numbers of the other processes are those of this process."""
         inside = ["nsenter", "--target", str(self._pids[owner]), "--net"]
         subprocess.run([*inside, "ip", "link", "set", device, "netns", str(self._pids[name])], check=True)
+
+    def switch_off(self, name: str) -> None:
+        """End all processes of a machine. As after a power loss, it sends no last packet."""
+        ports = [f"{name}-{number}" for number in range(len(self._addresses[name]))]
+        self.run("switches", "; ".join(f"ip link set {port} nomaster" for port in ports))
+        os.kill(self._pids.pop(name), signal.SIGKILL)
 
     def run(self, name: str, script: str) -> str:
         with TemporaryFile("a+") as file:  # a daemon would keep a pipe open
