@@ -11,17 +11,17 @@ from typing import Final, NamedTuple
 
 from pyvrrp.errors import WireError
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
-from pyvrrp.units import CENTISECOND, SECOND, Micros
+from pyvrrp.units import SECOND, Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.ip import decode_ipv4
 from pyvrrp.wire.vrrp import (
     AH_LENGTH,
-    MAXIMUM_ADVERT_INT_V3,
     MINIMUM_LENGTH,
     is_carp,
     is_signed,
     peek,
     read_addresses,
+    read_interval,
 )
 
 _VLAN: Final = frozenset((0x8100, 0x88A8))
@@ -179,11 +179,11 @@ def _vrrp(datagram: _Datagram, missing: int) -> Advert | Carp | TruncatedPacket:
         return Carp(mac=mac, vlan=vlan, source=source, virtual_host_id=message[1], interval=interval)
     version, kind, virtual_router_id = peek(message)
     if version == 3:
-        interval = (int.from_bytes(message[4:6], "big") & MAXIMUM_ADVERT_INT_V3) * CENTISECOND
         auth = ""
+    elif protocol == IPPROTO_AH:
+        auth = "AH"
     else:
-        interval = message[5] * SECOND
-        auth = "AH" if protocol == IPPROTO_AH else _AUTH.get(message[4], str(message[4]))
+        auth = _AUTH.get(message[4], str(message[4]))
     if version in (2, 3) and is_signed(message, source.version):
         auth = "HMAC"
     return Advert(
@@ -192,7 +192,7 @@ def _vrrp(datagram: _Datagram, missing: int) -> Advert | Carp | TruncatedPacket:
         kind=kind,
         virtual_router_id=virtual_router_id,
         priority=message[2],
-        interval=interval,
+        interval=read_interval(message),
         auth=auth,
         addresses=read_addresses(message, source.version),
         cut=cut,

@@ -19,7 +19,7 @@ from pyvrrp.checkers.ask.answers import Result
 from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
-from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
 from pyvrrp.daemon.commands import failover, failover_drain
 from pyvrrp.daemon.commands.failover_checks import CallerSilentError, Check
@@ -315,7 +315,8 @@ class FailoverTest:
         alone = [state.name for state in states if not failover.follows_master(state)]
         reason = "no other director took over" + (f" {', '.join(alone)}" if 0 < len(alone) < len(states) else "")
         for state in states:
-            if state.name in before and state.last_reject_at != before[state.name].last_reject_at:
+            has_refused = state.name in before and state.last_reject_at != before[state.name].last_reject_at
+            if has_refused and state.last_reject_membership is not Membership.OTHER_CLUSTER:
                 reason = f"no other director took over, or its advertisements are refused: {state.last_reject}"
         self._end_with(Ending.FAILED, reason)
         return False

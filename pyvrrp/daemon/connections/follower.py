@@ -13,6 +13,7 @@ from functools import cached_property, partial
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind
+from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.daemon.connections.binding_pools import binding_pools
 from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
 from pyvrrp.daemon.connections.other_directors import may_have_released_vips
@@ -248,7 +249,7 @@ class ConnectionsProcess(StateFollower):
             if instance["name"] == self._instance.name:
                 own_address = instance.get("source_address")
                 self._is_master = instance["state"] == "MASTER"
-                self._other_master = instance.get("second_master_address" if self._is_master else "master_address")
+                self._other_master = other_master(instance)
         self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
         place = find_place(self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses)
         self._virtual_addresses = () if place is None else place.virtual_addresses
@@ -340,3 +341,14 @@ class ConnectionsProcess(StateFollower):
             if topic == DIRECTOR and self._is_master:  # `directors` has it up to a second later
                 self._seen_at[peer] = monotonic()
             self.listeners[topic](peer, content)
+
+
+def other_master(state: dict[str, Any]) -> str | None:
+    """The other director that is master of an instance. A sender without any of our VIPs does not count."""
+    if state["state"] == "MASTER":
+        is_ours = state.get("second_master_membership") in (None, Membership.OURS)
+        return state.get("second_master_address") if is_ours else None
+    lacking = state.get("master_lacks")
+    if lacking and len(lacking) == sum(address["advertised"] for address in state["addresses"]):
+        return None
+    return state.get("master_address")
