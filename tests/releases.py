@@ -13,6 +13,25 @@ import pytest
 ROOT = Path(__file__).resolve().parents[1]
 RELEASES = sorted(path.parent.name for path in ROOT.glob("tests/unit/released/*/attributes.json"))
 """Their commits."""
+VERSIONS = {
+    "8a9fe8d": "0.1.0",
+    "287b4ef": "0.1.0",
+    "d37dff1": "0.1.0",
+    "1cddff1": "0.1.0",
+    "b85d49cd": "0.1.0",
+    "9b3d5c53": "0.1.0",
+    "3e632a49": "0.1.0",
+    "949b8bc4": "0.2.0",
+    "aa14db6c": "0.3.0",
+    "614adc46": "0.4.0",
+    "ad7284af": "0.5.0",
+    "091dcf3c": "0.6.0",
+    "c4efc713": "0.7.0",
+    "8db9d5cf": "0.7.1",
+    "13c19c9f": "0.8.0",
+    "3d7c0cbd": "0.9.0",
+}
+"""The version of each commit, from the oldest."""
 
 
 def git(*arguments: str | Path, cwd: Path = ROOT) -> subprocess.CompletedProcess[bytes]:

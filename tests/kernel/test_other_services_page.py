@@ -2,7 +2,7 @@
 
 By default, it plays DNS with dnsmasq, and syslog. This command adds NSD, mail, FTP and a database:
 
-    PYVRRP_ALL_SERVICES=1 tests/run kernel tests/kernel/test_other_services_page.py
+    PYVRRP_ALL_SERVICES=1 tests/run release tests/kernel/test_other_services_page.py
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ import pytest
 from tests.kernel import real_servers
 from tests.kernel.services_bed import DIRECTORS, SERVERS, UNPACKED, Site, steps
 
-pytestmark = [pytest.mark.uml, pytest.mark.root]
+pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -135,7 +135,7 @@ if os.environ.get("PYVRRP_ALL_SERVICES"):
 @pytest.fixture
 def site(recipe: Recipe, tmp_path: Path) -> Iterator[Site]:
     if not any(Path(root, "usr/sbin", recipe.program).exists() for root in ("/", UNPACKED)):
-        pytest.skip(f"needs {recipe.program}, which tests/run kernel provides")
+        pytest.skip(f"needs {recipe.program}, which tests/run release provides")
     with ExitStack() as stack:
         yield Site(tmp_path, recipe.setup, stack)
 

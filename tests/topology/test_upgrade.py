@@ -18,7 +18,7 @@ from pyvrrp import __version__
 from pyvrrp.observe.events import last_events
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
-from tests.releases import RELEASES, ROOT, unpack
+from tests.releases import ROOT, VERSIONS, unpack
 from tests.topology import daemons
 from tests.topology.commands import install_program, replace_files, restart, watched_address
 from tests.topology.daemons import BIN, OURS, crash, pyvrrp
@@ -30,6 +30,18 @@ from tests.waiting import lives
 pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
+EARLY_BUILDS_IN_CI = ("287b4ef", "3e632a49")
+"""Two builds of 0.1.0: one that starts its workers from the new files, and one that has a copy of its program."""
+
+
+def releases(without: str = "") -> list[object]:
+    """The commits as parameters. The other builds of 0.1.0 are tested only before a release."""
+    parameters = []
+    for commit, version in VERSIONS.items():
+        if commit != without:
+            is_in_ci = version != "0.1.0" or commit in EARLY_BUILDS_IN_CI
+            parameters.append(pytest.param(commit, marks=() if is_in_ci else pytest.mark.release))
+    return parameters
 
 
 def run_commands(package: Path, commands: list[str], socket: str, status: int = 0) -> str:
@@ -112,7 +124,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     return site
 
 
-@pytest.mark.parametrize("commit", RELEASES)
+@pytest.mark.parametrize("commit", releases())
 def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path) -> None:
     old = unpack(commit, tmp_path / "release")
     replace_files(site, old)
@@ -213,7 +225,7 @@ def test_nothing_is_left_of_the_old_fifo_reader(
     assert lives(script)
 
 
-@pytest.mark.parametrize("commit", [commit for commit in RELEASES if commit != "8a9fe8d"])
+@pytest.mark.parametrize("commit", releases(without="8a9fe8d"))
 def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path) -> None:
     """With the client of that release. The first release cannot take over from a running daemon."""
     replace_files(site, ROOT)
@@ -227,17 +239,8 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
     assert is_present(lab)
     with watched_address(lab):
-        versions = {
-            "949b8bc4": "0.2.0",
-            "aa14db6c": "0.3.0",
-            "614adc46": "0.4.0",
-            "ad7284af": "0.5.0",
-            "091dcf3c": "0.6.0",
-            "c4efc713": "0.7.0",
-            "8db9d5cf": "0.7.1",
-            "13c19c9f": "0.8.0",
-        }
-        if version := versions.get(commit):  # they can take over the helper
+        version = VERSIONS[commit]
+        if version != "0.1.0":  # they can take over the helper
             assert f"pyvrrpd {version} (commit {commit}) runs instead of" in run_commands(old, ["restart"], socket)
             lab.until(lambda: serves(lab.hosts["d1"]), what="metrics are served")
         else:
@@ -261,7 +264,7 @@ def test_a_downgrade_is_refused_if_its_own_reload_starts_a_helper(lab: Lab, tmp_
     assert is_present(lab)
 
 
-@pytest.mark.parametrize("commit", RELEASES)
+@pytest.mark.parametrize("commit", releases())
 def test_an_upgraded_daemon_starts_other_parts(
     commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
 ) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import subprocess
 import sys
 from contextlib import suppress
@@ -156,3 +157,22 @@ def test_the_timeout_ends_a_command_that_keeps_suspending_itself(results, capsys
     run(results / "unit", "sh", "-c", "trap '' INT; while :; do kill -STOP $$; done", timeout=0.5)
     assert not summarize(results, is_strict=False)
     assert "FAILED unit: the command was ended by its timeout of 0.5 s" in capsys.readouterr().out
+
+
+@pytest.mark.root
+def test_ci_fails_instead_of_using_the_slow_kernel(results, tmp_path) -> None:
+    """Runs a copy of tests/run that installs nothing, and whose downloads fail."""
+    for folder in ("tests", ".venv/bin"):
+        (tmp_path / folder).mkdir(parents=True)
+    for name in ("run", "suites.py", "setup.sh", "__init__.py"):
+        shutil.copy(ROOT / "tests" / name, tmp_path / "tests")
+    with (tmp_path / "tests/setup.sh").open("a") as setup:
+        setup.write("has() { true; }\nset_up_python() { true; }\nuse_own_apt() { false; }\n")
+    (tmp_path / ".venv/bin/python").symlink_to(sys.executable)
+    environment = {"PATH": os.environ["PATH"], "PYVRRP_STRICT": "1", "PYVRRP_RESULTS": str(results)}
+
+    done = subprocess.run(["bash", tmp_path / "tests/run", "kernel"], env=environment, capture_output=True, text=True)
+
+    assert done.returncode == 1, done.stderr
+    failure = done.stdout.partition("FAILED kernel: the layer ran no test")[2]
+    assert "the download of Debian testing's kernel failed" in failure

@@ -8,8 +8,9 @@ from itertools import pairwise
 import pytest
 
 from conf.package.contents import package_version
+from pyvrrp import __version__
 from pyvrrp.version import find_commit
-from tests.releases import ROOT
+from tests.releases import ROOT, VERSIONS
 
 pytestmark = pytest.mark.skipif(not shutil.which("git"), reason="needs git")
 NOON = 1_800_000_000
@@ -69,7 +70,10 @@ def test_a_machine_without_git(checkout, monkeypatch):
 def test_a_later_commit_makes_a_higher_package_whenever_it_is_built(checkout, tmp_path):
     build_times = iter(range(NOON + 10**6, NOON, -1000))  # each package is built before the last one
 
-    versions = ["0.1.0+20991231.235959", package_version(checkout.copy_without_git(tmp_path / "copy"), NOON + 10**7)]
+    # As text, 0.10.0 would be lower than 0.9.0.
+    earlier = dict.fromkeys(version for version in VERSIONS.values() if version != __version__)
+    versions = [f"{version}+20991231.235959" for version in earlier]
+    versions.append(package_version(checkout.copy_without_git(tmp_path / "copy"), NOON + 10**7))
     for time in (NOON, NOON, NOON - 500, NOON + 1):  # in the same second, and with a wrong clock
         name = checkout.commit(time)
         versions.append(package_version(checkout.path, next(build_times)))

@@ -11,24 +11,13 @@ from types import ModuleType
 
 import pytest
 
-from tests.releases import RELEASES
+from tests.releases import RELEASES, VERSIONS
 from tests.unit.released import names
 
 HERE = Path(__file__).parent
 EARLY = ["8a9fe8d", "287b4ef", "d37dff1", "1cddff1", "b85d49cd", "9b3d5c53"]
 """The builds whose internal names were changed before any test compared them, from the oldest."""
-ORDER = [
-    *EARLY,
-    "3e632a49",
-    "949b8bc4",
-    "aa14db6c",
-    "614adc46",
-    "ad7284af",
-    "091dcf3c",
-    "c4efc713",
-    "8db9d5cf",
-    "13c19c9f",
-]
+ORDER = list(VERSIONS)
 KNOWN = [
     (commit, f"pyvrrp.{module}:{name.strip('.')}")
     for line in (HERE / "early_breaks.txt").read_text().splitlines()
