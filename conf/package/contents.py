@@ -37,6 +37,7 @@ CONSTRAINTS = dict.fromkeys(("PIP_CONSTRAINT", "PIP_BUILD_CONSTRAINT"), (ROOT / 
 """Unlike options, these variables also pin the build tools. They have a URI, because pip splits them at spaces."""
 PROGRAMS = ("pyvrrp", "pyvrrpd")
 SITE_PACKAGES = f"{PACKAGE[1:]}/lib/python3/site-packages"
+DIST = ROOT / "dist"
 MANUAL = "usr/share/doc/pyvrrp"
 SUMMARY = "VRRP failover and LVS load balancing"
 DESCRIPTION = """\
@@ -70,7 +71,7 @@ class Build:
 def begin(what: str, program: str, package: str) -> Iterator[Build]:
     """Read the command line. `program` builds the package, and is in the distribution's `package`."""
     parser = argparse.ArgumentParser(description=f"Build the {what} of pyvrrp.")
-    parser.add_argument("directory", nargs="?", type=Path, default=ROOT / "dist", help="where to write it (dist)")
+    parser.add_argument("directory", nargs="?", type=Path, default=DIST, help="where to write it (dist)")
     directory = parser.parse_args().directory
     if shutil.which(program) is None:
         fail(f"{program} is missing: {this_distribution().advise(package)}")
@@ -82,6 +83,21 @@ def begin(what: str, program: str, package: str) -> Iterator[Build]:
             yield Build(directory, Path(temporary), package_version(ROOT, now), now)
     except OSError as error:
         fail(str(error))
+
+
+def move_earlier_builds(package: Path, pattern: str) -> None:
+    """Leave only the new package in dist, because the manual installs it with this pattern.
+
+    Of several files, apt installs the last one, and the shell sorts 0.9.0 after 0.10.0.
+    """
+    if package.parent.resolve() != DIST.resolve():  # another directory may be a package repository
+        return
+    earlier = DIST / "earlier"
+    for path in sorted(DIST.glob(pattern)):
+        if path.name != package.name:
+            earlier.mkdir(exist_ok=True)
+            path.replace(earlier / path.name)
+            sys.stderr.write(f"Moved {path.name} to {earlier}\n")
 
 
 def add_files(build: Build, places: Mapping[str, str], python: str, minors: range, kill_mode: str) -> None:

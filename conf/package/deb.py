@@ -31,6 +31,7 @@ def main() -> int:
         package = build.directory / f"pyvrrp_{build.version}_all.deb"
         options = ("--root-owner-group", "-Zxz", "-z3")
         contents.run("dpkg-deb", *options, "--build", build.stage, package, environment=build.environment)
+        contents.move_earlier_builds(package, "pyvrrp_*.deb")
     sys.stdout.write(f"{package}\n")
     return 0
 

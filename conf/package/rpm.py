@@ -37,6 +37,7 @@ def main() -> int:
         contents.run("rpmbuild", "-bb", *options, spec, environment=build.environment)
         (built,) = places["_rpmdir"].rglob("*.rpm")
         package = shutil.copyfile(built, build.directory / built.name)
+        contents.move_earlier_builds(package, "pyvrrp-*.noarch.rpm")
     sys.stdout.write(f"{package}\n")
     return 0
 

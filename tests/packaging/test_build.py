@@ -64,3 +64,17 @@ def test_the_debian_package_uses_the_python_beside_an_old_one(
     assert "this machine cannot install it" in capsys.readouterr().err
     Path(f"{old}.{minor}").touch()
     assert deb.choose_python() == (f"{old}.{minor}", range(minor, minor + 1), f"python3.{minor}")
+
+
+@pytest.mark.parametrize(("folder", "kept_in"), [("dist", "dist/earlier"), ("repository", "repository")])
+def test_dist_has_only_the_last_build(
+    folder: str, kept_in: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Otherwise `apt-get install ./dist/pyvrrp_*.deb` prefers 0.9.0 to 0.10.0."""
+    monkeypatch.setattr(contents, "DIST", tmp_path / "dist")
+    old, new = tmp_path / folder / "pyvrrp_0.9.0_all.deb", tmp_path / folder / "pyvrrp_0.10.0_all.deb"
+    old.parent.mkdir()
+    old.touch()
+    new.touch()
+    contents.move_earlier_builds(new, "pyvrrp_*.deb")
+    assert set(tmp_path.rglob("*.deb")) == {new, tmp_path / kept_in / old.name}
