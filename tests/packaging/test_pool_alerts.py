@@ -1,0 +1,76 @@
+"""When the alerts about real servers fire."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.packaging.checkout import CONF, run
+
+A, B, C, D = (f"10.0.0.{number}:80" for number in range(1, 5))
+DIFFERS = "RealServerOnSomeDirectors"
+
+
+def director(
+    name: str, weights: dict[str, int], *, job: str = "lb", pool: str = "FWM 1", down: str = "", minutes: int = 60
+) -> list[dict[str, str]]:
+    """The series of a director that answers for some minutes. A drained server has weight 0."""
+    labels = f'job="{job}",instance="{name}",protocol="FWM",virtual_server="{pool}"'
+    values = {f"pyvrrp_virtual_server_quorum_up{{{labels}}}": 1}
+    for server, weight in weights.items():
+        values[f'pyvrrp_real_server_weight{{{labels},real_server="{server}"}}'] = weight
+        values[f'pyvrrp_real_server_up{{{labels},real_server="{server}"}}'] = int(server != down)
+    return [{"series": series, "values": f"{value}x{minutes} stale"} for series, value in values.items()]
+
+
+def assert_alerts(folder: Path, series: list[dict[str, str]], expected: dict[str, str], at: str = "1h") -> None:
+    """`expected` has the name of the alert for each real server."""
+    samples = [
+        {"labels": f'{{alertname="{alert}",real_server="{server}"}}', "value": 1} for server, alert in expected.items()
+    ]
+    firing = 'count by (alertname, real_server) (ALERTS{alertstate="firing"})'
+    query = {"expr": firing, "eval_time": at, "exp_samples": samples}
+    test = {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
+    file = folder / "test.yml"
+    file.write_text(json.dumps({"rule_files": [str(CONF / "prometheus/pyvrrp-alerts.yml")], "tests": [test]}))
+    run("promtool", "test", "rules", file)
+
+
+@pytest.mark.parametrize(
+    ("pools", "differing"),
+    [
+        pytest.param([{A: 1, B: 1}, {A: 0, B: 1}], [A], id="drained on one"),
+        pytest.param([{A: 1, B: 1}, {B: 1}], [A], id="missing on one"),
+        pytest.param([{A: 1, B: 0}, {A: 0, B: 1}], [A, B], id="opposite drains"),
+        pytest.param([{A: 1, B: 1}, {A: 1, B: 1}, {B: 1}], [A], id="three directors"),
+        pytest.param([{"[fd00::1]:80": 1}, {"[fd00::1]:80": 0}], ["[fd00::1]:80"], id="IPv6"),
+        pytest.param([{A: 1}, {A: 0}, {C: 1}, {C: 1}], [A], id="drained beside an unrelated pair"),
+        pytest.param([{A: 0, B: 1}, {A: 0, B: 1}], [], id="drained on both"),
+        pytest.param([{A: 0, B: 1}, {B: 1}], [], id="drained and missing"),
+        pytest.param([{A: 1}, {A: 5}], [], id="other weights"),
+        pytest.param([{A: 1, B: 1}, {A: 1, B: 1}, {C: 1, D: 0}, {C: 1, D: 0}], [], id="unrelated pairs"),
+        pytest.param([{"127.0.0.1:80": 1, A: 1}, {"127.0.0.1:80": 0, C: 1}], [], id="loopback"),
+        pytest.param([{"[::1]:80": 1}, {"[::1]:80": 0}], [], id="IPv6 loopback"),
+    ],
+)
+def test_directors_with_different_pools(pools: list[dict[str, int]], differing: list[str], tmp_path: Path) -> None:
+    series = []
+    for number, weights in enumerate(pools):
+        series += director(f"d{number}", weights)
+    assert_alerts(tmp_path, series, dict.fromkeys(differing, DIFFERS))
+
+
+@pytest.mark.parametrize("other", [{"job": "other"}, {"pool": "FWM 2"}, {"minutes": 5}], ids=str)
+def test_an_unrelated_or_absent_director_is_not_compared(other, tmp_path: Path) -> None:
+    assert_alerts(tmp_path, director("d1", {A: 1, B: 1}) + director("d2", {A: 0}, **other), {})
+
+
+def test_a_short_difference_causes_no_alert(tmp_path: Path) -> None:
+    assert_alerts(tmp_path, director("d1", {A: 1}) + director("d2", {A: 0}), {}, at="25m")
+
+
+@pytest.mark.parametrize(("weight", "expected"), [(1, {A: "RealServerDown"}), (0, {})])
+def test_a_drained_server_may_be_down(weight: int, expected: dict[str, str], tmp_path: Path) -> None:
+    assert_alerts(tmp_path, director("d1", {A: weight, B: 0}, down=A), expected)
