@@ -57,6 +57,15 @@ def check_successor(status: Status, name: str) -> None:
             raise error
 
 
+def _warn_of_differences(status: Status) -> None:
+    """Print how the other directors differ. That is no error: an operator may try a new pool on the backup."""
+    for other in status.other_directors or ():
+        if other.differences:
+            print_error(f"warning: the configuration of {other.address} differs:", 0)
+            for difference in other.differences:
+                say(f"  {difference}", sys.stderr)
+
+
 @prints_errors
 def failover(
     name: str | None = None,
@@ -73,6 +82,9 @@ def failover(
         name = _only_name(status) if name is None else name
         if not force:
             check_successor(status, name)
+        _warn_of_differences(status)
+    elif name:  # --force does not wait for the status of a worker that hangs
+        _warn_of_differences(find_daemon(path=socket, netns=netns, part=DAEMON).status)
     warned = () if drain is None else _warn_of_scripts(name, socket, netns)
     result = call("failover", {"name": name, "force": force, "drain": drain}, socket=socket, netns=netns)
     assert isinstance(result, dict)
@@ -155,6 +167,7 @@ def try_failover(
     name = _only_name(status) if name is None else name
     if not force:
         check_successor(status, name)
+    _warn_of_differences(status)
     if sys.stdout.isatty() and any(
         name == (instance.sync_group or instance.name) for instance in status.instances if instance.state == "MASTER"
     ):

@@ -9,6 +9,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from pyvrrp.cli import failover
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.state_status import takeover_status_of
 from pyvrrp.config import load
@@ -20,9 +21,11 @@ from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import RefusedError
+from pyvrrp.observe.failover_report import Ending
 from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.running import successor
+from pyvrrp.units import MINUTE
 from tests.unit.config.files import source
 from tests.unit.daemon.directors import B, seen, state, told
 from tests.unit.lvs.samples import Driver
@@ -210,3 +213,42 @@ def test_the_status_has_the_latest_message_and_the_log_follows() -> None:
     check_successor(of(ALONE, **pair.reports), "web")
     pair.connected([B])
     assert log.call_args.args[1] == f"(web) {B} would take over"
+
+
+@pytest.fixture
+def find_daemon(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    """`failover` finds a daemon whose handovers and tests succeed."""
+    answers = {"failover": {"outcome": "taken over", "master": B}, "failover-warnings": []}
+    monkeypatch.setattr(failover, "call", lambda command, *_, **__: answers[command])
+    monkeypatch.setattr(failover, "run_test", Mock(return_value=Mock(ending=Ending.PASSED, drain=None)))
+    monkeypatch.setattr(failover, "print_report", Mock())
+    monkeypatch.setattr(failover, "find_daemon", Mock())
+    return failover.find_daemon
+
+
+def master_with(*others: OtherDirector, version: str = "0.9.0") -> Mock:
+    status = of(ALONE, other_directors=others)
+    return Mock(status=replace(status, daemon=replace(status.daemon, version=version)))
+
+
+@pytest.mark.parametrize("command", [failover.failover, failover.try_failover])
+@pytest.mark.parametrize("options", [{}, {"force": True}, {"drain": MINUTE}], ids=str)
+def test_failover_prints_the_differences_and_continues(command, options, find_daemon, capsys) -> None:
+    find_daemon.return_value = master_with(other_director("up drained", "up up up"))
+    assert command("web", **options) == 0
+    heading, drained, removed = capsys.readouterr().err.splitlines()
+    assert f"warning: the configuration of {B} differs" in heading
+    assert drained.endswith("10.0.0.2:80 is weight 1 NAT (drained) here and weight 1 NAT there")
+    assert removed.endswith("10.0.0.3:80 only there")
+
+
+def test_failover_does_not_warn_of_equal_pools(find_daemon, capsys) -> None:
+    find_daemon.return_value = master_with(other_director("up drained", "up drained"))
+    assert failover.failover() == 0
+    assert capsys.readouterr().err == ""
+
+
+@pytest.mark.parametrize(("version", "status"), [("0.1.0", 1), ("0.2.0", 1), ("0.10.0", 0), ("0.20.0", 0)])
+def test_only_the_first_two_versions_cannot_test_a_failover(version, status, find_daemon) -> None:
+    find_daemon.return_value = master_with(backup(), version=version)
+    assert failover.try_failover("web") == status
