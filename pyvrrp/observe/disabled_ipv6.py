@@ -6,12 +6,15 @@ Such an instance does not go to FAULT if it advertises with IPv4, or on another 
 from __future__ import annotations
 
 import os
+from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.observe.status import DisabledIpv6
 
 if TYPE_CHECKING:
+    from pyvrrp.model.addresses import VirtualAddress
     from pyvrrp.model.config import Config
 
 _SYSCTLS: Final = Path("/proc/sys/net")
@@ -19,18 +22,21 @@ _SYSCTLS: Final = Path("/proc/sys/net")
 
 def find_disabled_ipv6(config: Config) -> tuple[DisabledIpv6, ...]:
     """Ask the kernel about each device that has an IPv6 VIP."""
-    uplinks = _uplinks(config)
-    causes: dict[str, str] = {}
+    why_disabled = cache(_why_disabled)
     found = []
+    for instance, vip in vips_that_need_ipv6(config):
+        if cause := why_disabled(vip.dev):
+            found.append(DisabledIpv6(instance=instance, address=str(vip.address), cause=cause))
+    return tuple(found)
+
+
+def vips_that_need_ipv6(config: Config) -> Iterator[tuple[str, VirtualAddress]]:
+    """Yield each VIP whose device must have IPv6 before a takeover, after the name of its instance."""
+    uplinks = _uplinks(config)
     for instance in config.vrrp_instances:
         for vip in instance.addresses:
-            if vip.address.version != 6 or vip.dev in uplinks:
-                continue
-            if vip.dev not in causes:
-                causes[vip.dev] = _why_disabled(vip.dev)
-            if cause := causes[vip.dev]:
-                found.append(DisabledIpv6(instance=instance.name, address=str(vip.address), cause=cause))
-    return tuple(found)
+            if vip.address.version == 6 and vip.dev not in uplinks:
+                yield instance.name, vip
 
 
 def _uplinks(config: Config) -> set[str]:

@@ -94,23 +94,11 @@ def _needed_connections(pool: VirtualServer) -> int:
     return max(2 * len(weights), weighted_round)
 
 
-def _servers_with(pool: VirtualServer, forwarding: Forwarding) -> frozenset[Address]:
-    places = pool.real_servers.places()
-    return frozenset(endpoint.address for endpoint, real in places if real.forwarding is forwarding)
-
-
-def _ops_servers(pool: VirtualServer) -> frozenset[Address]:
-    """With `ops`, IPVS keeps no entry by which it could translate an answer. SIP's engine adds one."""
-    if pool.flags & ServiceFlag.ONE_PACKET and pool.persistence_engine != "sip":
-        return _servers_with(pool, Forwarding.NAT)
-    return frozenset()
-
-
 def _summarize(pool: VirtualServer, table: Table) -> _Pool:
     return _Pool(
-        nat_servers=_servers_with(pool, Forwarding.NAT),
-        tunnel_servers=_servers_with(pool, Forwarding.TUN),
-        ops_servers=_ops_servers(pool),
+        nat_servers=pool.servers_with(Forwarding.NAT),
+        tunnel_servers=pool.servers_with(Forwarding.TUN),
+        ops_servers=pool.untranslated_with_ops() if pool.flags & ServiceFlag.ONE_PACKET else frozenset(),
         needed_connections=_needed_connections(pool),
         allowed_connections=min(_capacity(pool, table) // _THRESHOLD_DIVISOR, _MAX_CONNECTIONS),
     )

@@ -13,6 +13,7 @@ from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.observe.disabled_ipv6 import vips_that_need_ipv6
 from pyvrrp.tools.diagnosis import machine
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import advertisements_arrive
@@ -106,16 +107,10 @@ def addresses(case: Case) -> Iterator[ConfigProblem]:
 
 def _ipv6_vips_by_device(case: Case) -> dict[str, Address]:
     """One IPv6 VIP of each existing device on which the operator must provide IPv6."""
-    # The daemon itself turns IPv6 on and off on VMAC devices, and on that of `dhcp_address`.
-    managed = {vmac.name for instance in case.instances for vmac in instance.vmacs}
-    if (uplink := find(case.loaded.config)) is not None:
-        managed.add(uplink.interface)
-    found: dict[str, Address] = {}
-    for instance in case.instances:
-        for vip in instance.addresses:
-            if vip.address.version == 6 and vip.dev in case.host.devices and vip.dev not in managed:
-                found[vip.dev] = vip.address
-    return found
+    # The daemon itself turns IPv6 on and off on VMAC devices.
+    vmacs = {vmac.name for instance in case.instances for vmac in instance.vmacs}
+    devices = case.host.devices.keys() - vmacs
+    return {vip.dev: vip.address for _, vip in vips_that_need_ipv6(case.config) if vip.dev in devices}
 
 
 def _lacks_ipv6(host: Host, device: Device, effect: str) -> Iterator[ConfigProblem]:

@@ -33,39 +33,46 @@ _MAX_AGE: Final[Micros] = 30 * 24 * 60 * MINUTE
 
 def slow_takeovers(case: Case) -> Iterator[ConfigProblem]:
     """Finds a `down_timer_adverts` that was probably chosen for a shorter `advert_int`."""
-    snapshots = {snapshot.name: snapshot for snapshot in case.snapshots}
+    intervals = _master_intervals(case)
     notices = []
     for instance in case.instances:
         own = DownTimer.of(instance)
-        present = own.following(master_interval(snapshots.get(instance.name)))
-        if not _has_too_many_adverts(own) or present.wait > own.wait:  # `slower_masters` reports the latter
-            continue
-        keyword, line = _setting(case, instance)
-        message = own.describe(keyword)
-        if present != own:
-            message += f" once the master has this advert_int too (now {format_time(present.takeover_time)})"
-        fix = f"if that is too long, write `{keyword} {own.usual_adverts}` on all directors"
-        notices.append(case.problem(line, message, _outage(instance), fix, Severity.NOTICE))
+        present = own.following(intervals.get(instance.name))
+        if _has_too_many_adverts(own) and present.wait <= own.wait:
+            notices.append(_slow_notice(case, instance, present))
     yield from _once_per_line(notices)
 
 
 def slower_masters(case: Case) -> Iterator[ConfigProblem]:
     """Finds a takeover that is slow because the master has a longer `advert_int` than this file."""
-    snapshots = {snapshot.name: snapshot for snapshot in case.snapshots}
+    intervals = _master_intervals(case)
     notices = []
     for instance in case.instances:
         own = DownTimer.of(instance)
-        interval = master_interval(snapshots.get(instance.name)) or _heard_interval(case, instance)
-        present = own.following(interval)
-        if present.wait <= own.wait or not _has_too_many_adverts(present):
-            continue
-        keyword, line = _setting(case, instance)
-        message = present.describe(keyword, is_masters_interval=True)
-        fix = f"if that is too long, write `{keyword} {present.usual_adverts}` on all directors"
-        if not own.is_slow:
-            fix += f", or give the master `advert_int {format_seconds(own.advert_int)}`"
-        notices.append(case.problem(line, message, _outage(instance), fix, Severity.NOTICE))
+        present = own.following(intervals.get(instance.name) or _heard_interval(case, instance))
+        if _has_too_many_adverts(present) and present.wait > own.wait:
+            notices.append(_slow_notice(case, instance, present))
     yield from map(with_command, _once_per_line(notices))
+
+
+def _slow_notice(case: Case, instance: VrrpInstance, present: DownTimer) -> ConfigProblem:
+    """Describe the slower of two timers: that of the file, and the `present` one, which follows the master."""
+    own = DownTimer.of(instance)
+    is_master_slower = present.wait > own.wait
+    slower = present if is_master_slower else own
+    keyword, line = _setting(case, instance)
+    message = slower.describe(keyword, is_masters_interval=is_master_slower)
+    if slower != present:
+        message += f" once the master has this advert_int too (now {format_time(present.takeover_time)})"
+    effect = f"if the master loses power, nobody has the VIPs of {instance.name} for this time"
+    fix = f"if that is too long, write `{keyword} {slower.usual_adverts}` on all directors"
+    if not own.is_slow:
+        fix += f", or give the master `advert_int {format_seconds(own.advert_int)}`"
+    return case.problem(line, message, effect, fix, Severity.NOTICE)
+
+
+def _master_intervals(case: Case) -> dict[str, Micros | None]:
+    return {snapshot.name: master_interval(snapshot) for snapshot in case.snapshots}
 
 
 def _heard_interval(case: Case, instance: VrrpInstance) -> Micros | None:
@@ -85,10 +92,6 @@ def _setting(case: Case, instance: VrrpInstance) -> tuple[str, Line]:
     if line is not case.line(instance):  # a missing keyword gives the first line of the block
         return "down_timer_adverts", line
     return "vrrp_down_timer_adverts", case.line("global_defs", "vrrp_down_timer_adverts")
-
-
-def _outage(instance: VrrpInstance) -> str:
-    return f"if the master loses power, nobody has the VIPs of {instance.name} for this time"
 
 
 def _once_per_line(notices: Iterable[ConfigProblem]) -> Iterator[ConfigProblem]:

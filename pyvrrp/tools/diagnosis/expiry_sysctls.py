@@ -31,8 +31,8 @@ def dead_servers(case: Case) -> Iterator[ConfigProblem]:
     if not case.host.devices:
         return
     effect = "their packets are lost, although another server works"
-    cost_for_tcp = cache(lambda: _cost_for_tcp(case))
     marks = Marks(case)
+    cost_for_tcp = cache(lambda: _cost_for_tcp(case, marks))
     for server in case.config.virtual_servers:
         has_udp_mark = _has_udp_mark(marks, server)
         for message, setting in staying_clients(server, has_udp_mark=has_udp_mark):
@@ -51,10 +51,11 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
     ipvs = case.config.global_defs.ipvs
     if ipvs is not None and ipvs.net_namespace_ipvs is not None:  # that namespace has its own sysctls
         return
-    pools = _tcp_pools(case)
+    marks = Marks(case)
+    pools = _tcp_pools(case, marks)
     effect = "clients that connect just after a real server has lost power time out, although another server works"
     if case.host.sysctls.get(GONE):
-        yield from _harm_at_failover(case, pools)
+        yield from _harm_at_failover(case, marks, pools)
         yield from _harm_at_failed_check(case, pools)
         if _helps(case, pools):
             yield from lost_at_boot(case, GONE, f"after a reboot, {effect}", is_sure=False)
@@ -74,7 +75,7 @@ def _helps(case: Case, pools: Sequence[VirtualServer]) -> bool:
     )
 
 
-def _harm_at_failover(case: Case, pools: Sequence[VirtualServer]) -> Iterator[ConfigProblem]:
+def _harm_at_failover(case: Case, marks: Marks, pools: Sequence[VirtualServer]) -> Iterator[ConfigProblem]:
     if not (harmed := _reduced_on_backup(case, pools)):
         return
     message = f"expire_nodest_conn is on, and this director is also a real server of {_names(harmed)}"
@@ -82,10 +83,10 @@ def _harm_at_failover(case: Case, pools: Sequence[VirtualServer]) -> Iterator[Co
     command, hint = set_sysctls((GONE, 0)), None
     saved = case.host.saved_sysctls() if case.host.saved_sysctls is not None else ()
     files = [entry.file for entry in saved if entry.pattern == GONE and entry.value != "0"]
-    if _udp_pools_that_need_expiry(case):
+    if _udp_pools_that_need_expiry(case, marks):
         command = edit(case.file)
         hint = "UDP clients need the setting"
-        if _can_use_ops(case):
+        if _can_use_ops(case, marks):
             hint += ". If each request is one datagram, add `ops` to the UDP virtual servers"
             hint += ", and run pyvrrp doctor again"
     elif files and files[-1] != SYSCTL_FILE:
@@ -102,9 +103,9 @@ def _harm_at_failed_check(case: Case, pools: Sequence[VirtualServer]) -> Iterato
         yield finding(_CHECK, message, effect, edit(place.file, place.line), Severity.NOTICE, hint)
 
 
-def _cost_for_tcp(case: Case) -> str:
+def _cost_for_tcp(case: Case, marks: Marks) -> str:
     """Return sentences to append to the advice for UDP, about the TCP pools that expire_nodest_conn would harm."""
-    pools, text = _tcp_pools(case), ""
+    pools, text = _tcp_pools(case, marks), ""
     if harmed := _without_inhibit(pools):
         text += (
             f". First add inhibit_on_failure to {_names(harmed)}. Otherwise expire_nodest_conn breaks the open TCP"
@@ -115,13 +116,12 @@ def _cost_for_tcp(case: Case) -> str:
             f". With expire_nodest_conn, TCP connections to {_names(harmed)} can break at a failover, because this"
             " director is also a real server"
         )
-        if _can_use_ops(case):
+        if _can_use_ops(case, marks):
             text += ". If each UDP request is one datagram, write `ops` instead"
     return text
 
 
-def _udp_pools_that_need_expiry(case: Case) -> list[VirtualServer]:
-    marks = Marks(case)
+def _udp_pools_that_need_expiry(case: Case, marks: Marks) -> list[VirtualServer]:
     pools = []
     for pool in case.config.virtual_servers:
         staying = staying_clients(pool, has_udp_mark=_has_udp_mark(marks, pool))
@@ -130,14 +130,13 @@ def _udp_pools_that_need_expiry(case: Case) -> list[VirtualServer]:
     return pools
 
 
-def _can_use_ops(case: Case) -> bool:
+def _can_use_ops(case: Case, marks: Marks) -> bool:
     """Whether `ops` could replace expire_nodest_conn in all UDP pools."""
-    return not any(ops_loses_answers(case, pool) for pool in _udp_pools_that_need_expiry(case))
+    return not any(ops_loses_answers(case, pool) for pool in _udp_pools_that_need_expiry(case, marks))
 
 
-def _tcp_pools(case: Case) -> list[VirtualServer]:
+def _tcp_pools(case: Case, marks: Marks) -> list[VirtualServer]:
     """Return all virtual servers except those for UDP. IPVS treats SCTP like TCP, and a firewall mark can carry TCP."""
-    marks = Marks(case)
     return [pool for pool in case.config.virtual_servers if not _is_udp(case, marks, pool)]
 
 

@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey, VirtualServer
-from pyvrrp.model.real_server import Forwarding
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.frontends import ONE_WAY_PORTS, Marks, likely_protocols, server_ports
 
@@ -23,10 +22,8 @@ def ops_with_nat(case: Case) -> Iterator[ConfigProblem]:
 
 def ops_loses_answers(case: Case, pool: VirtualServer) -> bool:
     """Whether the answers of the pool need the connection entries that `ops` leaves out."""
-    if not any(real.forwarding is Forwarding.NAT for real in pool.real_servers.kinds()):
+    if not pool.untranslated_with_ops():
         return False
-    if pool.persistence_engine == "sip":
-        return False  # this engine creates an entry for each answer
     ports = server_ports(case, pool)
     if ports and ONE_WAY_PORTS.issuperset(ports):
         return False
