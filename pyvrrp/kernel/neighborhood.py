@@ -12,7 +12,7 @@ from pyvrrp.kernel.capture import Capture
 from pyvrrp.net import Address
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
-from pyvrrp.wire.frames import Advert, claimed_address, decode, is_virtual_mac
+from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual_mac
 
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
@@ -30,6 +30,8 @@ class Neighborhood:
         """The MAC addresses of other machines that have an address."""
         self.all_answers: dict[Place, set[bytes]] = {}
         """The same with all MAC addresses, not only the first one."""
+        self.carp: dict[tuple[str, int], Address] = {}
+        """The senders of CARP, by device and virtual host ID."""
         self._places: set[Place] = set()
         self._capture = Capture(None, all_groups=all_groups, own=False)
         self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
@@ -51,6 +53,8 @@ class Neighborhood:
         for at, device, frame in self._capture.frames(seconds):
             if isinstance(seen := decode(frame), Advert):
                 yield at, device, seen
+            elif isinstance(seen, Carp):
+                self.carp[device, seen.virtual_host_id] = seen.source
             elif (answer := claimed_address(frame, answers_only=True)) is not None:
                 address, mac = answer
                 # Another of our interfaces can be in the same network. All masters have the same virtual MAC address.

@@ -22,6 +22,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value
 from pyvrrp.tools.diagnosis.frontends import Frontend, all_frontends
+from pyvrrp.tools.diagnosis.other_clusters import is_stranger
 
 REFUSED: Final = "port-refused"
 SILENT: Final = "port-silent"
@@ -111,9 +112,8 @@ def _has_link(case: Case, vip: Vip) -> bool:
 
 def _master(case: Case, instance: VrrpInstance) -> str | None:
     """The address of another director that is master now."""
-    own = {vip.address for vip in instance.virtual_ipaddress}
     for source, sender in case.host.heard.senders.get(instance.name, {}).items():
-        if not (own and sender.addresses) or not own.isdisjoint(sender.addresses):  # not another cluster
+        if not is_stranger(instance, source, sender):
             return str(source)
     if case.status is None:
         return None

@@ -14,6 +14,7 @@ from pyvrrp.units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
+    from pyvrrp.core.vrrp.receiver import Reason
     from pyvrrp.kernel.ipvs_clients import ClientTable
     from pyvrrp.kernel.listeners import Listener, Process
     from pyvrrp.model.real_server import Forwarding
@@ -120,6 +121,10 @@ class Sender:
     refusal: str | None = None
     addresses: tuple[Address, ...] = ()
     interval: Micros = 0
+    reason: Reason | None = None
+    """Why it is refused."""
+    is_kept_apart: bool = False
+    """Unicast or another multicast group keeps its advertisements away from the daemon."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,6 +140,12 @@ class Heard:
     """The MAC addresses of other machines that have a virtual address, by device and address."""
     elsewhere: dict[str, tuple[Address, str]] = field(default_factory=dict)
     """By instance: the sender and the device of advertisements with its VIP that arrived on another device."""
+    other_clusters: dict[str, dict[Address, Sender]] = field(default_factory=dict)
+    """By instance: the senders with its ID that belong to another cluster. They are not in `senders`."""
+    advertised: set[tuple[str, Address]] = field(default_factory=set)
+    """The devices and VIPs of all advertisements."""
+    carp: Mapping[tuple[str, int], Address] = field(default_factory=dict)
+    """The senders of CARP, by device and virtual host ID."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
+from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, Membership
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
 from pyvrrp.model.real_server import Forwarding
@@ -24,8 +25,9 @@ from pyvrrp.tools.diagnosis.facts import Heard, Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
 from pyvrrp.tools.diagnosis.openings import blocked_director, is_reported
+from pyvrrp.tools.diagnosis.other_clusters import is_stranger, other_clusters
 from pyvrrp.tools.sniff.output import mac_text
-from pyvrrp.tools.sniff.validation import Validator, describe_refusal
+from pyvrrp.tools.sniff.validation import Validator, Verdict, describe_refusal
 from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert, is_virtual_mac
 
@@ -65,11 +67,9 @@ def _own_places(case: Case) -> list[Place]:
 
 
 def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
-    """Listen for this time, and longer if an address has an answer, but no master was heard."""
-    heard, validator = Heard(has_listened=True, answers=neighborhood.answers), Validator(case.loaded.config)
-    interval = (
-        1.5 * max(instance.advert_int for instance in case.instances) / SECOND
-    )  # in this time, each master advertises
+    """Listen for this time, and longer if an expected sender was not heard."""
+    heard = Heard(has_listened=True, answers=neighborhood.answers, carp=neighborhood.carp)
+    validator = Validator(case.loaded.config, case.host.own_addresses)
     owners = {
         vip.address: instance.name
         for instance in case.instances
@@ -77,30 +77,54 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
         if not vip.address.is_link_local  # each link can have the same one
     }
     with closing(neighborhood):
-        for time in (seconds, min(LISTEN_MAX_SECONDS, interval) - seconds):
-            for at, device, advert in neighborhood.adverts(max(0, time)):
+        for time in _listening_times(case, heard, seconds):
+            for at, device, advert in neighborhood.adverts(time):
                 heard.used.add(advert.virtual_router_id)
-                name, rejected = validator.find_refusal(at, device, advert)
+                heard.advertised.update((device, address) for address in advert.addresses)
+                verdict = validator.judge(at, device, advert)
+                name = verdict.instance
                 if name and advert.priority and advert.source not in case.host.own_addresses:
-                    sender = heard.senders.setdefault(name, {}).setdefault(advert.source, Sender(advert.mac))
-                    if sender.adverts and rejected is not None and rejected.reason in _REPLAYS:
-                        continue  # a later advertisement has overtaken this one
-                    sender.adverts += 1
-                    sender.refusal = describe_refusal(rejected)
-                    sender.addresses = advert.addresses
-                    sender.interval = advert.interval
+                    _note_sender(heard, advert, verdict)
                 elif name and advert.priority and _is_from_clone(case, name, device, advert):
                     neighborhood.answers.setdefault((device, advert.source), advert.mac)
                 elif not name and advert.priority and advert.source not in case.host.own_addresses:
                     for address in filter(owners.__contains__, advert.addresses):
                         heard.elsewhere[owners[address]] = advert.source, device
-            if all(
-                heard.senders.get(instance.name) or not _addresses_in_use(heard, instance)
-                for instance in case.instances
-            ):
-                break
         _find_strangers(case, heard, neighborhood)
+    heard.used.update(number for _, number in heard.carp)
     return heard
+
+
+def _listening_times(case: Case, heard: Heard, seconds: float) -> Iterator[float]:
+    """Yield `seconds`, and then a further time that depends on what was heard meanwhile."""
+    yield seconds
+    needed = 0.0
+    if any(_addresses_in_use(heard, each) and not heard.senders.get(each.name) for each in case.instances):
+        needed = 1.5 * max(instance.advert_int for instance in case.instances)  # in this time, each master advertises
+    taken = 0 if case.status is None else case.status.taken
+    for snapshot in case.snapshots:
+        if snapshot.name in heard.other_clusters:
+            continue
+        # Our advertisements can silence another cluster's master, until its backup takes over.
+        for stranger in snapshot.strangers:
+            if stranger.is_recent(taken):
+                needed = max(needed, TIMEOUT_INTERVALS * stranger.advert_int)
+    if needed:
+        yield max(0, min(LISTEN_MAX_SECONDS, needed / SECOND) - seconds)
+
+
+def _note_sender(heard: Heard, advert: Advert, verdict: Verdict) -> None:
+    table = heard.other_clusters if verdict.membership is Membership.OTHER_CLUSTER else heard.senders
+    sender = table.setdefault(verdict.instance, {}).setdefault(advert.source, Sender(advert.mac))
+    reason = None if verdict.rejected is None else verdict.rejected.reason
+    if sender.adverts and reason in _REPLAYS:
+        return  # a later advertisement has overtaken this one
+    sender.adverts += 1
+    sender.reason = reason
+    sender.refusal = describe_refusal(verdict.rejected)
+    sender.addresses = advert.addresses
+    sender.interval = advert.interval
+    sender.is_kept_apart = verdict.is_kept_apart
 
 
 def _is_from_clone(case: Case, name: str, device: str, advert: Advert) -> bool:
@@ -151,9 +175,9 @@ def other_masters(case: Case) -> Iterator[ConfigProblem]:
     for instance in case.instances:
         masters = []
         for source, sender in case.host.heard.senders.get(instance.name, {}).items():
-            if sender.addresses and not {vip.address for vip in instance.virtual_ipaddress} & set(sender.addresses):
-                yield _no_common_address(case, instance, source, sender.addresses)
-            elif refusal := sender.refusal or refusals.get((instance.name, str(source))):
+            if is_stranger(instance, source, sender):
+                continue  # `other_clusters` reports it
+            if refusal := sender.refusal or refusals.get((instance.name, str(source))):
                 yield _refused(case, instance, source, refusal)
             elif sender.adverts >= STEADY:
                 masters.append(source)
@@ -315,65 +339,6 @@ def _has_direct_servers(case: Case, address: Address) -> bool:
     )
 
 
-def _no_common_address(
-    case: Case, instance: VrrpInstance, source: Address, theirs: Collection[Address]
-) -> ConfigProblem:
-    """The sender is the other director with a wrong address here or there, or it belongs to another cluster."""
-    own, number = [vip.address for vip in instance.virtual_ipaddress], instance.virtual_router_id
-    is_partner = _is_partner(case, source)
-    if not is_partner and not any(_is_typo(str(vip), str(other)) for vip in own for other in theirs):
-        return _other_cluster(case, instance, source)
-    message = f"virtual_ipaddress of {instance.name} differs from that of {source}"
-    message += f": {listing(map(str, own), short=True)} here, {listing(map(str, theirs), short=True)} there"
-    hint = "correct the address on the director where it is wrong, and run pyvrrp reload there"
-    if not is_partner:
-        hint += (
-            f". If {source} belongs to another cluster, replace virtual_router_id {number} on both directors instead"
-        )
-    command = edit(case.file, case.span(case.line(instance, "virtual_ipaddress")).line)
-    return finding("other-master", message, "both directors become master (split brain)", command, hint=hint)
-
-
-def _is_partner(case: Case, source: Address) -> bool:
-    """Whether the sender is a unicast peer, is connected, or is the accepted master of another instance."""
-    connected = () if case.status is None else case.status.other_directors or ()
-    senders = (found[source] for found in case.host.heard.senders.values() if source in found)
-    return (
-        any(source in instance.unicast_peer for instance in case.instances)
-        or any(director.is_there and director.address == str(source) for director in connected)
-        or any(sender.refusal is None for sender in senders)
-    )
-
-
-def _is_typo(first: str, other: str) -> bool:
-    """Whether the texts differ in one character, or in the order of two adjacent ones."""
-    while first and first[:1] == other[:1]:
-        first, other = first[1:], other[1:]
-    return first[1:] in (other, other[1:]) or first == other[1:] or first == other[1::-1] + other[2:]
-
-
-def _other_cluster(case: Case, instance: VrrpInstance, source: Address) -> ConfigProblem:
-    number = instance.virtual_router_id
-    message = f"another cluster uses virtual router id {number} on {instance.interface}: {source}"
-    effect = "one of the two stays without a master, or the directors refuse each other's advertisements"
-    taken = case.host.heard.used | {candidate.virtual_router_id for candidate in case.instances}
-    free = [vrid for vrid in range(1, 256) if vrid not in taken]
-    # The other clusters get the same advice. So that all choose different ids, their addresses decide.
-    ours = _first({vip.address for vip in instance.virtual_ipaddress})
-    others = {
-        _first(advertiser.addresses)
-        for advertiser in case.host.heard.senders[instance.name].values()
-        if advertiser.addresses
-    }
-    rank = sum(address < ours for address in others)
-    if rank >= len(free):
-        return finding("other-master", message, effect, edit(case.file), hint="all ids are in use: use another network")
-    script = rf"s/^\(\s*virtual_router_id\s\+\){number}\b/\1{free[rank]}/"
-    hint = f"if {source} is the other director of {instance.name}, make virtual_ipaddress equal"
-    hint += ". Otherwise run this on both directors, and reload them"
-    return finding("other-master", message, effect, f"sed -i {quote(script)} {quote(case.file)}", hint=hint)
-
-
 def role_checks(case: Case) -> set[str]:
     """The scripts that seem to ask a database whether it is the primary, so that they fail on each replica."""
     return {script.name for script in case.config.vrrp_scripts if re.search(_ROLE, f"{script.name} {script.script}")}
@@ -393,6 +358,7 @@ def missing_primaries(case: Case) -> Iterator[ConfigProblem]:
 
 
 NETWORK: Final[tuple[Examination, ...]] = (
+    other_clusters,
     other_masters,
     duplicate_addresses,
     silent_machines,
@@ -409,8 +375,3 @@ def differing_settings(message: str, file: str, *, has_servers: bool = True) -> 
     if has_servers:
         hint += ". If a real server is drained on one of them only, run pyvrrp drain or pyvrrp undrain instead"
     return finding("differing-settings", message, effect, edit(file), hint=hint)
-
-
-def _first(addresses: Iterable[Address]) -> tuple[int, int]:
-    """The lowest address, in a form that can be compared with those of the other IP version."""
-    return min((address.version, int(address)) for address in addresses)

@@ -1,0 +1,180 @@
+"""What `pyvrrp doctor` says about other clusters with our virtual router ID, and which IDs it proposes."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Iterator
+from dataclasses import replace
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from pyvrrp.core.vrrp.snapshot import Membership
+from pyvrrp.errors import ConfigProblem
+from pyvrrp.net import IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6
+from pyvrrp.tools.diagnosis.examinations import diagnose
+from pyvrrp.tools.diagnosis.network import NETWORK, hear
+from pyvrrp.tools.sniff.validation import Validator
+from pyvrrp.units import SECOND
+from pyvrrp.wire.frames import Advert
+from pyvrrp.wire.vrrp import AdvertV3, encode_v3
+from tests.conformance.play import Director
+from tests.conformance.test_other_clusters import THEIRS, silenced_gateway
+from tests.unit.cli.examined import case_of
+from tests.unit.cli.hosts import HOST
+from tests.unit.observe.example_status import EXAMPLE_STATUS
+
+UNICAST = "unicast_peer {\n192.0.2.2\n}"
+CONFLICT = "another cluster uses virtual router id 51 on eth0: 192.0.2.71"
+
+
+def block(more: str = "", *, name: str = "V", vrid: int | str = 51, vip: str = "192.0.2.100", version: int = 3) -> str:
+    lines = ("interface eth0", f"virtual_router_id {vrid}", f"version {version}", more, "virtual_ipaddress {", vip, "}")
+    return "\n".join((f"vrrp_instance {name} {{", *lines, "}\n"))
+
+
+def advert(vip: str = "192.0.2.77", *, vrid: int = 51, to: str = "") -> Advert:
+    source, group = (ip_address("fe80::71"), VRRP_GROUP6) if ":" in vip else (ip_address("192.0.2.71"), VRRP_GROUP4)
+    destination = ip_address(to or group)
+    content: dict[str, Any] = {"virtual_router_id": vrid, "priority": 100, "addresses": (ip_address(vip),)}
+    return Advert(
+        mac=bytes(6),
+        vlan=None,
+        source=source,
+        destination=destination,
+        ttl=255,
+        protocol=IPPROTO_VRRP,
+        identification=0,
+        payload=encode_v3(AdvertV3(advert_int=100, **content), source, destination),
+        version=3,
+        kind=1,
+        interval=SECOND,
+        auth="",
+        **content,
+    )
+
+
+class Network:
+    """Stands in for `Neighborhood`. The advertisements arrive after `delay` seconds."""
+
+    def __init__(self, *adverts: Advert, vhid: int = 0, delay: float = 0) -> None:
+        self._adverts, self._delay = adverts, delay
+        self.answers, self.all_answers = {}, {}
+        self.carp = {("eth0", vhid): ip_address("192.0.2.91")} if vhid else {}
+
+    def adverts(self, seconds: float) -> Iterator[tuple[int, str, Advert]]:
+        self._delay -= seconds
+        if self._delay <= 0:
+            yield from ((0, "eth0", one) for one in self._adverts * 2)
+
+    def close(self) -> None:
+        pass
+
+
+def findings(text: str, network: Network, daemon: Director | None = None) -> list[ConfigProblem]:
+    case = case_of(text, HOST)
+    if daemon is not None:
+        case.status = replace(EXAMPLE_STATUS, taken=daemon.now, vrrp=daemon.router.snapshot())
+    case.host = replace(HOST, heard=hear(case, network, 2.5))
+    return list(diagnose(case, NETWORK))
+
+
+def new_ids(text: str, network: Network, directory: Path) -> list[int]:
+    """The IDs in the file after the commands of doctor."""
+    file = directory / "k.conf"
+    file.write_text(text)
+    for found in findings(text, network):
+        subprocess.run(["sh", "-c", f"{found.command.rpartition(' ')[0]} {file}"], check=True)
+    return [int(number) for number in re.findall(r"virtual_router_id (\d+)", file.read_text())]
+
+
+@pytest.mark.parametrize(
+    ("text", "theirs"),
+    [
+        (block(UNICAST), advert()),
+        (block(UNICAST), advert(to="192.0.2.72")),
+        (block(), advert(to="192.0.2.72")),
+        (block(), advert(to="224.0.0.99")),
+        (block("mcast_dst_ip 224.0.0.99"), advert()),
+        (block("unicast_peer {\nfd00::2\n}", vip="fd00::100"), advert("fd00::77")),
+    ],
+)
+def test_clusters_that_are_kept_apart(text: str, theirs: Advert) -> None:
+    assert findings(text, Network(theirs)) == []
+
+
+def test_a_group_does_not_keep_virtual_mac_addresses_apart() -> None:
+    (found,) = findings(block("use_vmac"), Network(advert(to="224.0.0.99")))
+    assert found.message == CONFLICT
+    assert "the same MAC address" in found.effect
+
+
+def test_a_multicast_partner_of_a_unicast_director() -> None:
+    (found,) = findings(block(UNICAST), Network(advert("192.0.2.100")))
+    assert found.message == "the advertisements of 192.0.2.71 for V are refused"
+
+
+def test_a_similar_address_is_a_typing_error_only_with_our_settings() -> None:
+    network = Network(advert("192.0.2.101"))
+    assert findings(block(), network)[0].message.startswith("virtual_ipaddress of V differs")
+    assert findings(block(version=2), network)[0].message == CONFLICT
+
+
+def test_each_instance_of_both_clusters_gets_its_own_id(tmp_path: Path) -> None:
+    def chosen(ours: tuple[str, str], theirs: tuple[str, str]) -> list[int]:
+        text = block(vip=ours[0]) + block(name="W", vrid=52, vip=ours[1])
+        return new_ids(text, Network(advert(theirs[0]), advert(theirs[1], vrid=52), vhid=1), tmp_path)
+
+    first, second = ("192.0.2.10", "192.0.2.200"), ("192.0.2.77", "192.0.2.78")
+    assert sorted(chosen(first, second) + chosen(second, first)) == [2, 3, 4, 5]
+
+
+def test_an_id_from_a_parameter_needs_the_editor() -> None:
+    (found,) = findings("$ID=51\n" + block(vrid="$ID"), Network(advert()))
+    assert found.command.startswith("${EDITOR")
+    assert "give V virtual_router_id 2 " in found.suggestion
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [(block("use_vmac"), 1), (block(), 51), (block("use_vmac", vip="fd00::100"), 51)],
+    ids=["use_vmac", "plain", "IPv6"],
+)
+def test_carp_conflicts_only_with_the_same_mac_address(text: str, expected: int, tmp_path: Path) -> None:
+    assert new_ids(text, Network(vhid=51), tmp_path) == [expected]
+
+
+def test_a_cluster_that_fell_silent() -> None:
+    daemon = silenced_gateway()
+    (found,) = findings(block(), Network(), daemon)
+    assert found.message.endswith("192.0.2.2 fell silent when this machine became master")
+    assert found.effect.startswith("nobody advertises 192.0.2.77 now")
+    assert findings(block(), Network(advert(vrid=52)), daemon) == []
+    assert findings(block(vrid=52), Network(), daemon) == []
+    daemon.receive(30, 200, "192.0.2.3")  # a handover
+    assert findings(block(), Network(), daemon) == [found]
+
+
+def test_doctor_waits_for_a_cluster_that_comes_and_goes() -> None:
+    daemon = silenced_gateway()
+    daemon.receive(30, 90, addresses=THEIRS)
+    assert findings(block(), Network(advert(), delay=3.5), daemon)[0].message == CONFLICT
+    assert findings(block(), Network(), daemon) == []
+
+
+@pytest.mark.parametrize(
+    ("text", "membership", "words"),
+    [
+        (block(version=2), Membership.OTHER_CLUSTER, "another cluster uses virtual_router_id 51 for 192.0.2.77"),
+        (block(UNICAST), Membership.OTHER_CLUSTER, "keeps apart"),
+        (block(), Membership.UNCLEAR, "correct virtual_ipaddress"),
+        (block(version=2, vip="192.0.2.77"), Membership.OURS, "wrong VRRP version: 3, not 2"),
+    ],
+)
+def test_sniff_classifies_senders(text: str, membership: Membership, words: str) -> None:
+    verdict = Validator(case_of(text).config).judge(0, "eth0", advert())
+    assert verdict.membership is membership
+    assert words in verdict.explain("eth0", advert())
