@@ -61,6 +61,7 @@ from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, St
 from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
 from pyvrrp.observe.reload_repairs import wait_for_restored
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
+from pyvrrp.observe.server_report import Confirmation
 from pyvrrp.observe.status import DrainSnapshot, Status
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
@@ -80,6 +81,7 @@ __all__ = [
     "Config",
     "ConfigError",
     "ConfigProblem",
+    "Confirmation",
     "ControlError",
     "Decision",
     "DrainResult",
@@ -233,11 +235,13 @@ class DrainResult:
     alone: tuple[str, ...] = ()
     """Those virtual servers in which no other real server takes new connections."""
     others: bool = False
-    """Whether there may be other directors. The command does not affect them."""
+    """Whether there may be other directors. The command affects them only with `share_drains`."""
     persistence: Micros = 0
     """How long its clients may still return to it, because of persistence_timeout."""
     warnings: tuple[str, ...] = ()
     """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
+    confirmations: tuple[Confirmation, ...] | None = None
+    """With `share_drains`, what each other director has done. None if the drain is only on this director."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -8,8 +8,8 @@ from contextlib import AbstractContextManager, contextmanager
 from time import monotonic
 from typing import Final
 
-from pyvrrp.cli.drain import bar
 from pyvrrp.cli.output import REFUSED, print_error, say
+from pyvrrp.cli.server_waits import bar
 from pyvrrp.core.drain.messages import Result, describe_count, describe_totals
 from pyvrrp.tools.drain_wait import follow_drain
 from pyvrrp.units import format_age

@@ -44,7 +44,7 @@ def checked_virtual_servers(config: Config) -> list[tuple[Members, list[VirtualS
         if _has_only_marks(virtual):
             numbers = {0} if len(groups) == 1 else set()
         else:
-            numbers = {number for address in _addresses(virtual) for number in owners.get(address, ())}
+            numbers = {number for address in addresses_of(virtual) for number in owners.get(address, ())}
         for number in numbers:
             found[number].append(virtual)
     return list(zip(groups, found, strict=True))
@@ -54,7 +54,8 @@ def _is_checked(virtual: VirtualServer) -> bool:
     return any(server.checkers or server.tracked_checks for server in virtual.real_servers.kinds())
 
 
-def _addresses(virtual: VirtualServer) -> Iterator[Address]:
+def addresses_of(virtual: VirtualServer) -> Iterator[Address]:
+    """Its VIPs. A firewall mark has none."""
     if virtual.group is not None:
         for addresses in virtual.group.ranges:
             yield from addresses
@@ -63,7 +64,7 @@ def _addresses(virtual: VirtualServer) -> Iterator[Address]:
 
 
 def _has_only_marks(virtual: VirtualServer) -> bool:
-    return next(_addresses(virtual), None) is None
+    return next(addresses_of(virtual), None) is None
 
 
 def hold_time(virtuals: Iterable[VirtualServer]) -> Micros:

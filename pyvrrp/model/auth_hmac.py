@@ -42,3 +42,8 @@ class Hmac:
     monotonic: bool = False
     """anti_replay monotonic: the clocks may differ, but the time stamps of each sender must increase."""
     mode: HmacMode = HmacMode.ENFORCE
+
+    @property
+    def is_enforced(self) -> bool:
+        """Whether a director without a key is refused."""
+        return self.mode is HmacMode.ENFORCE

@@ -31,7 +31,7 @@ events {{ worker_connections 1000; }}
 http {{ access_log off; server {{ listen {port}; return 204; }} }}
 """
 CONNTRACK_MAX = 512
-OUR_KEYWORDS = re.compile(r"^ *(keep_connections|track_virtual_servers)\b.*\n", re.MULTILINE)
+OUR_KEYWORDS = re.compile(r"^ *(keep_connections|share_drains|track_virtual_servers)\b.*\n", re.MULTILINE)
 """The lines of `pyvrrp init --password --server` that keepalived does not know."""
 
 

@@ -67,7 +67,7 @@ def command_line(name: str, arguments: Arguments) -> str:
         options["weight"] = ""
     words = ["pyvrrp", name]
     for argument, value in arguments.items():
-        if value is not None and value is not False and argument != "drain":
+        if value is not None and value is not False and argument not in ("drain", "details"):
             words += [options.get(argument, f"--{argument}"), "" if value is True else str(value)]
     return " ".join(filter(None, words)) + _drain_option(arguments)
 
@@ -112,14 +112,21 @@ def _command(
 async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import drain
 
-    return await drain.run(daemon.running, arguments)
+    return await drain.run(daemon.running, arguments, daemon.services.shared_drains)
 
 
-@_command("undrain", {"server": str, "from": str, "director": bool})
+@_command("undrain", {"server": str, "from": str, "director": bool, "details": bool})
 async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import drain
 
-    return await drain.undrain(daemon.running, arguments)
+    return await drain.undrain(daemon.running, arguments, daemon.services.shared_drains)
+
+
+@_command("server-report", {"server": str, "from": str}, is_event=_never)
+async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import server_report
+
+    return await server_report.run(daemon.running, arguments, daemon.services.shared_drains)
 
 
 @_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)

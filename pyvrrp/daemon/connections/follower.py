@@ -16,7 +16,7 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.daemon.connections.binding_pools import binding_pools
 from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
-from pyvrrp.daemon.connections.other_directors import may_have_released_vips
+from pyvrrp.daemon.connections.other_directors import Peer, may_have_released_vips
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.place import (
     BindingPool,
@@ -24,7 +24,6 @@ from pyvrrp.daemon.connections.place import (
     Keys,
     find_place,
     has_mixed_families,
-    linked_instance,
     shared_address,
     vrrp_devices,
 )
@@ -89,6 +88,9 @@ class ConnectionsProcess(StateFollower):
         self._virtual_addresses: tuple[str, ...] = ()
         self._own_name = ""
         """The name of this director."""
+        self.own_title = ""
+        """Its address and its name, as the other directors show it."""
+        self.shares_drains = False
         self._config: Config
         self.listeners |= self._pair.listeners
         self.listeners |= {topic: partial(self._receive_question, topic) for topic in (QUESTIONS, ANSWERS)}
@@ -114,6 +116,10 @@ class ConnectionsProcess(StateFollower):
     def other_directors(self) -> Sequence[OtherDirector]:
         """What the other directors have reported about themselves."""
         return self._pair.others
+
+    @property
+    def peers(self) -> Mapping[str, Peer]:
+        return self._pair.peers
 
     @property
     def missing_ports(self) -> Sequence[ClosedPort]:
@@ -195,7 +201,8 @@ class ConnectionsProcess(StateFollower):
     def configure(self, config: Config) -> None:
         """Use this configuration. The process exists only if it is needed."""
         self._config, self._devices = config, vrrp_devices(config)
-        self._instance = linked_instance(config)
+        self._instance = config.linked_instance
+        self.shares_drains = config.shares_drains
         ipvs = config.global_defs.ipvs
         is_plain = ipvs is None or (ipvs.lvs_sync_daemon is None and ipvs.net_namespace_ipvs is None)
         self._has_servers = bool(config.virtual_servers)
@@ -250,6 +257,7 @@ class ConnectionsProcess(StateFollower):
                 own_address = instance.get("source_address")
                 self._is_master = instance["state"] == "MASTER"
                 self._other_master = other_master(instance)
+        self.own_title = f"{own_address} ({self._own_name})" if own_address else self._own_name
         self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
         place = find_place(self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses)
         self._virtual_addresses = () if place is None else place.virtual_addresses
@@ -257,6 +265,7 @@ class ConnectionsProcess(StateFollower):
             place,
             messages=tuple(self._messages.items()),
             devices=self._devices,
+            shares_drains=self.shares_drains,
             has_mixed_families=self._has_mixed_families,
             binding_pools=() if place.is_master else self._binding_pools,
         )

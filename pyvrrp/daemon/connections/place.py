@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from pyvrrp.daemon.takeover_time import acts_as_master
-from pyvrrp.model.auth_hmac import HmacMode
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import family
 
@@ -88,6 +87,8 @@ class DirectorPlace:
     """On a backup, the VIPs of the other instances that are MASTER here. A permanent VIP on lo is not among them."""
     binding_pools: tuple[BindingPool, ...] = ()
     """Only a backup gets them. See the module with this name."""
+    shares_drains: bool = False
+    """A change makes the directors connect again, so that this one gets the orders that it has ignored."""
 
 
 def find_place(
@@ -114,7 +115,7 @@ def find_place(
         else Keys(
             values=tuple((key.number, key.value) for key in hmac.keys),
             active=hmac.active_key,
-            required=hmac.mode is HmacMode.ENFORCE,
+            required=hmac.is_enforced,
         )
     )
     virtual = (*instance.virtual_ipaddress, *instance.virtual_ipaddress_excluded)
@@ -148,23 +149,6 @@ def _addresses(states: Iterable[dict[str, Any]]) -> tuple[str, ...]:
     for state in states:
         vips += [address["address"].partition("/")[0] for address in state["addresses"]]
     return tuple(vips)
-
-
-def linked_instance(config: Config) -> VrrpInstance | None:
-    """Return the instance to whose master the other directors connect.
-
-    It is the first one with `keep_connections`. One with `dhcp_address` has priority, because its
-    master sends the lease over the same connection.
-    """
-    first = None
-    for instance in config.vrrp_instances:
-        if instance.options is None or not instance.options.keep_connections:
-            continue
-        if shared_address(instance) is not None:
-            return instance
-        if first is None:
-            first = instance
-    return first
 
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:

@@ -53,12 +53,16 @@ class Overrides:
 
     def save(self, command: str, value: JSON) -> None:
         """Set the value of a command, and write the file; None removes the value. It is set even if writing fails."""
+        self.set(command, value)
+        self.write()
+
+    def set(self, command: str, value: JSON) -> None:
+        """The same without writing, for a value that must be saved together with another one."""
         self._values = {**self._values, command: value}
         if value is None:
             del self._values[command]
         if self.is_unread:
             self._changes[command] = value
-        self.write()
 
     def write(self) -> None:
         """Write the file, and update `unsaved`."""

@@ -31,10 +31,8 @@ def unlisted_directors(case: Case) -> Iterator[ConfigProblem]:
     """Finds directors that are connected by `keep_connections`, but that `unicast_peer` does not list."""
     if case.status is None:
         return
-    from pyvrrp.daemon.connections.place import linked_instance  # `pyvrrp check` does not need it
-
     directors = _connected_directors(case, case.status.other_directors or ())
-    linked = linked_instance(case.config)
+    linked = case.config.linked_instance
     own_addresses = case.host.own_addresses
     for instance in case.instances:
         if not instance.unicast_peer:
