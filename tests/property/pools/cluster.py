@@ -1,25 +1,31 @@
-"""Directors with a real `Router` and a real `Balancer` each, and simulated servers, for `track_virtual_servers`."""
+"""Directors with a real `Router` and a real `Balancer` each, for `track_virtual_servers`.
+
+The servers, the network, its faults and a client are simulated.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
-from enum import Enum
-from functools import partial
+from dataclasses import dataclass, replace
+from enum import Enum, StrEnum, auto
+from functools import lru_cache, partial
 from heapq import heappop, heappush
 from ipaddress import IPv4Address
 from itertools import count
+from random import Random
 
 from pyvrrp.core.lvs import messages as lvs
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.notes import Log
 from pyvrrp.core.vrrp import messages as vrrp
 from pyvrrp.core.vrrp.router import Router
+from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Transition
 from pyvrrp.model.checkers import HttpCheck
+from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import Health, PoolResult
-from pyvrrp.model.vrrp import State
+from pyvrrp.model.vrrp import Failover, State
 from pyvrrp.net import VRRP_GROUP4
 from pyvrrp.units import MILLISECOND, SECOND, Micros
 from tests.unit.config.files import loaded
@@ -34,6 +40,36 @@ class Server(Enum):
     REFUSES = "refuses"
     SILENT = "silent"
     BAD_PAGE = "the last url fails"
+
+
+class Fault(StrEnum):
+    """What can be wrong with a director for a while."""
+
+    POWER = auto()
+    """It is off, and boots at the end."""
+    LATE_PORT = auto()
+    """It boots, and its switch ports forward nothing yet."""
+    GAP = auto()
+    """All its frames are lost, and its links stay up."""
+    CABLE = auto()
+    """Its link to the client and the other directors is down."""
+    DEAF = auto()
+    """It receives nothing on that link."""
+    MUTE = auto()
+    """What it sends on that link is lost."""
+    FIREWALL = auto()
+    """It drops the advertisements of the others, and nothing else."""
+    FAILOVER = auto()
+    """`pyvrrp failover`, and `pyvrrp resume` at the end."""
+    TIMEOUT = auto()
+    """The servers do not answer it."""
+    REFUSAL = auto()
+    """The servers refuse its connections."""
+
+
+CANNOT_SEND = frozenset({Fault.POWER, Fault.LATE_PORT, Fault.GAP, Fault.CABLE, Fault.MUTE})
+CANNOT_RECEIVE = frozenset({Fault.POWER, Fault.LATE_PORT, Fault.GAP, Fault.CABLE, Fault.DEAF})
+SILENT_SERVERS = frozenset({Fault.LATE_PORT, Fault.GAP, Fault.TIMEOUT})
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -72,15 +108,22 @@ class Settings:
         return text
 
 
+@lru_cache
+def load_config(settings: Settings, priority: int) -> Config:
+    return loaded(settings.text(priority)).config
+
+
 class Director:
     def __init__(self, cluster: Cluster, number: int, priority: int) -> None:
         self.cluster, self.priority, self.address = cluster, priority, IPv4Address(f"192.0.2.{number}")
-        self.config = loaded(cluster.settings.text(priority)).config
+        self.config = load_config(cluster.settings, priority)
         self.servers = {server: Server.WORKS for pool in cluster.settings.pools for server in pool}
         """Other servers refuse."""
         self.is_running = self.tracker_fails = False
         self.is_mute = self.is_deaf = False
         """Whether the network loses the advertisements from it, and those to it."""
+        self.faults: list[Fault] = []
+        self.has_resigned = False
         self.announced_at: Micros = 0
         """When it sent the last gratuitous ARP."""
         self.log: list[str] = []
@@ -97,16 +140,65 @@ class Director:
     def view(self) -> InstanceSnapshot:
         return next(self.router.instances())
 
+    @property
+    def is_reachable(self) -> bool:
+        """Whether packets pass between it and the client, in both directions."""
+        return self.is_running and (CANNOT_SEND | CANNOT_RECEIVE).isdisjoint(self.faults)
+
+    @property
+    def is_usable(self) -> bool:
+        """Whether it reaches both the client and a working server."""
+        return self.is_reachable and Server.WORKS in self.servers.values()
+
+    @property
+    def is_ready(self) -> bool:
+        """Whether it is usable, and its health checks have not removed the servers."""
+        return self.is_usable and self._results[0].health is not Health.LOST
+
     # What can happen to it.
+
+    def begin_fault(self, fault: Fault) -> None:
+        self.faults.append(fault)
+        if fault in (Fault.POWER, Fault.LATE_PORT):
+            self.is_running = False
+        self._apply_faults(fault)
+
+    def end_fault(self, fault: Fault) -> None:
+        self.faults.remove(fault)
+        self._apply_faults(fault)
+
+    def _apply_faults(self, changed: Fault) -> None:
+        faults = set(self.faults)
+        self.is_mute = bool(faults & CANNOT_SEND)
+        self.is_deaf = bool(faults & CANNOT_RECEIVE) or Fault.FIREWALL in faults
+        if faults & SILENT_SERVERS:
+            self.set_servers(Server.SILENT)
+        else:
+            self.set_servers(Server.REFUSES if Fault.REFUSAL in faults else Server.WORKS)
+        if not self.is_running and Fault.POWER not in faults:
+            self.start()
+        elif changed is Fault.CABLE:
+            self._report_link()
+        elif changed is Fault.FAILOVER:
+            self.set_failover(resigns=Fault.FAILOVER in faults)
+        self.cluster.has_changed = True
+
+    def set_failover(self, *, resigns: bool) -> None:
+        self.has_resigned = resigns
+        failover = Failover.ON if resigns else Failover.OFF
+        instances = tuple(replace(each, failover=failover) for each in self.config.vrrp_instances)
+        config = replace(self.config, vrrp_instances=instances)
+        self.to_router(vrrp.Reconfigured(self.cluster.now, config))
 
     def start(self) -> None:
         self.is_running = True
+        self.has_resigned = False
         self._results = (PoolResult(self.config.tracked_pools[0].instances, Health.UNKNOWN),)
-        self._start_router(Router(self.config), frozenset())
+        self._start_router(Router(self.config, self.cluster.rules), frozenset())
         self._start_balancer(None)
 
     def replace_vrrp_worker(self, *, crashed: bool = True) -> None:
-        router = Router(self.config)
+        router = Router(self.config, self.cluster.rules)
         self._start_router(router, router.adopt(self.router.snapshot(), still_runs=not crashed))
 
     def replace_checkers_worker(self) -> None:
@@ -117,7 +209,7 @@ class Director:
         self.replace_vrrp_worker(crashed=False)
 
     def reload(self, settings: Settings) -> None:
-        self.config = loaded(settings.text(self.priority)).config
+        self.config = load_config(settings, self.priority)
         self.to_router(vrrp.Reconfigured(self.cluster.now, self.config))
         self.to_balancer(lvs.Reconfigured(self.cluster.now, self.config))
 
@@ -132,10 +224,15 @@ class Director:
 
     def _start_router(self, router: Router, masters: frozenset[str]) -> None:
         self.router, now = router, self.cluster.now
-        self.to_router(vrrp.InterfaceChanged(now, "eth0", vrrp.InterfaceFacts(2, True, bytes(6), (self.address,))))
+        self._report_link()
         self.set_tracker(fails=self.tracker_fails)
         self.to_router(vrrp.Started(now, masters))
         self.to_router(vrrp.PoolsChanged(now, self._results))
+
+    def _report_link(self) -> None:
+        is_up = Fault.CABLE not in self.faults
+        facts = vrrp.InterfaceFacts(2, is_up, bytes(6), (self.address,))
+        self.to_router(vrrp.InterfaceChanged(self.cluster.now, "eth0", facts))
 
     def _start_balancer(self, previous: lvs.LvsSnapshot | None) -> None:
         self.balancer = Balancer(self.cluster.now + int(self.address))
@@ -154,10 +251,16 @@ class Director:
                         cluster.call_at(at, partial(other.to_router, datagram))
             elif type(action) is vrrp.ReportTransition:
                 cluster.transitions.append((self, action.transition))
+                cluster.has_changed = True
+                change = action.transition
+                cluster.trace(self, f"({change.instance}) {change.new}: {change.cause}")
             elif type(action) is vrrp.SendGratuitousArps:
                 self.announced_at = cluster.now
+                if action.instance == "V0" and not self.is_mute:
+                    cluster.client.learn(self)
             elif type(action) is Log:
                 self.log.append(action.text)
+                cluster.trace(self, action.text)
         self._set_timer(self.router, self.router.not_before, vrrp.TimePassed)
 
     def to_balancer(self, event: lvs.Event) -> None:
@@ -172,6 +275,7 @@ class Director:
                     self.cluster.call_at(at, partial(self._deliver, self.balancer, result))
                 case lvs.ReportPools(results):
                     self._results = results
+                    self.cluster.has_changed = True
                     self.to_router(vrrp.PoolsChanged(event.at, results))
         self._set_timer(self.balancer, self.balancer.deadline(), lvs.TimePassed)
 
@@ -188,19 +292,59 @@ class Director:
             self.to_balancer(event)
 
 
-class Cluster:
-    """At first, all servers work, and the first director is master, unless another one preempts."""
+class Client:
+    """It sends to the director in its ARP entry for the first VIP.
 
-    def __init__(self, settings: Settings, priorities: tuple[int, ...] = (150, 100)) -> None:
-        self.settings, self.now = settings, SECOND
+    Like a router, it keeps that entry for hours, so only a gratuitous ARP changes it.
+    """
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster = cluster
+        self.arp_entry: Director | None = None
+
+    def learn(self, director: Director) -> None:
+        if director is not self.arp_entry:
+            self.arp_entry = director
+            self.cluster.has_changed = True
+
+    @property
+    def is_served(self) -> bool:
+        director = self.arp_entry
+        return director is not None and director.is_master and director.is_ready
+
+
+class Cluster:
+    """At first, all servers work, and the first director is master, unless another one preempts.
+
+    A `seed` varies the phases of all timers, and the order of the addresses, which breaks ties.
+    """
+
+    def __init__(
+        self,
+        settings: Settings,
+        priorities: tuple[int, ...] = (150, 100),
+        rules: ElectionRules = DEFAULT_RULES,
+        seed: int | None = None,
+    ) -> None:
+        self.settings, self.rules, self.now = settings, rules, SECOND
+        self.client = Client(self)
+        self.has_changed = False
+        """Whether the current event may have changed what the client sees."""
+        self.on_change: Callable[[], None] = lambda: None
+        self.trace: Callable[[Director, str], None] = lambda director, text: None
         self.transitions: list[tuple[Director, Transition]] = []
         self._calls: list[tuple[Micros, int, Callable[[], None]]] = []
         self._order = count()
-        self.directors = [Director(self, number, priority) for number, priority in enumerate(priorities, 1)]
+        random = Random(seed)
+        numbers = list(range(1, len(priorities) + 1))
+        if seed is not None:
+            random.shuffle(numbers)
+        places = zip(numbers, priorities, strict=True)
+        self.directors = [Director(self, number, priority) for number, priority in places]
         self.hold = self.directors[0].config.tracked_pools[0].hold / SECOND
         for director in self.directors:
             director.start()
-            self.run(4.3)
+            self.run(4.3 if seed is None else random.uniform(4, 6))
         self.run(self.hold + 8)
         self.transitions.clear()
 
@@ -217,4 +361,7 @@ class Cluster:
         while self._calls and self._calls[0][0] <= end:
             self.now, _, call = heappop(self._calls)
             call()
+            if self.has_changed:
+                self.has_changed = False
+                self.on_change()
         self.now = end

@@ -11,7 +11,6 @@ from pyvrrp.core.lvs import messages as lvs
 from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.daemon.commands.failover_drain import find_obstacle
-from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.pool_tracker import describe_pools
 from pyvrrp.observe.prometheus import render, vrrp_families
 from pyvrrp.observe.status import Status
@@ -34,11 +33,6 @@ def overload(cluster: Cluster, seconds: int) -> None:
         for director in cluster.directors:
             director.set_servers(Server.REFUSES if director.is_master else Server.WORKS)
         cluster.run(1)
-
-
-def fail_over(director: Director) -> None:
-    instances = tuple(replace(instance, failover=Failover.ON) for instance in director.config.vrrp_instances)
-    director.to_router(Reconfigured(director.cluster.now, replace(director.config, vrrp_instances=instances)))
 
 
 def status(director: Director) -> Status:
@@ -102,7 +96,7 @@ def test_the_backoff_survives_a_restart_and_delays_no_other_takeover(instance: s
     assert any("the master cannot serve, but the backoff ends in" in line for line in b.log)
     assert "pyvrrp_vrrp_backoff_end_timestamp_seconds{" in metrics(b)
     if end == "failover":
-        fail_over(a)
+        a.set_failover(resigns=True)
     else:
         a.is_running = False
     cluster.run(1 if end == "failover" else 4)
@@ -143,7 +137,7 @@ def test_a_reload_without_the_keyword_restores_the_priority() -> None:
 
 def test_resume_with_a_drain_waits_until_this_director_can_preempt() -> None:
     cluster, a, _ = pair(instance="")
-    fail_over(a)
+    a.set_failover(resigns=True)
     a.set_servers(Server.REFUSES)
     cluster.run(5)
     assert (a.view.resumed_priority, LOST in find_obstacle([a.view])) == (3, True)

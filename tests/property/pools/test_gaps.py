@@ -266,3 +266,14 @@ def test_a_third_director_ignores_a_backup_that_returns_without_servers(timers: 
     cluster.run(5)
     assert cluster.master is a
     assert not has_changed_state(c)
+
+
+@pytest.mark.parametrize("change", [Director.restart, add_the_keyword])
+def test_a_new_pool_tracker_knows_of_a_takeover_in_a_gap(change: Callable[[Director], None]) -> None:
+    cluster = Cluster(PLAIN)
+    a, b = cluster.directors
+    a.is_running = False
+    run_until(cluster, lambda: b.is_master)
+    change(b)
+    b.to_router(PoolsChanged(cluster.now, (PoolResult(("V0",), Health.LOST),)))
+    assert b.view.effective_priority == 3
