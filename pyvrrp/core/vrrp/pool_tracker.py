@@ -19,15 +19,16 @@ So a MASTER gets none in these cases:
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.core.vrrp.conditions import PriorityPart, effective_priority
 from pyvrrp.core.vrrp.rules import ElectionRules
-from pyvrrp.core.vrrp.snapshot import PoolTrackerSnapshot
+from pyvrrp.core.vrrp.snapshot import Cause, PoolTrackerSnapshot, Transition
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, Health, PoolResult
-from pyvrrp.net import Address
+from pyvrrp.net import OWNER_PRIORITY, Address
 from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
 
 BACKOFF: Final[Micros] = 2 * MINUTE
@@ -41,9 +42,12 @@ class PoolTracker:
     """The state of one instance. `PoolTrackerSnapshot` describes the attributes."""
 
     __slots__ = (
+        "_has_left_fault",
+        "_is_new",
         "_rules",
         "_second_expires_at",
         "_second_new_until",
+        "_silent_takeover_at",
         "backoff",
         "backoff_until",
         "deadline",
@@ -68,25 +72,39 @@ class PoolTracker:
         """When a second master is forgotten, unless it advertises again."""
         self._second_new_until: Micros = 0
         """Until when that second master counts as new."""
+        self._has_left_fault = False
+        """Whether the state before the present one was FAULT."""
+        self._silent_takeover_at: Micros | None = None
+        """When this MASTER took over from a silent one; None if it is MASTER for another reason."""
 
     def adopt(self, previous: PoolTrackerSnapshot) -> None:
         """Continue with the state of another worker."""
         self.health, self.since, self.detail = previous.health, previous.since or 0, previous.detail
         self.is_lowered, self.master_usual_priority = previous.is_lowered, previous.master_usual_priority
         self.backoff, self.backoff_until = previous.backoff, previous.backoff_until or 0
+        self._is_new = previous.since is None
+        """Whether it has no result yet, and does not continue for an earlier MASTER."""
+
+    def catch_up(self, transitions: Sequence[Transition]) -> None:
+        """Note the transitions from before this tracker existed. Workers of all releases pass them on."""
+        for transition in transitions:
+            self._note_transition(transition)
 
     def continue_as_master(self, at: Micros, listen_time: Micros) -> None:
         """Keep the full hold time for a director that was MASTER before this tracker existed.
 
         It may have served. A second master that is heard within `listen_time` may have been there for long.
         """
-        self.since = self.since or at
+        self._is_new = False
         self._second_expires_at = at + listen_time
 
-    @property
-    def is_new(self) -> bool:
-        """Whether it has no result yet, and does not continue for an earlier MASTER."""
-        return self.since == 0
+    def reloaded(self, at: Micros, transitions: Sequence[Transition], listen_time: Micros, *, is_master: bool) -> None:
+        """Handle a reload, which may have added the keyword to a running instance."""
+        if not self._is_new:
+            return
+        self.catch_up(transitions)
+        if is_master:
+            self.continue_as_master(at, listen_time)
 
     def snapshot(self) -> PoolTrackerSnapshot:
         return PoolTrackerSnapshot(
@@ -107,7 +125,8 @@ class PoolTracker:
         before, self.health, self.detail = self.health, result.health, result.detail
         if self.health is before:
             return []
-        is_unproven = self.is_new or may_be_cut_off
+        is_unproven = self._is_new or may_be_cut_off
+        self._is_new = False
         if self.health is Health.LOST and is_unproven and self._rules.skips_hold_time:
             self.is_lowered = True
         self.since, hold = at, format_seconds(self.hold)
@@ -118,6 +137,10 @@ class PoolTracker:
             effect = "" if is_master else f"; restoring the priority in {hold} s"
             return [_log(Level.NOTICE, name, f"this director can serve again{effect}")]
         return [_log(Level.INFO, name, "waiting for new health checks")] if before is Health.LOST else []
+
+    def may_be_cut_off(self, at: Micros) -> bool:
+        """Whether it has taken over for silence so recently that its checks may not show a gap yet."""
+        return self._silent_takeover_at is not None and at < self._silent_takeover_at + self.hold
 
     def review(self, at: Micros, *, is_master: bool) -> None:
         """Decide whether the priority is lowered, after a change of the health or the state, and at `deadline`."""
@@ -143,8 +166,8 @@ class PoolTracker:
 
     # A second master.
 
-    def second_master_heard(self, at: Micros) -> None:
-        """Note an advertisement that arrives while this director is MASTER.
+    def second_master_heard(self, at: Micros, theirs: int) -> bool:
+        """Note a second master with the lower priority `theirs`. Returns whether it ends the hold time.
 
         If one fault has caused both a takeover and the loss of our servers, the checks notice it within the hold
         time. An older second master is probably deaf, and must not get the clients. The sender does not matter,
@@ -153,22 +176,35 @@ class PoolTracker:
         if at >= self._second_expires_at:
             self._second_new_until = at + self.hold
         self._second_expires_at = at + self.hold
-
-    def is_replaced(self, at: Micros, theirs: int) -> bool:
-        """Whether the hold time must end for the second master, which has the priority `theirs`."""
-        if not self._rules.skips_hold_time or not self.is_in_hold_time:
+        if not self._rules.skips_hold_time or not self._is_in_hold_time:
             return False
         return theirs > CANNOT_SERVE_PRIORITY and at < self._second_new_until
 
-    def end_hold_time(self, name: str, other: Address) -> list[Log]:
-        """Lower the priority now, because the director `other` has taken over. Call `review` afterwards."""
+    def end_hold_time(self, name: str, other: Address) -> Log | None:
+        """Lower the priority now, because the director `other` has taken over. Call `review` afterwards.
+
+        Returns the log line; None if no hold time runs.
+        """
+        if not self._is_in_hold_time:
+            return None
         self.is_lowered = True
         text = f"{other} has taken over, and this director cannot serve: lowering the priority now"
-        return [_log(Level.NOTICE, name, text)]
+        return _log(Level.NOTICE, name, text)
 
     @property
-    def is_in_hold_time(self) -> bool:
+    def _is_in_hold_time(self) -> bool:
         return self.health is Health.LOST and not self.is_lowered
+
+    def advertises_before_yielding(self, theirs: int, *, preempts: bool) -> bool:
+        """Whether this MASTER advertises once more before it yields to the priority `theirs`.
+
+        With nopreempt, the sender became MASTER because it did not hear us. The same gap may have
+        cut off its servers. Our advertisement then ends its hold time.
+        """
+        if not self._rules.answers_returning_master:
+            return False
+        ends_failover_test = theirs == OWNER_PRIORITY
+        return self.health is Health.SERVING and not preempts and not ends_failover_test
 
     # Preemption.
 
@@ -178,6 +214,15 @@ class PoolTracker:
             self.master_usual_priority = theirs if theirs > CANNOT_SERVE_PRIORITY else None
         is_better = theirs <= CANNOT_SERVE_PRIORITY and theirs < ours and self._has_served_for_hold(at)
         self.is_taking_over = is_better and not self.is_in_backoff(at, theirs)
+
+    def takes_over_early(self, other_priority: int) -> bool:
+        """Whether this BACKUP waits only for the skew time, after an advertisement that it discards.
+
+        `other_priority` is that of a master besides the sender; 0 if there is none.
+        """
+        if other_priority > CANNOT_SERVE_PRIORITY and self._rules.skips_hold_time:
+            return False  # the sender has returned from a gap, and yields to that master
+        return self.is_taking_over
 
     def is_in_backoff(self, at: Micros, theirs: int) -> bool:
         """Whether the backoff delays a takeover from this master. `pyvrrp failover` sets the lowest priority."""
@@ -196,13 +241,27 @@ class PoolTracker:
     def describe_backoff(self, at: Micros) -> str:
         return f"{KEYWORD}: the master cannot serve, but the backoff ends in {-((at - self.backoff_until) // SECOND)} s"
 
-    def state_changed(self, at: Micros, name: str, *, is_master: bool) -> list[Log]:
+    # Transitions.
+
+    def state_changed(self, transition: Transition, *, is_master: bool) -> list[Log]:
         """Start the backoff, if this director has taken over from a master that cannot serve."""
-        took_over, self.is_taking_over = self.is_taking_over and is_master, False
+        at = transition.at
+        took_over = self.is_taking_over and is_master
+        starts_backoff = took_over and at >= self.backoff_until
+        self.is_taking_over = False
         if is_master:
             self.master_usual_priority = None
-        if not took_over or at < self.backoff_until:
-            return []
+        self._note_transition(transition)
+        return self._start_backoff(at, transition.instance) if starts_backoff else []
+
+    def _note_transition(self, transition: Transition) -> None:
+        # No master was expected in the first election, or by a master that has found no successor.
+        expected_a_master = transition.silence is not None or self._has_left_fault
+        is_silent_takeover = transition.cause is Cause.MASTER_DOWN and expected_a_master
+        self._silent_takeover_at = transition.at if is_silent_takeover else None
+        self._has_left_fault = transition.cause is Cause.RECOVERED
+
+    def _start_backoff(self, at: Micros, name: str) -> list[Log]:
         is_repeated = self.backoff and at < self.backoff_until + _BACKOFF_RESET
         self.backoff = min(2 * self.backoff, MAX_BACKOFF) if is_repeated else BACKOFF
         self.backoff_until = at + self.backoff

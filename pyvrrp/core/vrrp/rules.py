@@ -23,7 +23,11 @@ class ElectionRules:
     drops_hmac_duplicates: bool = True
     """With auth_hmac, a copy of a recent advertisement is dropped, and is not reported as a replay."""
     skips_hold_time: bool = True
-    """With track_virtual_servers, a MASTER gets no hold time if it has not served, or was replaced."""
+    """With track_virtual_servers, a MASTER gets no hold time if it has not served, or was replaced.
+
+    This covers the four cases that `pool_tracker` lists. Such a MASTER returns from a gap with a
+    lowered priority, so a third director does not take over early while it hears a serving master.
+    """
     answers_returning_master: bool = True
     """With that keyword and nopreempt, a MASTER that can serve advertises once more before it yields."""
 
