@@ -32,6 +32,8 @@ def describe_pools(pools: PoolTrackerSnapshot, taken: Instant) -> str:
         text = f"cannot serve: {pools.detail}" + ("" if pools.is_lowered else f"; lowering the priority in {hold}")
     else:
         text = "can serve" + (f"; restoring the priority in {hold}" if pools.is_lowered else "")
+    if pools.yielded_in_split_brain:
+        text += "; it has yielded in a split brain, and preempts when it can serve"
     if is_in_backoff(pools, taken):
         text += f"; the backoff ends in {_time_until(pools.backoff_until or 0, taken)}"
     return f"{KEYWORD}: {text}"

@@ -11,7 +11,12 @@ from typing import Final
 
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 
-_BEFORE_0_9: Final = replace(DEFAULT_RULES, skips_hold_time=False, answers_returning_master=False)
+_BEFORE_0_10: Final = replace(
+    DEFAULT_RULES,
+    reclaims_after_split_brain=False,
+    skips_backoff_after_yielding=False,
+)
+_BEFORE_0_9: Final = replace(_BEFORE_0_10, skips_hold_time=False, answers_returning_master=False)
 _BEFORE_0_8: Final = replace(
     _BEFORE_0_9,
     min_successor_wait=0,
@@ -29,4 +34,6 @@ def rules_of(release: str) -> ElectionRules:
         return _BEFORE_0_8
     if version < (0, 9):
         return _BEFORE_0_9
+    if version < (0, 10):
+        return _BEFORE_0_10
     return DEFAULT_RULES

@@ -30,6 +30,10 @@ class ElectionRules:
     """
     answers_returning_master: bool = True
     """With that keyword and nopreempt, a MASTER that can serve advertises once more before it yields."""
+    reclaims_after_split_brain: bool = True
+    """With that keyword, a director that has yielded to an old second master preempts when it can serve."""
+    skips_backoff_after_yielding: bool = True
+    """A takeover within one hold time after yielding neither starts the backoff nor waits for it."""
 
 
 DEFAULT_RULES: Final = ElectionRules()

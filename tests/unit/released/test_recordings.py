@@ -73,6 +73,8 @@ DEPENDS_ON_RULE = {
     "late-port-13c19c9f": ("skips_hold_time",),
     "gap-13c19c9f": ("skips_hold_time",),
     "displaced-13c19c9f": ("answers_returning_master",),
+    "split-brain-3d7c0cbd": ("reclaims_after_split_brain",),
+    "backoff-3d7c0cbd": ("skips_backoff_after_yielding",),
 }
 """Recordings, and the election rules that decide something in them."""
 RULE_CASES = [(name, rule) for name, rules in DEPENDS_ON_RULE.items() for rule in rules]
