@@ -1,0 +1,178 @@
+"""Runs the loop of "Deploy to a web server" in docs/balance-a-web-service.md under traffic.
+
+With `-rP`, pytest prints the numbers of connections and failures.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, suppress
+from pathlib import Path
+
+import pytest
+
+from tests.kernel.deployment_bed import SERVERS, Site
+from tests.kernel.web_traffic import Visit
+
+pytestmark = [pytest.mark.uml, pytest.mark.root]
+PAGE = (Path(__file__).parents[2] / "docs/balance-a-web-service.md").read_text()
+SECTION = PAGE.partition("\n## Deploy to a web server\n")[2]
+LOOP = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[0]
+START_SECONDS = 4
+"""How long a web server needs to start."""
+LAST_CLIENT_SECONDS = 12
+"""How long the last client stays. After a failover, `drain --wait` can wait for 10 s without one."""
+
+
+class Loop:
+    """The guide's loop, running on a director."""
+
+    def __init__(self, site: Site, name: str, director: str, text: str = LOOP) -> None:
+        self._site = site
+        self._name = name
+        self._process = site.spawn(name, director, text)
+
+    def reached(self) -> list[str]:
+        """Return the servers for which the loop has run `ssh`."""
+        output = self._site.output(self._name)
+        return [name for name, address in SERVERS.items() if f"ssh {address} " in output]
+
+    def has_ended(self) -> bool:
+        return self._process.poll() is not None
+
+    def answer_ssh(self, server: str) -> None:
+        """Stop the web server when the loop asks for that. `ssh` returns while the server is down."""
+        self._site.until(lambda: server in self.reached() or self.has_ended(), f"the loop reaches {server}")
+        assert not self.has_ended(), self._site.describe()
+        self._site.stop(server)
+        assert self._process.stdin is not None
+        self._process.stdin.write(b"\n")
+
+    def assert_waits(self, *, after: str, seconds: float = START_SECONDS) -> None:
+        """The loop neither ends, nor goes on to the next server."""
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(seconds)
+        assert not self.has_ended(), self._site.describe()
+        assert self.reached()[-1] == after, self._site.describe()
+
+    def wait_for_status(self) -> int:
+        self._site.until(self.has_ended, "the loop ends")
+        sys.stdout.write(self._site.output(self._name))
+        return self._process.returncode
+
+
+@pytest.fixture
+def stack() -> Iterator[ExitStack]:
+    with ExitStack() as stack:
+        yield stack
+
+
+def deploy(
+    site: Site,
+    director: str,
+    *,
+    during_undrain: Callable[[], None] = lambda: None,
+    during_drain: Callable[[], None] = lambda: None,
+) -> None:
+    """Deploy a working version. The functions run while the loop waits for web1, and for the last client of web2."""
+    loop = Loop(site, "working", director)
+    loop.answer_ssh("web1")
+    during_undrain()
+    loop.assert_waits(after="web1")
+    site.serve("web1")
+
+    site.until_in_use("web1")
+    during_drain()
+    loop.assert_waits(after="web1", seconds=LAST_CLIENT_SECONDS)
+    site.stop("held")
+    loop.answer_ssh("web2")
+    loop.assert_waits(after="web2")
+    site.serve("web2")
+
+    assert loop.wait_for_status() == 0, site.describe()
+    site.until_in_use(*SERVERS)
+    ended = time.monotonic()
+
+    def both_serve() -> bool:
+        return {visit.server for visit in site.visits() if visit.began > ended} >= SERVERS.keys()
+
+    site.until(both_serve, "both servers have new clients")
+
+
+def deploy_broken_version(site: Site, director: str) -> None:
+    """Only the limit of `undrain --wait` differs from the guide, because it must run out."""
+    text, changes = re.subn(r"(undrain .* --wait) \w+", r"\1 6s", LOOP)
+    assert changes == 1
+    loop = Loop(site, "broken", director, text)
+    loop.answer_ssh("web1")
+    site.serve("web1", status=500)
+    assert loop.wait_for_status() == 1
+    assert loop.reached() == ["web1"]
+    site.until_in_use("web2")
+
+
+def stop_clients(site: Site) -> list[Visit]:
+    """Let the open connections finish, and return those that have failed."""
+    site.stop("visits")
+    visits = site.visits()
+    longer = [visit for visit in visits if visit.answers > 1]
+    failed = [visit for visit in visits if visit.error]
+    sys.stdout.write(f"{len(visits)} connections, {len(longer)} longer ones, {len(failed)} failed\n")
+    assert {visit.server for visit in longer} == SERVERS.keys()
+    return failed
+
+
+@pytest.mark.parametrize(
+    ("method", "directors"),
+    [
+        ("NAT", 2),
+        pytest.param("DR", 2, marks=pytest.mark.release),
+        pytest.param("NAT", 3, marks=pytest.mark.release),
+    ],
+)
+def test_no_client_fails_despite_failovers_and_a_broken_version(
+    tmp_path: Path, stack: ExitStack, method: str, directors: int
+) -> None:
+    site = Site(tmp_path, stack, method, directors)
+    site.start()
+    deploy(site, "director1", during_undrain=site.fail_over, during_drain=site.fail_over)
+    deploy_broken_version(site, site.directors[-1])
+    assert stop_clients(site) == [], site.describe()
+
+
+@pytest.mark.release
+def test_on_a_backup_with_slow_checks(tmp_path: Path, stack: ExitStack) -> None:
+    site = Site(tmp_path, stack, "NAT")
+    for file in site.files:
+        text, changes = re.subn(r"delay_loop \d+", "delay_loop 6", file.read_text())
+        assert changes == 1
+        file.write_text(text)
+    site.start()
+
+    def until_the_master_notices() -> None:
+        site.until(lambda: "1/2 up" in site.machines.run("director1", "pyvrrp show"), "web1 is down")
+
+    deploy(site, "director2", during_undrain=until_the_master_notices)
+    assert stop_clients(site) == [], site.describe()
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("moment", ["during_undrain", "during_drain"])
+def test_a_power_loss_breaks_only_the_newest_connections(tmp_path: Path, stack: ExitStack, moment: str) -> None:
+    """The master has had no time to copy them."""
+    site = Site(tmp_path, stack, "NAT")
+    site.start()
+    lost_at = 0.0
+
+    def lose_power() -> None:
+        nonlocal lost_at
+        lost_at = time.monotonic()
+        site.switch_master_off()
+
+    deploy(site, "director2", **{moment: lose_power})
+    others = [visit for visit in stop_clients(site) if abs(visit.began - lost_at) > 2]
+    assert others == [], site.describe()
