@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.cli.server_reader import ServerReader
 from pyvrrp.kernel.ipvs_connections import counters
 from tests.kernel.copying_pair import INSIDE, copied
 from tests.kernel.traffic_bed import CLIENT, CLIENT6, FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
@@ -48,6 +49,13 @@ def counted(bed: TrafficBed) -> tuple[int, int]:
     return found.entries, found.active
 
 
+def reported_by_drain(bed: TrafficBed) -> list[int]:
+    """Return the active connections that `pyvrrp drain` would report for each real server of d2."""
+    daemon = bed.daemons["d2"]
+    servers = [real["address"] for each in daemon.part("lvs")["virtual_servers"] for real in each["real_servers"]]
+    return [ServerReader(f"/run/pyvrrp/{daemon.pid}.sock", address, None).read().active for address in servers]
+
+
 def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path: Path) -> None:
     with closing(TrafficBed(tmp_path, directors=2)) as bed, ExitStack() as stack:
         prepare(bed)
@@ -59,13 +67,18 @@ def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path
         bed.start(configuration("rs1"), "d1")
         bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 8, what="d1 balances")
         wait_for_flows("rs1")
+        connections = [stack.enter_context(closing(bed.connect(family))) for family in FAMILIES]
+        assert [connection.ask() for connection in connections] == ["rs1", "rs1"]
         bed.start(configuration("rs2"), "d2")
-        bed.until(lambda: copied(bed, "d2") >= 4, what="d2 has the flows and their templates")
+        bed.until(lambda: copied(bed, "d2") >= 6, what="d2 has the flows, the connections and their templates")
         bed.until(lambda: counted(bed) == (2, 0), what="the flows are bound, but not active")
         for device in ("eth0", "eth1"):
             bed.net.set_cable(bed.directors["d1"], device, up=False)
         bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")
         wait_for_flows("rs1")
+        assert [connection.ask() for connection in connections] == ["rs1", "rs1"]
+        assert counted(bed)[1] == 0, "the counters of IPVS lack the TCP copies"
+        assert reported_by_drain(bed) == [1, 0, 0, 1, 0, 0]
         assert [bed.ask(family) for family in FAMILIES] == ["rs1", "rs1"]
 
         bed.directors["d2"].set_sysctls("net.ipv4.vs.expire_nodest_conn=1")
