@@ -64,9 +64,7 @@ class Site:
         self._first_ports = itertools.count(20000, 100)
         self._programs: dict[str, subprocess.Popen[bytes]] = {}
         for name in DIRECTORS:
-            # The page writes into the first folder. In the second, `doctor` would find the host's services.
-            for folder in ("/etc/modules-load.d", "/etc/systemd/system"):
-                self.machines.run(name, f"mount -t tmpfs tmpfs {folder}")
+            self.machines.run(name, "mount -t tmpfs tmpfs /etc/modules-load.d")  # the page writes into it
         if (UNPACKED / "usr").exists():
             for name in (*SERVERS, "client"):
                 self.machines.run(name, f"mount -t overlay -o lowerdir={UNPACKED}/usr:/usr overlay /usr")

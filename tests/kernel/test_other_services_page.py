@@ -158,7 +158,7 @@ def set_up(site: Site, recipe: Recipe) -> None:
             continue
         if where == DIRECTORS:
             # `doctor` listens for seconds. The test runs it later, beside a client.
-            site.machines.play(where, block.replace("pyvrrp doctor", ""))
+            site.machines.play(where, block.replace("pyvrrp doctor --before-start &&", ""))
     if recipe.further_step:
         site.play(recipe.further_step)
     if recipe.is_persistent:  # otherwise no drain would move the only client

@@ -73,7 +73,9 @@ class Machines:
     def _add(self, name: str, stack: ExitStack) -> None:
         files = self._directory / name
         files.mkdir()
-        mounts = "for d in /run /var/lib /etc/sysctl.d; do mount -t tmpfs tmpfs $d; done"
+        # In /etc/systemd/system, `doctor` would find the services of the host.
+        folders = filter(os.path.isdir, ("/run", "/var/lib", "/etc/sysctl.d", "/etc/systemd/system"))
+        mounts = "; ".join(f"mount -t tmpfs tmpfs {folder}" for folder in folders)
         script = f"{mounts}; mount --bind {files} /etc/keepalived; echo ready; exec sleep infinity"
         command = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc", "sh", "-c", script]
         process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
@@ -112,6 +114,7 @@ class Machines:
         return [*inside, "env", self._path, "sh", "-c", f"cd /run; {script}"]
 
     def play(self, names: Sequence[str], block: str) -> None:
-        """Run the commands of a page. `pyvrrp doctor` may find what this kernel lacks, such as a synchronised clock."""
+        """Run the commands of a page. Each line must succeed, including all parts of `A && B`."""
+        script = "set -e\n" + re.sub(r"(pyvrrp doctor.*)", r"\1 || exit", block)
         for name in names:
-            self.run(name, "set -e\n" + re.sub(r"(pyvrrp doctor.*)", r"\1 || [ $? = 1 ]", block))
+            self.run(name, script)

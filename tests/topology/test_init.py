@@ -77,6 +77,33 @@ def test_each_director_serves_all_vips(machines: Machines, tmp_path: Path) -> No
     until_served_by(machines, "c")
 
 
+def start_blocks(machines: Machines, name: str, options: str) -> list[str]:
+    """Run `pyvrrp init`. Returns the blocks that start the daemon: with systemd, and perhaps without."""
+    said = machines.run(name, f"pyvrrp init --force {FILE} second --interface eth0 {options}")
+    blocks = re.findall(r"(?:^ {5}\S.*\n)+", said, re.MULTILINE)
+    return [block for block in blocks if "--now pyvrrp" in block or "pyvrrpd" in block]
+
+
+def test_no_line_starts_the_daemon_beside_a_cluster_with_its_id(machines: Machines, tmp_path: Path) -> None:
+    start_blocks(machines, "a", "--vip 192.0.2.254/24 --virtual-router-id 10")
+    machines.run("a", "systemctl start pyvrrp")
+    until(lambda: "192.0.2.254/" in machines.run("a", "ip address"), "the gateway is master")
+    (tmp_path / "programs/service").symlink_to("/bin/true")
+    blocks = start_blocks(machines, "b", "--vip 192.0.2.10/24 --service nginx")
+    said = machines.run("b", "".join(blocks) + "test ! -e /run/keepalived.pid")
+    assert "another cluster uses virtual router id 10 on eth0: 192.0.2.1" in said
+
+
+def test_the_step_starts_a_router_with_an_uplink(machines: Machines) -> None:
+    machines.run("a", "ip link add eth1 up type veth peer name modem; ip link set modem up")
+    machines.run("a", "sysctl -w net.ipv4.ip_forward=0")
+    chain = "add table ip nat; add chain ip nat out { type nat hook postrouting priority srcnat; }"
+    machines.run("a", f"nft '{chain}; add rule ip nat out oifname eth1 masquerade'")
+    (start,) = start_blocks(machines, "a", "--vip 192.0.2.10/24 --uplink eth1")
+    machines.play(["a"], start)
+    until(lambda: "192.0.2.10/" in machines.run("a", "ip address"), "a is master")
+
+
 def test_doctor_finds_the_missing_peer_of_a_backup(machines: Machines, tmp_path: Path) -> None:
     machines.run("a", "pyvrrp init a b c --interface eth0 --vip 192.0.2.10/24")
     for name, peers in {"a": "bc", "b": "a", "c": "ab"}.items():

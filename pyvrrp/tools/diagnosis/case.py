@@ -62,6 +62,8 @@ class Case:
     """What a reload would change. None: no daemon runs, or this user may not ask."""
     service: Service | None = None
     """The service that this machine provides, if it is a real server."""
+    before_start: bool = False
+    """The caller is about to enable and start the daemon, or to reload it."""
     config: Config = field(init=False)
     """The configuration, with the virtual addresses that are this machine's own."""
     root: Statement = field(init=False)

@@ -104,11 +104,13 @@ def check_director(
     config_id: str | None,
     netns: str | None,
     ports: Sequence[Port] = (),
+    before_start: bool = False,
 ) -> int:
     """Check this machine against a configuration. Returns the exit status.
 
     `listen`: how long to wait for advertisements, in seconds; None: 2.5 advertisement intervals, at most ten seconds.
     `ports`: test these ports of the VIPs, instead of those that are found.
+    `before_start`: leave out the state of the daemon, because the caller will start or reload it.
     """
     source = expand_pattern(path, config_id)
     loaded = load(source)
@@ -124,12 +126,13 @@ def check_director(
         sys.stderr.write(render(texts, width=_width(sys.stderr)))
         return UNUSABLE
     place = netns if netns is not None else loaded.config.global_defs.net_namespace
-    status, plan = _running(path, place)
+    status, plan = (None, None) if before_start else _running(path, place)
 
     def examine() -> tuple[list[ConfigProblem], Seen]:
         # The files with sysctls are for the namespace in which the machine boots.
         host = replace(gather(), saved_sysctls=None if place else Managers().saved_sysctls)
         case = replace(read_case(path, source, loaded, entered=True), host=host, status=status, plan=plan)
+        case.before_start = before_start
         return _examine_director(case, listen, ports)
 
     return _report(examine, place, goal=_served(loaded.config), successor=successor(status), json_output=json_output)

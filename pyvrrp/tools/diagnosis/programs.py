@@ -26,11 +26,13 @@ def others(case: Case) -> Iterator[ConfigProblem]:
         command = f"systemctl disable --now {quote(process.unit)}" if process.unit else f"kill {process.pid}"
         hint = "stop it just before you start pyvrrpd, so that the addresses stay reachable"
         message = f"{process.name} is running (pid {process.pid})"
-        yield finding("other-program", message, effect, command, hint=hint)
+        yield finding("other-program", message, effect, command, _rival_severity(case, process.unit), hint)
     for unit in sorted(case.host.enabled_units - {f"{CONNTRACKD}.service"}):
         if unit.removesuffix(".service") not in running:
             message = f"{unit} starts at the next boot"
-            yield finding("other-program", message, effect, f"systemctl disable {quote(unit)}")
+            yield finding(
+                "other-program", message, effect, f"systemctl disable {quote(unit)}", _rival_severity(case, unit)
+            )
     wanted = {(instance.interface, instance.virtual_router_id) for instance in case.instances}
     same = [daemon for daemon in case.host.daemons if daemon.routers & wanted]
     for daemon in same[1:]:
@@ -38,11 +40,19 @@ def others(case: Case) -> Iterator[ConfigProblem]:
         yield finding("other-program", message, effect, f"kill {daemon.pid}")
 
 
+def _rival_severity(case: Case, unit: str | None) -> Severity:
+    """systemd stops keepalived.service when it starts ours."""
+    is_replaced = case.before_start and unit == "keepalived.service"
+    return Severity.NOTICE if is_replaced else Severity.WARNING
+
+
 def service(case: Case) -> Iterator[ConfigProblem]:
     """The daemon should run, now and after a reboot, because its service is enabled or it has run before."""
     host = case.host
     if host.lost_program:
         yield _lost_program(is_replaced=host.lost_program == "replaced")
+        return
+    if case.before_start:
         return
     for daemon in host.daemons:
         is_enabled = host.starts_at_boot if daemon.starts_at_boot is None else daemon.starts_at_boot
