@@ -64,6 +64,11 @@ def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path
         def wait_for_flows(name: str) -> None:
             bed.until(lambda: {ask() for ask in flows} == {name}, what=f"the UDP flows reach {name}")
 
+        def reported_after_packets() -> list[int]:
+            """A moment after the takeover, the daemon makes all copies inactive until their next packet."""
+            assert [connection.ask() for connection in connections] == ["rs1", "rs1"]
+            return reported_by_drain(bed)
+
         bed.start(configuration("rs1"), "d1")
         bed.until(lambda: bed.directors["d1"].holds(VIP) and len(bed.table("d1")) == 8, what="d1 balances")
         wait_for_flows("rs1")
@@ -76,9 +81,8 @@ def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path
             bed.net.set_cable(bed.directors["d1"], device, up=False)
         bed.until(lambda: bed.directors["d2"].holds(VIP), what="d2 takes over")
         wait_for_flows("rs1")
-        assert [connection.ask() for connection in connections] == ["rs1", "rs1"]
+        bed.until(lambda: reported_after_packets() == [1, 0, 0, 1, 0, 0], what="drain counts the TCP copies")
         assert counted(bed)[1] == 0, "the counters of IPVS lack the TCP copies"
-        assert reported_by_drain(bed) == [1, 0, 0, 1, 0, 0]
         assert [bed.ask(family) for family in FAMILIES] == ["rs1", "rs1"]
 
         bed.directors["d2"].set_sysctls("net.ipv4.vs.expire_nodest_conn=1")

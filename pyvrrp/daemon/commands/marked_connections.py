@@ -26,6 +26,7 @@ _MAX_SECONDS: Final = 0.5
 _TIMEOUT_SECONDS: Final = 3.0
 _UNCOUNTED: Final = "IPVS does not count the connections of a firewall mark from before a failover"
 _AMBIGUOUS: Final = f"{_UNCOUNTED}, and some of them can also belong to another mark of this machine"
+_IDLE: Final = "some connections have had no packet since a failover, so they may be open or closed"
 _INCOMPLETE: Final = f"{_UNCOUNTED}, and its table could not be read completely"
 
 
@@ -35,6 +36,16 @@ class Count(NamedTuple):
     """Copies that have had no packet since the failover."""
     doubt: str = ""
     """Why `active` may be too low."""
+    copies: int = 0
+    """The part of `active` that began on another director."""
+
+    def missing_from(self, counter: int) -> int:
+        """Return how many connections the counter of IPVS lacks.
+
+        Only copies can be missing. Other rows that it lacks belong to another service, or were cut
+        when their server left the pool.
+        """
+        return max(0, min(self.active - counter, self.copies))
 
 
 class _Row(NamedTuple):
@@ -86,6 +97,7 @@ def count_rows(listing: Listing, config: Config, server: str, pools: Sequence[Vi
     services = (service for pool in config.virtual_servers for service in pool.services())
     unmarked = {(service.protocol.name, service.endpoint) for service in services if service.protocol}
     states: Counter[str] = Counter()
+    copies: Counter[str] = Counter()
     doubt = "" if listing.is_complete else _INCOMPLETE
     for row, number in _rows(listing.lines).items():
         if (row.protocol, row.virtual) in unmarked:
@@ -99,9 +111,13 @@ def count_rows(listing: Listing, config: Config, server: str, pools: Sequence[Vi
             is_uncertain = not all(wanted) and row.state == "ESTABLISHED"
             if all(wanted):
                 states[row.state] += number
+                if row.is_copy:
+                    copies[row.state] += number
         if is_uncertain and row.is_copy:
             doubt = _AMBIGUOUS
-    return Count(states["ESTABLISHED"], states["NONE"], doubt)
+    if copies["NONE"] and not doubt:
+        doubt = _IDLE
+    return Count(states["ESTABLISHED"], states["NONE"], doubt, copies["ESTABLISHED"])
 
 
 def _members(config: Config, server: str, pools: Sequence[VirtualServer]) -> dict[Address, list[_Member]]:

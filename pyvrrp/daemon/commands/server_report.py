@@ -124,7 +124,7 @@ class LocalServer:
         rows = await count_marked(self._running.config, self.name, marked)
         return replace(
             report,
-            active=report.active + max(0, rows.active - counted),
+            active=report.active + rows.missing_from(counted),
             inactive=max(report.inactive, rows.idle),
             doubt=rows.doubt,
         )

@@ -26,7 +26,8 @@ DIRECT = pool("fwmark 7", 80, "DR") + pool("fwmark 8", 443, "DR")
 @pytest.mark.parametrize(
     ("text", "drained_pools", "rows", "active", "is_doubted"),
     [
-        (ONE, 1, [row(80), row(80, origin="LOCAL"), row(80, "TIME_WAIT"), row(80, "NONE"), b"damaged"], 2, False),
+        (ONE, 1, [row(80), row(80, origin="LOCAL"), row(80, "TIME_WAIT"), b"damaged"], 2, False),
+        (ONE, 1, [row(80, "NONE")], 0, True),
         (pool("fwmark 7", 80, server="10.0.0.2"), 1, [row(80)], 0, False),
         (ONE + pool("fwmark 8", 443), 1, [row(80), row(443)], 1, False),
         (ONE + pool("192.0.2.10 80", 80), 1, [row(80)], 0, False),
@@ -48,3 +49,18 @@ def test_a_part_of_a_large_table_gives_a_doubt() -> None:
     config = loaded(ONE).config
     count = count_rows(Listing([], is_complete=False), config, "10.0.0.1:80", config.virtual_servers)
     assert "could not be read completely" in count.doubt
+
+
+@pytest.mark.parametrize(
+    ("origins", "counter", "missing"),
+    [
+        pytest.param(["LOCAL", "LOCAL"], 0, 0, id="a failed server has left the pool"),
+        pytest.param(["LOCAL", "SYNC"], 1, 1, id="a copy without its mark"),
+        pytest.param(["LOCAL", "SYNC"], 2, 0, id="a copy with its mark"),
+        pytest.param(["SYNC"], 9, 0, id="a part of the table"),
+    ],
+)
+def test_only_copies_are_added_to_the_counter(origins: list[str], counter: int, missing: int) -> None:
+    config = loaded(ONE).config
+    listing = Listing([row(80, origin=origin) for origin in origins])
+    assert count_rows(listing, config, "10.0.0.1", config.virtual_servers).missing_from(counter) == missing
