@@ -27,16 +27,18 @@ class ServerReader:
 
     def read(self, deadline: float = 0.0) -> Reading:
         """Retry until the deadline while there is no answer, as during a failover or a restart."""
-        reading = self._read_once()
-        while reading.problem and pause_before(deadline):
-            reading = self._read_once()
-        return reading
+        while True:
+            try:
+                reading = self._read_once()
+            except SilentError:
+                if not pause_before(deadline):
+                    raise
+            else:
+                if not reading.problem or not pause_before(deadline):
+                    return reading
 
     def _read_once(self) -> Reading:
-        try:
-            result = run_command(self.path, "server-report", {"server": self.server, "from": self.virtual_server})
-        except SilentError as error:
-            return Reading(problem=str(error))
+        result = run_command(self.path, "server-report", {"server": self.server, "from": self.virtual_server})
         return from_json(Reading, result, lenient=True)
 
     def name_source(self, reading: Reading, what: str) -> None:

@@ -147,7 +147,7 @@ def wait_for_checks(reader: ServerReader, limit: Micros) -> int:
     while True:
         # The reading is made later than this, so no older check can look new. No clocks are compared.
         waited = time.monotonic() - began
-        reading = reader.read()
+        reading = reader.read(end)
         reader.name_source(reading, "health checks")
         if not reading.problem and not any(report.pools for report in reading.reports):
             return print_error(_not_in_a_pool(reader, reading), REFUSED, _WITHOUT_WAIT)

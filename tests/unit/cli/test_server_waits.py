@@ -170,6 +170,7 @@ def test_without_a_wait_a_server_that_is_down_is_not_said_to_get_connections(dae
 
 IDLE = ServerReport(director="192.0.2.1", pools=1)
 SILENT = None
+NO_MASTER = Reading(problem="the master does not answer")
 
 
 @pytest.mark.parametrize(
@@ -182,8 +183,10 @@ SILENT = None
         ([replace(IDLE, doubt="the table is large")], 0, 0, "may be too low: the table is large"),
         ([replace(IDLE, undrained="FWM 7"), IDLE], 0, 1, ": 0"),
         ([replace(IDLE, undrained="FWM 7")], 1, 9, "is not drained in FWM 7 on the master 192.0.2.1"),
-        ([SILENT], 1, 9, "cannot count the clients"),
-        ([replace(IDLE, udp=(UdpCounter("dns", 5, True),)), SILENT], 1, 9, "cannot count the clients"),
+        ([SILENT], 5, 9, "no answer"),
+        ([NO_MASTER, IDLE], 0, 1, ": 0"),
+        ([NO_MASTER], 1, 9, "cannot count the clients"),
+        ([replace(IDLE, udp=(UdpCounter("dns", 5, True),)), NO_MASTER], 1, 9, "cannot count the clients"),
     ],
 )
 def test_drain_waits_for_the_master(daemon: Daemon, monkeypatch, capsys, reports, status, took, text) -> None:
@@ -193,6 +196,8 @@ def test_drain_waits_for_the_master(daemon: Daemon, monkeypatch, capsys, reports
         current = reports[min(int(daemon.waited), len(reports) - 1)]
         if current is SILENT:
             raise SilentError("no answer")
+        if current is NO_MASTER:
+            return to_json(current)
         return to_json(Reading(reports=(current,), is_shared=True))
 
     monkeypatch.setattr(server_reader, "run_command", report)
