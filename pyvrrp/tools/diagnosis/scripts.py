@@ -38,9 +38,10 @@ _IPVSADM: Final = (
     r"(?:-(?P<letter>[aedADECR])\w*|--(?P<word>(?:add|edit|delete)-(?:server|service)|clear|restore))(?![\w-])"
 )
 """A command that changes the IPVS table."""
+_EDITS_SERVER: Final = ("e", "edit-server")
 _PERSISTENT_COMMANDS: Final = {
     **dict.fromkeys(("a", "add-server"), "pyvrrp server add"),
-    **dict.fromkeys(("e", "edit-server"), "pyvrrp server weight` or `pyvrrp drain"),
+    **dict.fromkeys(_EDITS_SERVER, "pyvrrp server weight"),
     **dict.fromkeys(("d", "delete-server"), "pyvrrp server remove"),
 }
 """What to use instead. Virtual servers are changed in the configuration."""
@@ -97,7 +98,11 @@ def foreign_changes(case: Case) -> Iterator[ConfigProblem]:
 
     for use, command, match in _commands(case, _IPVSADM, is_undone):
         message, effect = f"{command} changes the IPVS table", "the daemon undoes the change within 10 s"
-        fix = f"use `{_PERSISTENT_COMMANDS.get(match['letter'] or match['word'], 'pyvrrp reload')}`, whose changes stay"
+        action = match["letter"] or match["word"]
+        instead = f"`{_PERSISTENT_COMMANDS.get(action, 'pyvrrp reload')}`"
+        if action in _EDITS_SERVER and not case.config.shares_drains:  # the script means only this director
+            instead += " or `pyvrrp drain`"
+        fix = f"use {instead}, whose changes stay"
         yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 
