@@ -112,21 +112,21 @@ def _command(
 async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import drain
 
-    return await drain.run(daemon.running, arguments, daemon.services.shared_drains)
+    return await drain.run(daemon.running, arguments, await daemon.services.shared_drains())
 
 
 @_command("undrain", {"server": str, "from": str, "director": bool, "details": bool})
 async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import drain
 
-    return await drain.undrain(daemon.running, arguments, daemon.services.shared_drains)
+    return await drain.undrain(daemon.running, arguments, await daemon.services.shared_drains())
 
 
 @_command("server-report", {"server": str, "from": str}, is_event=_never)
 async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import server_report
 
-    return await server_report.run(daemon.running, arguments, daemon.services.shared_drains)
+    return await server_report.run(daemon.running, arguments, await daemon.services.shared_drains())
 
 
 @_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)

@@ -115,9 +115,9 @@ class SharedDrains(Part):
     # Commands on this director
 
     @property
-    def refused_servers(self) -> list[str]:
+    def servers_with_drain_orders(self) -> list[str]:
         """An `undrain` must replace their orders too, even if the configuration lacks them."""
-        return [order.server for order in self._orders if order.is_pending]
+        return [order.server for order in self._orders if order.drains]
 
     def issue(self, servers: Iterable[str], virtual_server: str | None, *, drains: bool) -> list[DrainOrder]:
         """Make the orders of a command. The caller must then save its drains."""

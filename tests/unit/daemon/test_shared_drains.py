@@ -16,10 +16,12 @@ from pyvrrp.core.lvs.drain_orders import MAX_ORDERS
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.commands import drain
 from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides
+from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, SERVER_QUERIES, SERVER_REPLIES, Messages
 from pyvrrp.daemon.connections.this_director import pack
 from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.daemon.reload.running_config import Result
+from pyvrrp.daemon.services import Services
 from pyvrrp.daemon.shared_drains import exchange, queries
 from pyvrrp.daemon.shared_drains.confirmations import Receipts
 from pyvrrp.daemon.shared_drains.formats import OrderList, read_message, write_messages
@@ -29,6 +31,7 @@ from pyvrrp.observe.codec import to_json_text
 from tests.linear import assert_linear
 from tests.releases import unpack
 from tests.unit.config.files import loaded
+from tests.unit.daemon.test_services import PARTS
 
 ORDER = DrainOrder(server="10.0.0.1:80", virtual_server=None, drains=True, time=5, director="192.0.2.2 (far)")
 LOCAL = {"10.0.0.2:80": []}
@@ -140,6 +143,30 @@ async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: P
     result = await drain.run(director, {"server": "127.0.0.1"}, director.shared)
     assert result["confirmations"] is None
     assert not any(director.published.values())
+
+
+async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(tmp_path: Path) -> None:
+    saved = {"drain": {"10.0.0.1:8080": []}, "drain_orders": json.loads(message())}
+    reloaded, other = Director(tmp_path / "a", pool(real_port=8080), **saved), Director(tmp_path / "b")
+    await other.receive({DRAIN_ORDERS[0]: message()})
+    await drain.undrain(reloaded, {"server": "10.0.0.1"}, reloaded.shared)
+    await other.receive(reloaded.published)
+    assert drain.saved(other) == LOCAL
+
+
+async def test_a_command_that_arrives_during_the_start_is_shared(tmp_path: Path, monkeypatch) -> None:
+    lines = f"keep_connections\nshare_drains\n{KEY % ''}\nvirtual_ipaddress {{\n192.0.2.10/24\n}}"
+    director = Director(tmp_path, f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n{lines}\n}}\n{pool()}")
+    services = Services(Mock(), "", "", Mock(), **{**dict.fromkeys(PARTS, Mock()), "running": director})
+    monkeypatch.setattr(services, "_needed", lambda: {"share_drains"})
+    monkeypatch.setattr(services, "_make_part", lambda keyword: director.shared)
+    daemon = Mock(running=director, services=services)
+    command = asyncio.create_task(COMMANDS["drain"].run(daemon, {"server": "10.0.0.1"}))
+    await asyncio.sleep(0)
+    assert services.reports["drain_orders"] == ()
+    services.configure(complete=False)
+    assert (await command)["confirmations"] == []
+    assert any(director.published.values())
 
 
 async def test_a_peer_gets_a_limited_number_of_answers(tmp_path: Path, monkeypatch) -> None:
