@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.vrrp.messages import DatagramReceived, InterfaceFacts
+from pyvrrp.core.vrrp.senders import MAX_CLASSIFIED
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.daemon.connections.follower import other_master
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
@@ -164,6 +165,16 @@ def test_only_the_last_senders_are_remembered() -> None:
     for number in range(10, 30):
         d.receive(61, 90, f"192.0.2.{number}", addresses=THEIRS)
     assert [stranger.source for stranger in d.view().strangers] == [f"192.0.2.{number}" for number in range(22, 30)]
+
+
+def test_a_flood_is_counted_but_not_classified() -> None:
+    d = master()
+    for _ in range(MAX_CLASSIFIED):
+        d.receive(61, 90, "192.0.2.71", addresses=THEIRS, version=3)
+    d.receive(61.9, 90, "192.0.2.72", addresses=THEIRS, version=3)
+    d.receive(62, 90, "192.0.2.73", addresses=THEIRS, version=3)
+    assert [stranger.source for stranger in d.view().strangers] == ["192.0.2.71", "192.0.2.73"]
+    assert d.view().stats.vers_err == MAX_CLASSIFIED + 2
 
 
 def test_a_master_without_addresses_is_followed() -> None:

@@ -22,6 +22,8 @@ _MAX_STRANGERS: Final = 8
 """Forged packets may name any number of senders."""
 _MAX_ADDRESSES: Final = 3
 """This many VIPs are enough to recognize a cluster."""
+MAX_CLASSIFIED: Final = 250
+"""More refused advertisements in a second are a flood. The fastest master sends 100."""
 _YIELD_TIME: Final = SECOND
 """How long a sender may need to react to our first advertisement."""
 
@@ -92,11 +94,23 @@ class Strangers:
     that, so `pyvrrp doctor` needs this record.
     """
 
-    __slots__ = ("by_source",)
+    __slots__ = ("_count", "_count_until", "by_source")
 
     def __init__(self) -> None:
         self.by_source: dict[Address, Stranger] = {}
         """The latest sender is at the end."""
+        self._count = 0
+        self._count_until: Micros = 0
+
+    def count_refusal(self, at: Micros) -> bool:
+        """Count a refused advertisement. Returns whether there is time to classify its sender.
+
+        That costs several times as much as the refusal, and a flood must not delay our advertisements.
+        """
+        if at >= self._count_until:
+            self._count, self._count_until = 0, at + SECOND
+        self._count += 1
+        return self._count <= MAX_CLASSIFIED
 
     def remember(self, advert: ReceivedAdvert, membership: Membership, at: Micros, master_since: Micros | None) -> None:
         """Note a refused advertisement. `master_since` is None unless this director is MASTER."""
