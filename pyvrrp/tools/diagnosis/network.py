@@ -217,7 +217,7 @@ def _other_addresses(
     ours = () if device is None else addresses_that_fit(instance, device.mtu)
     others = () if case.status is None else case.status.other_directors or ()
     is_compared = any(director.address == str(source) and director.differences for director in others)
-    if not (ours and theirs) or set(ours) == set(theirs) or is_compared:
+    if device is None or not theirs or set(ours) == set(theirs) or is_compared:
         return
     sides = {"here": set(ours).difference(theirs), "there": set(theirs).difference(ours)}
     only = "; ".join(f"only {side} {', '.join(map(str, sorted(some)))}" for side, some in sides.items() if some)

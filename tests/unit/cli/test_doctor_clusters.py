@@ -123,6 +123,11 @@ def test_a_similar_address_is_a_typing_error_only_with_our_settings() -> None:
     assert findings(block(version=2), network)[0].message == CONFLICT
 
 
+def test_a_director_that_lacks_the_only_vip() -> None:
+    (found,) = findings(block(vip=""), Network(advert()))
+    assert found.message == "virtual_ipaddress of V differs from that of 192.0.2.71: only there 192.0.2.77"
+
+
 def test_each_instance_of_both_clusters_gets_its_own_id(tmp_path: Path) -> None:
     def chosen(ours: tuple[str, str], theirs: tuple[str, str]) -> list[int]:
         text = block(vip=ours[0]) + block(name="W", vrid=52, vip=ours[1])
