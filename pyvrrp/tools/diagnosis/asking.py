@@ -58,6 +58,9 @@ class Seen:
 
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     """Tests the ports of the VIPs that a master has; or the `named` ports, also if no master is known."""
+    if case.before_start and not named:
+        # A master that does not serve needs its backup all the more.
+        return Seen(why_not="--before-start skips that")
     maker = VipMaker(case.config)
     config, host = case.written or case.config, case.host
     ports = {} if named else find_ports(config, host.listeners, case.programs.read, host.own_addresses)

@@ -6,11 +6,16 @@ import re
 import subprocess
 from dataclasses import replace
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.errors import Severity
+from pyvrrp.tools.diagnosis import asking
+from pyvrrp.tools.diagnosis.network import hear
 from pyvrrp.tools.diagnosis.programs import others, service
+from pyvrrp.tools.install import _print_next_steps
+from tests.unit.cli import test_doctor_clusters as clusters
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST, web
 from tests.unit.cli.test_init import VIP, init
@@ -49,6 +54,25 @@ def test_the_step_of_init(options: str, tmp_path: Path) -> None:
     (step,) = (text for text in said.split("\n\n") if START in text)
     assert_doctor_decides("\n".join(re.findall(r"^ {5}(.*)", step, re.MULTILINE)))
     assert ("net.ipv4.ip_forward=1" in step) == ("NAT" in options)
+
+
+def test_the_step_of_install(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "pyvrrpd").touch()
+    _print_next_steps(tmp_path, renamed=False)
+    (line,) = (line for line in capsys.readouterr().out.splitlines() if START in line)
+    assert_doctor_decides(line)
+
+
+@pytest.mark.parametrize("before_start", [False, True])
+def test_the_ports_of_the_master_do_not_decide(before_start: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    ask = Mock(return_value=())
+    monkeypatch.setattr(asking, "ask", ask)
+    case = case_of(clusters.block(), HOST)
+    network = clusters.Network(clusters.advert("192.0.2.100"))
+    case.host = replace(HOST, heard=hear(case, network, 2.5))
+    case.before_start = before_start
+    asking.ask_vips(case)
+    assert ask.called is not before_start
 
 
 def test_what_the_start_corrects_is_no_problem() -> None:
