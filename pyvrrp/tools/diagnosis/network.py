@@ -81,7 +81,7 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
             for at, device, advert in neighborhood.adverts(time):
                 heard.used.add(advert.virtual_router_id)
                 heard.advertised.update((device, address) for address in advert.addresses)
-                verdict = validator.judge(at, device, advert)
+                verdict = validator.examine(at, device, advert)
                 name = verdict.instance
                 if name and advert.priority and advert.source not in case.host.own_addresses:
                     _note_sender(heard, advert, verdict)

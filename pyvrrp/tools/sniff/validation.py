@@ -58,10 +58,10 @@ class Validator:
 
         `at`: microseconds since 1970. `interface`: where the packet arrived; empty if unknown.
         """
-        verdict = self.judge(at, interface, advert)
+        verdict = self.examine(at, interface, advert)
         return verdict.instance, verdict.explain(interface, advert)
 
-    def judge(self, at: Micros, interface: str, advert: Advert) -> Verdict:
+    def examine(self, at: Micros, interface: str, advert: Advert) -> Verdict:
         """As `check`, but with the result in fields."""
         instance = self._instance(interface, advert)
         if instance is None:

@@ -180,6 +180,6 @@ def test_doctor_waits_for_a_cluster_that_comes_and_goes() -> None:
     ],
 )
 def test_sniff_classifies_senders(text: str, membership: Membership, words: str) -> None:
-    verdict = Validator(case_of(text).config).judge(0, "eth0", advert())
+    verdict = Validator(case_of(text).config).examine(0, "eth0", advert())
     assert verdict.membership is membership
     assert words in verdict.explain("eth0", advert())
