@@ -15,6 +15,7 @@
 | starting, replacing and stopping workers and helpers (it has an index of its own) | `processes` |
 | the control socket; its commands; the status for pyvrrp show | `control`, `commands`, `status` |
 | keeping open connections during pyvrrp failover --drain | `drain` |
+| sharing the drains of real servers between directors | `shared_drains` |
 | the same at a stop and after a start | `drain_timeout` |
 | storing events for pyvrrp events | `events` |
 | startup_script and shutdown_script | `startup_scripts` |
