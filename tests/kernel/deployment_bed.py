@@ -44,17 +44,17 @@ class Site:
         ssh.write_text(SSH)
         ssh.chmod(0o755)
         self.files = [directory / name / "keepalived.conf" for name in self.directors]
-        self._write_files()
+        self.steps = self._write_files()
+        """What `pyvrrp init` has printed."""
 
-    def _write_files(self) -> None:
+    def _write_files(self) -> str:
         words = ["pyvrrp init", *map(str, self.files), f"--interface eth0 --vip {self.vip}/24"]
         words += [f"--server {address}:80" for address in SERVERS.values()]
         if self._is_nat:
             words.append(f"--gateway {GATEWAY}/24")
-        self.machines.run("director1", " ".join(words))
+        return self.machines.run("director1", " ".join(words))
 
-    def start(self) -> None:
-        """Start all programs. director1 becomes master, and the client holds a connection to web2."""
+    def start_servers(self) -> None:
         for name in SERVERS:
             if self._is_nat:
                 self.machines.run(name, f"ip route add default via {GATEWAY}")
@@ -62,6 +62,10 @@ class Site:
                 self.machines.run(name, "sysctl net.ipv4.conf.all.arp_ignore=1 net.ipv4.conf.all.arp_announce=2")
                 self.machines.run(name, f"ip addr add {self.vip}/32 dev lo")
             self.serve(name)
+
+    def start(self) -> None:
+        """Start all programs. director1 becomes master, and the client holds a connection to web2."""
+        self.start_servers()
         sysctls = f"net.ipv4.vs.expire_nodest_conn=1 net.ipv4.ip_forward={int(self._is_nat)}"
         for name in self.directors:
             self.machines.run(name, f"modprobe ip_vs; sysctl {sysctls} && {URGENT} systemctl start pyvrrp")

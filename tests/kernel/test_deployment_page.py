@@ -145,6 +145,18 @@ def test_no_client_fails_despite_failovers_and_a_broken_version(
 
 
 @pytest.mark.release
+@pytest.mark.parametrize("method", ["NAT", "DR"])
+def test_the_pasted_step_of_init_starts_the_site(tmp_path: Path, stack: ExitStack, method: str) -> None:
+    site = Site(tmp_path, stack, method)
+    site.start_servers()
+    blocks = re.findall(r"(?:^ {5}\S.*\n)+", site.steps, re.MULTILINE)
+    (start,) = (block for block in blocks if "--now pyvrrp" in block)
+    site.machines.play(site.directors, start)
+    site.until(lambda: site.masters() == ["director1"], "director1 is master")
+    site.until_in_use(*SERVERS)
+
+
+@pytest.mark.release
 def test_on_a_backup_with_slow_checks(tmp_path: Path, stack: ExitStack) -> None:
     site = Site(tmp_path, stack, "NAT")
     for file in site.files:
