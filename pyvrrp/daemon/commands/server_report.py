@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, Self
@@ -21,7 +21,6 @@ from pyvrrp.units import SECOND, Micros
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.daemon.reload.running_config import RunningConfig
-    from pyvrrp.daemon.shared_drains.exchange import SharedDrains
     from pyvrrp.model.lvs import VirtualServer
 
 SILENT_WORKER: Final = Reading(problem="the checkers worker does not answer")
@@ -29,11 +28,15 @@ _SETTLE_TIME: Final[Micros] = 10 * SECOND
 """After a takeover, a connection counts as inactive until its next packet. It gets this time for one."""
 
 
-async def run(running: RunningConfig, arguments: Mapping[str, JSON], shared: SharedDrains | None) -> JSON:
-    """Return a `Reading`."""
+async def run(
+    running: RunningConfig,
+    arguments: Mapping[str, JSON],
+    ask_masters: Callable[[LocalServer], Awaitable[Reading]] | None,
+) -> JSON:
+    """Return a `Reading`. Only `share_drains` can ask the masters."""
     limit = arguments.get("from")
     server = await LocalServer.find(running, str(arguments["server"]), None if limit is None else str(limit))
-    reading = await server.read() if shared is None else await shared.queries.read(server)
+    reading = await server.read() if ask_masters is None else await ask_masters(server)
     return to_json(reading)
 
 

@@ -126,7 +126,8 @@ async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
 async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import server_report
 
-    return await server_report.run(daemon.running, arguments, await daemon.services.shared_drains())
+    shared = await daemon.services.shared_drains()
+    return await server_report.run(daemon.running, arguments, shared.queries.read if shared else None)
 
 
 @_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -131,24 +131,20 @@ class SharedDrains(Part):
         self._store(merge(self._orders, orders))
         return orders
 
-    @contextmanager
-    def collect(self, orders: Sequence[DrainOrder]) -> Iterator[Receipts]:
-        """Note which directors publish these orders."""
+    async def save_and_confirm(self, drained: Mapping[str, list[str]], orders: Sequence[DrainOrder]) -> JSON:
+        """Save the drains of a command, which publishes its orders. Returns a `Confirmation` for each director."""
         receipts = Receipts(orders)
         self._receipts.append(receipts)
         try:
-            yield receipts
+            await save(self._running, drained)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CONFIRM_SECONDS):
+                    await receipts.wait_for(self._awaited)
         finally:
             self._receipts.remove(receipts)
-
-    async def confirmations(self, receipts: Receipts) -> list[Confirmation]:
-        """Wait for the other directors, and return the result for each of them."""
-        with suppress(TimeoutError):
-            async with asyncio.timeout(CONFIRM_SECONDS):
-                await receipts.wait_for(self._awaited)
         problems = {address: why_silent(peer) for address, peer in self._link.peers.items()}
         problems.update(receipts.answers())
-        return [Confirmation(address, problem) for address, problem in sorted(problems.items())]
+        return [to_json(Confirmation(address, problem)) for address, problem in sorted(problems.items())]
 
     def _awaited(self) -> set[str]:
         peers = self._link.peers
