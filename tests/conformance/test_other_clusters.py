@@ -19,12 +19,12 @@ from pyvrrp.net import VRRP_GROUP6
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.summary import summarize
 from pyvrrp.wire.vrrp import AdvertV3, encode_v3
-from tests.conformance.play import SIX, Director, director, instance, master, us, vip
-from tests.conformance.test_second_master import meet, named
+from tests.conformance.gateway import THEIRS, silenced_gateway
+from tests.conformance.play import SIX, Director, instance, master, us, vip
+from tests.conformance.two_masters import meet, named
 from tests.unit.observe.example_status import EXAMPLE_STATUS
-from tests.unit.record.test_state import check
+from tests.unit.record.restored import check
 
-THEIRS = ("192.0.2.77",)
 DIFFERENCES = {
     "password": (
         {"authentication": Authentication(type=AuthType.PASS, password=b"ours")},
@@ -130,14 +130,6 @@ def test_ipv6_multicast_reaches_a_unicast_instance(address: str, is_reported: bo
         d.do(DatagramReceived(us(second), "eth0", source, VRRP_GROUP6, 255, encode_v3(advert, source, VRRP_GROUP6)))
     assert d.view().is_master
     assert bool(d.view().second_master) == bool(d.view().last_reject) == is_reported
-
-
-def silenced_gateway() -> Director:
-    d = director()
-    d.start()
-    d.receive(3, 90, addresses=THEIRS)
-    d.run(30)
-    return d
 
 
 def test_a_sender_that_fell_silent_is_remembered_after_a_handover() -> None:

@@ -10,19 +10,10 @@ from pyvrrp.core.vrrp.messages import DatagramReceived, SendAdvert, TimePassed, 
 from pyvrrp.model.tracked import Tracked, Tracker
 from pyvrrp.model.vrrp import Authentication, AuthType
 from pyvrrp.net import VRRP_GROUP4
-from tests.conformance.play import Director, director, instance, master, us, vip
+from tests.conformance.play import director, instance, master, us, vip
+from tests.conformance.two_masters import meet, named
 
 TEXT = "two masters: 192.0.2.1 (priority 100, this director) and 192.0.2.2"
-
-
-def named(d: Director) -> list[str]:
-    return [text for text in d.logs if "two masters" in text]
-
-
-def meet(d: Director, seconds: int = 6, **advert: object) -> None:
-    for second in range(61, 61 + seconds):
-        d.run(second)
-        d.receive(second, **{"priority": 50, **advert})  # type: ignore[arg-type]
 
 
 def test_a_master_that_does_not_receive_our_advertisements() -> None:

@@ -17,6 +17,7 @@ from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import MINUTE
 from tests.property.pools.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.overload import overload
 from tests.unit.observe.example_status import EXAMPLE_STATUS
 
 LOST = "no quorum for 192.0.2.100:80"
@@ -25,14 +26,6 @@ LOST = "no quorum for 192.0.2.100:80"
 def pair(**settings: object) -> tuple[Cluster, Director, Director]:
     cluster = Cluster(Settings(**settings))
     return cluster, *cluster.directors
-
-
-def overload(cluster: Cluster, seconds: int) -> None:
-    """The servers fail for whichever director is master."""
-    for _ in range(seconds):
-        for director in cluster.directors:
-            director.set_servers(Server.REFUSES if director.is_master else Server.WORKS)
-        cluster.run(1)
 
 
 def status(director: Director) -> Status:

@@ -10,10 +10,9 @@ import pytest
 from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
 from pyvrrp.model.tracked_pools import Health, PoolResult
 from pyvrrp.model.vrrp import Failover
-from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
+from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server
+from tests.property.pools.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
 
-CHECKS = "delay_loop 3\nconnect_timeout 2\nretry 1\ndelay_before_retry 1"
-PLAIN = Settings(virtual=CHECKS)
 SITES = {
     "pair": (PLAIN, (150, 100)),
     "preemption": (replace(PLAIN, instance=""), (150, 100)),
@@ -26,34 +25,6 @@ SITES = {
 @pytest.fixture(params=SITES)
 def cluster(request: pytest.FixtureRequest) -> Cluster:
     return Cluster(*SITES[request.param])
-
-
-def run_until(cluster: Cluster, condition: Callable[[], bool], step: float = 0.1) -> None:
-    for _ in range(round(30 / step)):
-        if condition():
-            return
-        cluster.run(step)
-    pytest.fail("the condition is still false after 30 s")
-
-
-def is_lost(director: Director) -> bool:
-    return director.view.track_virtual_servers.health is Health.LOST
-
-
-def cut_off(director: Director, *, is_deaf: bool = True) -> None:
-    """Disconnect a director, and wait until it is a master without servers."""
-    director.is_mute, director.is_deaf = True, is_deaf
-    director.set_servers(Server.SILENT)
-    run_until(director.cluster, lambda: director.is_master and is_lost(director))
-    director.cluster.transitions.clear()
-
-
-def reconnect_before_advert(director: Director, first: Director) -> None:
-    """End the gap of a director, so that the next advertisement is that of `first`."""
-    cluster = director.cluster
-    due = min(machine.master.advert_at for machine in first.router.machines)
-    cluster.run((due - 1 - cluster.now) / 1e6)
-    director.is_mute = director.is_deaf = False
 
 
 def has_changed_state(director: Director) -> bool:

@@ -4,74 +4,26 @@ from __future__ import annotations
 
 import re
 import subprocess
-from collections.abc import Iterator
 from dataclasses import replace
-from ipaddress import ip_address
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.net import IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6
 from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.network import NETWORK, hear
 from pyvrrp.tools.sniff.validation import Validator
-from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert
-from pyvrrp.wire.vrrp import AdvertV3, encode_v3
+from tests.conformance.gateway import THEIRS, silenced_gateway
 from tests.conformance.play import Director
-from tests.conformance.test_other_clusters import THEIRS, silenced_gateway
+from tests.unit.cli.clusters import Network, advert, block
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST
 from tests.unit.observe.example_status import EXAMPLE_STATUS
 
 UNICAST = "unicast_peer {\n192.0.2.2\n}"
 CONFLICT = "another cluster uses virtual router id 51 on eth0: 192.0.2.71"
-
-
-def block(more: str = "", *, name: str = "V", vrid: int | str = 51, vip: str = "192.0.2.100", version: int = 3) -> str:
-    lines = ("interface eth0", f"virtual_router_id {vrid}", f"version {version}", more, "virtual_ipaddress {", vip, "}")
-    return "\n".join((f"vrrp_instance {name} {{", *lines, "}\n"))
-
-
-def advert(vip: str = "192.0.2.77", *, vrid: int = 51, to: str = "") -> Advert:
-    source, group = (ip_address("fe80::71"), VRRP_GROUP6) if ":" in vip else (ip_address("192.0.2.71"), VRRP_GROUP4)
-    destination = ip_address(to or group)
-    content: dict[str, Any] = {"virtual_router_id": vrid, "priority": 100, "addresses": (ip_address(vip),)}
-    return Advert(
-        mac=bytes(6),
-        vlan=None,
-        source=source,
-        destination=destination,
-        ttl=255,
-        protocol=IPPROTO_VRRP,
-        identification=0,
-        payload=encode_v3(AdvertV3(advert_int=100, **content), source, destination),
-        version=3,
-        kind=1,
-        interval=SECOND,
-        auth="",
-        **content,
-    )
-
-
-class Network:
-    """Stands in for `Neighborhood`. The advertisements arrive after `delay` seconds."""
-
-    def __init__(self, *adverts: Advert, vhid: int = 0, delay: float = 0) -> None:
-        self._adverts, self._delay = adverts, delay
-        self.answers, self.all_answers = {}, {}
-        self.carp = {("eth0", vhid): ip_address("192.0.2.91")} if vhid else {}
-
-    def adverts(self, seconds: float) -> Iterator[tuple[int, str, Advert]]:
-        self._delay -= seconds
-        if self._delay <= 0:
-            yield from ((0, "eth0", one) for one in self._adverts * 2)
-
-    def close(self) -> None:
-        pass
 
 
 def findings(text: str, network: Network, daemon: Director | None = None) -> list[ConfigProblem]:

@@ -15,10 +15,10 @@ from pyvrrp.tools.diagnosis import asking
 from pyvrrp.tools.diagnosis.network import hear
 from pyvrrp.tools.diagnosis.programs import others, service
 from pyvrrp.tools.install import _print_next_steps
-from tests.unit.cli import test_doctor_clusters as clusters
+from tests.unit.cli import clusters
+from tests.unit.cli.commands import VIP, init
 from tests.unit.cli.examined import case_of
 from tests.unit.cli.hosts import HOST, web
-from tests.unit.cli.test_init import VIP, init
 
 ROOT = Path(__file__).parents[3]
 START = "systemctl enable --now pyvrrp"

@@ -31,7 +31,6 @@ from pyvrrp.observe.codec import to_json_text
 from tests.linear import assert_linear
 from tests.releases import unpack
 from tests.unit.config.files import loaded
-from tests.unit.daemon.test_services import PARTS
 
 ORDER = DrainOrder(server="10.0.0.1:80", virtual_server=None, drains=True, time=5, director="192.0.2.2 (far)")
 LOCAL = {"10.0.0.2:80": []}
@@ -157,7 +156,8 @@ async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(
 async def test_a_command_that_arrives_during_the_start_is_shared(tmp_path: Path, monkeypatch) -> None:
     lines = f"keep_connections\nshare_drains\n{KEY % ''}\nvirtual_ipaddress {{\n192.0.2.10/24\n}}"
     director = Director(tmp_path, f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n{lines}\n}}\n{pool()}")
-    services = Services(Mock(), "", "", Mock(), **{**dict.fromkeys(PARTS, Mock()), "running": director})
+    unused = ("workers", "history", "service_manager", "read_status", "namespace", "is_replaced")
+    services = Services(Mock(), "", "", Mock(), running=director, **dict.fromkeys(unused, Mock()))
     monkeypatch.setattr(services, "_needed", lambda: {"share_drains"})
     monkeypatch.setattr(services, "_make_part", lambda keyword: director.shared)
     daemon = Mock(running=director, services=services)
