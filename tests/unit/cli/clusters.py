@@ -49,7 +49,7 @@ class Network:
     def adverts(self, seconds: float) -> Iterator[tuple[int, str, Advert]]:
         self._delay -= seconds
         if self._delay <= 0:
-            yield from ((0, "eth0", one) for one in self._adverts * 2)
+            yield from ((0, "eth0", packet) for packet in self._adverts * 2)
 
     def close(self) -> None:
         pass

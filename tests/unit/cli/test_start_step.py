@@ -81,7 +81,7 @@ def test_what_the_start_corrects_is_no_problem() -> None:
 
     def problems() -> list[str]:
         found = (*service(case), *others(case))
-        return [one.message.split()[0] for one in found if one.severity is not Severity.NOTICE]
+        return [finding.message.split()[0] for finding in found if finding.severity is not Severity.NOTICE]
 
     assert problems() == ["pyvrrpd", "keepalived.service", "ucarp.service"]
     case.before_start = True
