@@ -68,8 +68,7 @@ class _Member(NamedTuple):
 
 
 def pools_with_unbound_copies(config: Config, pools: Iterable[VirtualServer]) -> list[VirtualServer]:
-    ipvs = config.global_defs.ipvs
-    if config.linked_instance is None or (ipvs and (ipvs.lvs_sync_daemon or ipvs.net_namespace_ipvs is not None)):
+    if config.linked_instance is None or not config.can_copy_ipvs:
         return []
     return list(filter(_has_mark, pools))
 

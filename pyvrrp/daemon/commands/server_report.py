@@ -15,6 +15,7 @@ from pyvrrp.daemon.commands.marked_connections import count_marked, pools_with_u
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import JSON, from_json, to_json
 from pyvrrp.observe.control import named
+from pyvrrp.observe.others import own_addresses
 from pyvrrp.observe.server_report import Reading, ServerReport, report_on
 from pyvrrp.units import SECOND, Micros
 
@@ -68,7 +69,9 @@ class LocalServer:
 
     def _find_owners(self) -> None:
         """A firewall mark, or an address that is routed to a VIP, can belong to any instance."""
-        by_vip = {ip_address(vip): name for name, instance in self._instances.items() for vip in _vips(instance)}
+        by_vip = {
+            ip_address(vip): name for name, instance in self._instances.items() for vip in own_addresses(instance)
+        }
         masters = {name for name, instance in self._instances.items() if instance.acts_as_master}
         working = {name for name, instance in self._instances.items() if instance.state != "FAULT"}
         for pool in self._pools:
@@ -137,9 +140,5 @@ def _names(pools: Iterable[VirtualServer]) -> set[str]:
     return {str(pool.key) for pool in pools}
 
 
-def _vips(instance: InstanceSnapshot) -> list[str]:
-    return [vip.address.partition("/")[0] for vip in instance.addresses]
-
-
 def _keys(instance: InstanceSnapshot) -> list[str]:
-    return _vips(instance) or [instance.name]
+    return own_addresses(instance) or [instance.name]

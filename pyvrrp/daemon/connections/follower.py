@@ -203,10 +203,8 @@ class ConnectionsProcess(StateFollower):
         self._config, self._devices = config, vrrp_devices(config)
         self._instance = config.linked_instance
         self.shares_drains = config.shares_drains
-        ipvs = config.global_defs.ipvs
-        is_plain = ipvs is None or (ipvs.lvs_sync_daemon is None and ipvs.net_namespace_ipvs is None)
         self._has_servers = bool(config.virtual_servers)
-        self._is_balancer = self._has_servers and is_plain
+        self._is_balancer = self._has_servers and config.can_copy_ipvs
         self._has_mixed_families = self._is_balancer and has_mixed_families(config)
         self._binding_pools = ()
         if self._is_balancer:

@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
-from zlib import crc32
 
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_MESSAGE_LENGTH
-from pyvrrp.daemon.connections.this_director import pack, unpack
+from pyvrrp.daemon.connections.this_director import pack, topic_for, unpack
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import JSON, from_json, parse_json, to_json_text
 
@@ -29,8 +28,8 @@ def write_messages(orders: Iterable[DrainOrder], *, is_saved: bool) -> dict[str,
     """Spread the orders over the topics, so that a new one sends only a part of them again."""
     parts: dict[str, list[DrainOrder]] = {topic: [] for topic in DRAIN_ORDERS}
     for order in orders:
-        number = crc32(f"{order.server} {order.virtual_server}".encode(errors="replace"))
-        parts[DRAIN_ORDERS[number % len(DRAIN_ORDERS)]].append(order)
+        topic = topic_for(DRAIN_ORDERS, f"{order.server} {order.virtual_server}")
+        parts[topic].append(order)
     messages = {}
     for topic, part in parts.items():
         messages[topic] = pack(to_json_text(OrderList(tuple(part), is_saved))) if part else ""

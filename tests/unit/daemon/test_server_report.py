@@ -8,6 +8,7 @@ from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
+from pyvrrp.core.vrrp.snapshot import AddressSnapshot
 from pyvrrp.daemon.commands.server_report import LocalServer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import to_json_text
@@ -31,7 +32,7 @@ def local_server(pools: list[str], states: list[str], *, age: int = MINUTE, answ
             state=state,
             acts_as_master=state == "MASTER",
             since=monotonic() - age,
-            addresses=[SimpleNamespace(address=f"192.0.2.{number}/24")],
+            addresses=[AddressSnapshot(address=f"192.0.2.{number}/24", dev="eth0", advertised=True, present=False)],
         )
         for number, state in enumerate(states, 1)
     ]
