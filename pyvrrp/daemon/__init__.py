@@ -17,6 +17,7 @@
 | keeping open connections during pyvrrp failover --drain | `drain` |
 | sharing the drains of real servers between directors | `shared_drains` |
 | the same at a stop and after a start | `drain_timeout` |
+| waiting for the answers of other directors | `waiting` |
 | storing events for pyvrrp events | `events` |
 | startup_script and shutdown_script | `startup_scripts` |
 | notifications to systemd; what systemd does after a stop | `systemd`, `service_unit` |

@@ -23,6 +23,7 @@ from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.failover_ports import ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
+from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
@@ -88,10 +89,8 @@ class Questions:
         self._token, self._replies = token_hex(8), {}
         self._publish({QUESTIONS: to_json_text(_Question(self._token, tuple(wanted)))})
         try:
-            await self._wait(lambda: bool(self._replies), wait_seconds)
-            await self._wait(
-                lambda: all(reply.answers is not None for reply in self._replies.values()), _ANSWER_SECONDS
-            )
+            await wait_until(lambda: bool(self._replies), self._changed, wait_seconds)
+            await wait_until(self._has_all_answers, self._changed, _ANSWER_SECONDS)
         finally:
             self._token = ""
             self._publish({QUESTIONS: ""})  # a director that connects later would get it
@@ -109,12 +108,8 @@ class Questions:
             for peer, reply in self._replies.items()
         }
 
-    async def _wait(self, condition: Callable[[], bool], seconds: float) -> None:
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):
-                while not condition():
-                    self._changed.clear()
-                    await self._changed.wait()
+    def _has_all_answers(self) -> bool:
+        return all(reply.answers is not None for reply in self._replies.values())
 
     # The other director.
 

@@ -11,6 +11,7 @@ from pyvrrp.core.lvs.drain_orders import rank
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.connections.other_directors import Peer
 from pyvrrp.daemon.shared_drains.formats import MAX_TEXT_LENGTH, OrderList
+from pyvrrp.daemon.waiting import wait_until
 
 CONFIRM_SECONDS: Final = 5.0
 _UNSAVED: Final = "it has applied the order, but cannot save it, so a restart would forget it"
@@ -31,10 +32,8 @@ class Receipts:
                 self._changed.set()
 
     async def wait_for(self, directors: Callable[[], set[str]]) -> None:
-        """Wait until all these directors have answered. More can connect meanwhile."""
-        while directors() - self.answers().keys():
-            self._changed.clear()
-            await self._changed.wait()
+        """Wait until all these directors have answered, or until the timeout. More can connect meanwhile."""
+        await wait_until(lambda: directors().issubset(self.answers()), self._changed, CONFIRM_SECONDS)
 
     def answers(self) -> dict[str, str]:
         """Return the directors that have all orders, each with its first problem or an empty text."""

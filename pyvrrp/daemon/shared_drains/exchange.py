@@ -6,7 +6,6 @@ import asyncio
 import time
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -16,9 +15,9 @@ from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.daemon.commands.drain import health_name, read_health, save, saved
 from pyvrrp.daemon.commands.overrides import ORDERS, names_of
-from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_MESSAGE_LENGTH
+from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_DIRECTORS, MAX_MESSAGE_LENGTH
 from pyvrrp.daemon.part import Part
-from pyvrrp.daemon.shared_drains.confirmations import CONFIRM_SECONDS, Receipts, why_silent
+from pyvrrp.daemon.shared_drains.confirmations import Receipts, why_silent
 from pyvrrp.daemon.shared_drains.formats import MAX_TEXT_LENGTH, is_valid, read_message, read_orders, write_messages
 from pyvrrp.daemon.shared_drains.queries import Queries
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
@@ -38,7 +37,7 @@ _THROTTLE: Final = Throttle(factor=2, minimum=0.2, maximum=2.0)
 """The pause after reading orders, so that a peer cannot keep the CPU or the disk busy."""
 _RETRY_THROTTLE: Final = Throttle(factor=50, minimum=1.0, maximum=30.0)
 """The pause between attempts to apply a refused order."""
-_MAX_UNREAD: Final = 16 * len(DRAIN_ORDERS)
+_MAX_UNREAD: Final = MAX_DIRECTORS * len(DRAIN_ORDERS)
 _MAX_EVENTS: Final = 20
 """Maximum number of events and log lines for the orders that arrive together."""
 _WARNING_INTERVAL_SECONDS: Final = 600.0
@@ -137,9 +136,7 @@ class SharedDrains(Part):
         self._receipts.append(receipts)
         try:
             await save(self._running, drained)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CONFIRM_SECONDS):
-                    await receipts.wait_for(self._awaited)
+            await receipts.wait_for(self._awaited)
         finally:
             self._receipts.remove(receipts)
         problems = {address: why_silent(peer) for address, peer in self._link.peers.items()}

@@ -13,8 +13,9 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.commands.server_report import SILENT_WORKER, LocalServer
-from pyvrrp.daemon.connections.messages import MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
+from pyvrrp.daemon.connections.messages import MAX_DIRECTORS, MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
 from pyvrrp.daemon.connections.this_director import pack, unpack
+from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
@@ -28,7 +29,6 @@ if TYPE_CHECKING:
 REPLY_SECONDS: Final = 5.0
 _MAX_QUERIES: Final = 50
 """Of one director. Its control socket admits no more clients."""
-_MAX_DIRECTORS: Final = 16
 _TOKEN_BYTES: Final = 8
 _THROTTLE: Final = Throttle(factor=1, minimum=0.02, maximum=1.0)
 """The pause after each reply, so that a peer cannot keep this director busy."""
@@ -96,11 +96,7 @@ class Queries:
         replies = self._own[query] = {}
         try:
             self._publish_queries()
-            with suppress(TimeoutError):
-                async with asyncio.timeout(REPLY_SECONDS):
-                    while server.unknown_masters(_mastered(replies)):
-                        self._replied.clear()
-                        await self._replied.wait()
+            await wait_until(lambda: not server.unknown_masters(_mastered(replies)), self._replied, REPLY_SECONDS)
         finally:
             del self._own[query]
             self._publish_queries()
@@ -116,7 +112,7 @@ class Queries:
         for line in text.splitlines():
             token, _, content = line.partition(" ")
             replies = waiting.pop(token, None)
-            if replies is not None and len(replies) < _MAX_DIRECTORS:
+            if replies is not None and len(replies) < MAX_DIRECTORS:
                 with suppress(ValueError):  # the command reports that the master does not answer
                     replies[peer] = from_json(_Reply, parse_json(unpack(content)), lenient=True)
                     self._replied.set()
@@ -132,7 +128,7 @@ class Queries:
             return
         self._theirs.pop(peer, None)
         self._theirs[peer] = [query for query in queries if _is_token(query.token)]
-        if len(self._theirs) > _MAX_DIRECTORS:
+        if len(self._theirs) > MAX_DIRECTORS:
             del self._theirs[next(iter(self._theirs))]
         self._publish_replies()
         if self._task is None:
