@@ -53,16 +53,8 @@ class Validator:
             instance.name: make_authenticator(instance, clock, None) for instance in config.vrrp_instances
         }
 
-    def check(self, at: Micros, interface: str, advert: Advert) -> tuple[str, str | None]:
-        """Return the instance's name (empty if none matches) and why it refuses the advertisement (None: it does not).
-
-        `at`: microseconds since 1970. `interface`: where the packet arrived; empty if unknown.
-        """
-        verdict = self.examine(at, interface, advert)
-        return verdict.instance, verdict.explain(interface, advert)
-
     def examine(self, at: Micros, interface: str, advert: Advert) -> Verdict:
-        """As `check`, but with the result in fields."""
+        """`at`: microseconds since 1970. `interface`: where the packet arrived; empty if unknown."""
         instance = self._instance(interface, advert)
         if instance is None:
             return Verdict()
