@@ -10,7 +10,7 @@ from shlex import quote
 from typing import TYPE_CHECKING
 
 from pyvrrp.cli.daemon_commands import INTERRUPTED, WRONG_COMMAND_LINE, call, prints_errors
-from pyvrrp.cli.new_program import present_daemon
+from pyvrrp.cli.new_program import check_version, present_daemon
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.cli.server_reader import ServerReader, StatusReader
 from pyvrrp.cli.server_waits import wait_for_checks, wait_for_clients
@@ -124,6 +124,7 @@ def undrain(
     daemon = present_daemon(socket=socket, netns=netns, part=DAEMON)
     reader = ServerReader(daemon.path, server, virtual_server)
     if wait is not None:
+        check_version(daemon.status, (0, 10), "wait for health checks")
         try:
             if status := wait_for_checks(reader, wait):
                 return status

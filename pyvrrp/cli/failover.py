@@ -8,6 +8,7 @@ from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.failover_report import print_answers, print_report
+from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
 from pyvrrp.daemon.commands.names import describe_known
@@ -161,9 +162,7 @@ def try_failover(
     named = _named_ports(ports)
     daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
-    if status.daemon.version.startswith(("0.1.", "0.2.")):
-        text = f"the running daemon is pyvrrpd {status.daemon.version}, which cannot test a failover"
-        return print_error(text, REFUSED, "Replace it by the installed version, without a failover: pyvrrp restart")
+    check_version(status, (0, 3), "test a failover")
     name = _only_name(status) if name is None else name
     if not force:
         check_successor(status, name)

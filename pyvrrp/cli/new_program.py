@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import time
 from typing import Final
 
@@ -44,6 +45,16 @@ def check_release(daemon: FoundDaemon, task: str) -> None:
             f"the daemon runs the program from before the upgrade, which cannot {task}."
             f" pyvrrp restart replaces it, and loads {running.config_file} at once"
         )
+
+
+def check_version(status: Status, needed: tuple[int, int], task: str) -> None:
+    """Raise RefusedError if the version of the running daemon is below `needed`."""
+    version = status.daemon.version
+    numbers = tuple(int(number) for number in re.findall(r"[0-9]+", version))
+    if numbers < needed:
+        error = RefusedError(f"the running daemon is pyvrrpd {version}, which cannot {task}")
+        error.advice = "Replace it by the installed version, without a failover: pyvrrp restart"
+        raise error
 
 
 def check_drains(status: Status) -> None:

@@ -40,6 +40,7 @@ class Daemon:
         self.meanwhile: Callable[[], object] = lambda: None
         self.commands: list[str] = []
         self.began = 0.0
+        self.version = "0.10.0"
 
     def start(self, *arguments: str, **options: bool) -> None:
         self.driver = Driver(configuration(*arguments, **options))
@@ -75,7 +76,7 @@ class Daemon:
 @pytest.fixture
 def daemon(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Daemon:
     daemon = Daemon(capsys)
-    found = SimpleNamespace(path="", status=SimpleNamespace(drain_orders=None, instances=()))
+    found = SimpleNamespace(path="", status=SimpleNamespace(daemon=daemon, drain_orders=None, instances=()))
     monkeypatch.setattr(drain, "present_daemon", lambda **_: found)
     monkeypatch.setattr(drain, "find_daemon", lambda **_: found)
     monkeypatch.setattr(drain, "call", lambda name, *_, **__: daemon.commands.append(name) or True)
@@ -92,6 +93,14 @@ def test_an_older_success_proves_nothing(daemon: Daemon, checks: str, drained: b
     daemon.fails = lambda check: daemon.waited < 8
     assert "gets new connections again" in daemon.undrain(60, 0)
     assert 8 <= daemon.waited < 45
+
+
+def test_a_daemon_of_an_earlier_release_cannot_wait_for_checks(daemon: Daemon) -> None:
+    daemon.version = "0.9.0"
+    said = daemon.undrain(60, 1)
+    assert "pyvrrpd 0.9.0, which cannot wait for health checks" in said
+    assert said.endswith("without a failover: pyvrrp restart")
+    daemon.undrain(None, 0)
 
 
 def test_a_check_that_began_before_the_command_does_not_count(daemon: Daemon) -> None:
