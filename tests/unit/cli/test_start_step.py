@@ -56,11 +56,14 @@ def test_the_step_of_init(options: str, tmp_path: Path) -> None:
     assert ("net.ipv4.ip_forward=1" in step) == ("NAT" in options)
 
 
-def test_the_step_of_install(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("renamed", [False, True])
+def test_the_step_of_install(renamed: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "pyvrrpd").touch()
-    _print_next_steps(tmp_path, renamed=False)
-    (line,) = (line for line in capsys.readouterr().out.splitlines() if START in line)
-    assert_doctor_decides(line)
+    _print_next_steps(tmp_path, renamed=renamed)
+    after_reload = capsys.readouterr().out.partition("systemctl daemon-reload\n")[2]
+    block = after_reload.partition("\n\n")[0]
+    assert_doctor_decides(block)
+    assert "systemctl restart" not in commands_run(block, doctor_status=1), "that starts a stopped service"
 
 
 @pytest.mark.parametrize("before_start", [False, True])
