@@ -3,11 +3,16 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.daemon.commands.overrides import apply_drain
+from pyvrrp.observe.prometheus import lvs_families, render
 from tests.packaging.checkout import CONF, run
+from tests.unit.config.files import loaded
+from tests.unit.lvs.samples import Driver
 
 A, B, C, D = (f"10.0.0.{number}:80" for number in range(1, 5))
 DIFFERS = "RealServerOnSomeDirectors"
@@ -74,3 +79,22 @@ def test_a_short_difference_causes_no_alert(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("weight", "expected"), [(1, {A: "RealServerDown"}), (0, {})])
 def test_a_drained_server_may_be_down(weight: int, expected: dict[str, str], tmp_path: Path) -> None:
     assert_alerts(tmp_path, director("d1", {A: weight, B: 0}, down=A), expected)
+
+
+@pytest.mark.parametrize("lines", ["weight 0", "inhibit_on_failure"])
+@pytest.mark.parametrize("is_drained", [False, True])
+def test_only_a_drain_hides_a_server_that_is_down(lines: str, is_drained: bool, tmp_path: Path) -> None:
+    """With `misc_dynamic`, a server with `weight 0` has clients until its check fails."""
+    check = "MISC_CHECK {\nmisc_path /bin/false\nmisc_dynamic\nalpha\n}"
+    servers = f"real_server 10.0.0.1 80 {{\n{lines}\n{check}\n}}\nreal_server 10.0.0.2 80 {{\n}}"
+    config = loaded(f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\n{servers}\n}}\n").config
+    balancer = Driver(apply_drain(config, {A: []} if is_drained else {})).balancer
+    complete = balancer.snapshot(None)
+    compact = replace(complete, metrics=tuple(pool.metrics(None, {}) for pool in balancer._states.values()))
+    for snapshot in (complete, compact):
+        series = []
+        for line in render(lvs_families(snapshot), openmetrics=False).decode().splitlines():
+            if line.startswith("pyvrrp_real_server_"):
+                name, value = line.split()
+                series.append({"series": name, "values": f"{value}x60"})
+        assert_alerts(tmp_path, series, {} if is_drained else {A: "RealServerDown"})
