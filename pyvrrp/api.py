@@ -371,6 +371,7 @@ def drain(
     """Send no new connections to a real server, until `undrain`. This does not wait for its connections to end.
 
     `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
+    With `share_drains`, this function and `undrain` reach all directors.
     `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """
     result = _read(DrainResult, _run("drain", {"server": server, "from": virtual_server}, socket, netns))

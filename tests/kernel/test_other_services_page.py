@@ -53,11 +53,12 @@ def drain_a_dead_resolver(site: Site, recipe: Recipe) -> None:
         site.until_shown(director, " 0/2 up")
     site.until_in_use(*SERVERS)  # also the dead one
     site.play("If all checks fail")
+    site.until_shown("director2", "drained: no new connections")
     assert_served(site, recipe, "server2")
 
     site.start("client", recipe.upstream, "upstream")
     site.start("server1", recipe.server)
-    site.machines.play(DIRECTORS, "pyvrrp undrain 192.0.2.21")
+    site.machines.run("director1", "pyvrrp undrain 192.0.2.21")
 
 
 def move_a_steady_sender(site: Site, recipe: Recipe) -> None:
