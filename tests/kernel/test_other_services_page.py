@@ -204,11 +204,11 @@ def check_drain(site: Site, recipe: Recipe) -> None:
     site.machines.run("director1", f"pyvrrp undrain {server}")
 
 
-def check_doctor(site: Site, recipe: Recipe, *, is_degraded: bool) -> None:
+def check_doctor(site: Site, recipe: Recipe, *expected: str) -> None:
     """While clients are served, `doctor` gets answers too. Its only problem is a failed machine."""
     report = json.loads(site.attempt("director2", "pyvrrp doctor --json").stdout)
     problems = {found["check"] for found in report["findings"] if found["severity"] == "problem"}
-    assert problems == ({"status"} if is_degraded else set())
+    assert problems == set(expected)
     vip = report["asked"][0]
     if recipe.has_answers and not vip["is_master"]:  # a master cannot be its own client
         assert {port["result"] for port in vip["ports"]} == {"answers"}
@@ -227,7 +227,7 @@ def test_the_recipe(site: Site, recipe: Recipe) -> None:
     set_up(site, recipe)
     until_healthy(site)
     assert_served(site, recipe, *SERVERS)
-    check_doctor(site, recipe, is_degraded=False)
+    check_doctor(site, recipe)
     check_failover_test(site, recipe)
     check_drain(site, recipe)
     if recipe.way_out:
@@ -237,13 +237,14 @@ def test_the_recipe(site: Site, recipe: Recipe) -> None:
     site.kill("server2")  # it has served last, so a persistent client must move
     site.until_in_use("server1")
     assert_served(site, recipe, "server1")
-    check_doctor(site, recipe, is_degraded=True)
+    check_doctor(site, recipe, "status")
 
     # As in a power loss, the master cannot tell the backup.
     site.machines.run("director1", "ip link set group default down")
     site.until_shown("director2", "This machine has 192.0.2.10")
     assert_served(site, recipe, "server1")
-    check_doctor(site, recipe, is_degraded=True)
+    site.until_shown("director2", "Nobody would take over")
+    check_doctor(site, recipe, "takeover")
 
     site.kill("server1")
     site.until_shown("director2", " 0/2 up")
