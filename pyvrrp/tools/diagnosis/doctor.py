@@ -64,6 +64,7 @@ from pyvrrp.tools.diagnosis.lost_adverts import unlisted_directors
 from pyvrrp.tools.diagnosis.managers import Managers
 from pyvrrp.tools.diagnosis.network import LISTEN_MAX_SECONDS, NETWORK
 from pyvrrp.tools.diagnosis.openings import firewall
+from pyvrrp.tools.diagnosis.other_clusters import refused_clusters
 from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.pool_marks import missing_marks
 from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
@@ -165,6 +166,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
+    found += refused_clusters(case)  # last, because another cluster explains no split brain
     return found, replace(seen, not_tested=(*pool_nat.untested(case), *pool_traffic.untested_clients(case)))
 
 

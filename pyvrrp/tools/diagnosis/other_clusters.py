@@ -19,6 +19,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Sender
 from pyvrrp.tools.diagnosis.finding import edit, finding
 
+_SAME_ID: Final = "one of the two stays without a master, or the directors refuse each other's advertisements"
 _SAME_MAC: Final = "with use_vmac, both can have the same MAC address, and then get each other's packets"
 
 
@@ -62,6 +63,20 @@ def other_clusters(case: Case) -> Iterator[ConfigProblem]:
     new_ids = _choose_ids(case, conflicts)
     for conflict in conflicts:
         yield _propose(case, conflict, new_ids.get(conflict.instance.virtual_router_id))
+
+
+def refused_clusters(case: Case) -> Iterator[ConfigProblem]:
+    """The other clusters that the daemon refuses now, if doctor has not listened itself."""
+    if case.status is None or case.host.heard.has_listened:
+        return
+    command = f"pyvrrp doctor {quote(case.file)}"
+    hint = "run this as root: it listens for advertisements, and proposes a free id"
+    for snapshot in case.snapshots:
+        for stranger in snapshot.strangers:
+            is_other_cluster = stranger.membership is Membership.OTHER_CLUSTER
+            if is_other_cluster and stranger.is_recent(case.status.taken):
+                message = _describe(snapshot, stranger.source)
+                yield finding("other-master", message, _SAME_ID, command, hint=hint)
 
 
 def is_stranger(instance: VrrpInstance, source: Address, sender: Sender) -> bool:
@@ -111,16 +126,19 @@ def _mistyped(
     return finding("other-master", message, "both directors become master (split brain)", command, hint=hint)
 
 
-def _describe(instance: VrrpInstance, source: Address | str) -> str:
+def _describe(instance: VrrpInstance | InstanceSnapshot, source: Address | str) -> str:
     return f"another cluster uses virtual router id {instance.virtual_router_id} on {instance.interface}: {source}"
 
 
+def _advice_if_director(instance: VrrpInstance, source: Address | str) -> str:
+    return f"if {source} is the other director of {instance.name}, make virtual_ipaddress equal"
+
+
 def _advertising(instance: VrrpInstance, source: Address, sender: Sender, membership: Membership) -> _Conflict:
-    effect = "one of the two stays without a master, or the directors refuse each other's advertisements"
     alternative = ""
     if membership is Membership.UNCLEAR:
-        alternative = f"if {source} is the other director of {instance.name}, make virtual_ipaddress equal"
-    return _Conflict(instance, sender.addresses, _describe(instance, source), effect, alternative)
+        alternative = _advice_if_director(instance, source)
+    return _Conflict(instance, sender.addresses, _describe(instance, source), _SAME_ID, alternative)
 
 
 def _silenced(
@@ -142,6 +160,8 @@ def _silenced(
         alternative = (
             "if that cluster has left, or uses unicast now, pyvrrp restart ends this report without a failover"
         )
+        if stranger.membership is Membership.UNCLEAR:  # our own keepalived also falls silent
+            alternative = f"{_advice_if_director(instance, stranger.source)}; {alternative}"
         yield _Conflict(instance, addresses, message, effect, alternative)
 
 

@@ -11,6 +11,7 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.tools.diagnosis.doctor import _examine_director
 from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.network import NETWORK, hear
 from pyvrrp.tools.sniff.validation import Validator
@@ -113,6 +114,25 @@ def test_a_cluster_that_fell_silent() -> None:
     assert findings(block(vrid=52), Network(), daemon) == []
     daemon.receive(30, 200, "192.0.2.3")  # a handover
     assert findings(block(), Network(), daemon) == [found]
+
+
+def test_a_silent_sender_with_our_settings_may_be_our_director() -> None:
+    (found,) = findings(block(), Network(), silenced_gateway())
+    assert found.suggestion.startswith("if 192.0.2.2 is the other director of V, make virtual_ipaddress equal")
+
+
+def test_without_listening_doctor_reports_the_cluster_that_the_daemon_refuses() -> None:
+    def messages() -> list[str]:
+        case = case_of(block(), HOST)
+        case.status = replace(EXAMPLE_STATUS, taken=daemon.now, vrrp=daemon.router.snapshot())
+        found, _ = _examine_director(case, listen=0, ports=())
+        return [problem.message for problem in found]
+
+    daemon = silenced_gateway()
+    daemon.receive(30, 90, "192.0.2.71", addresses=THEIRS, version=3)
+    assert CONFLICT in messages()
+    daemon.run(40)
+    assert CONFLICT not in messages()
 
 
 def test_doctor_waits_for_a_cluster_that_comes_and_goes() -> None:
