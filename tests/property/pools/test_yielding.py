@@ -75,6 +75,27 @@ def test_nopreempt_holds_if_the_split_brain_ended_before_it_yielded() -> None:
     assert cluster.master is b
 
 
+@pytest.mark.parametrize("members", [1, 3])
+def test_it_displaces_a_third_director_once_and_without_an_outage(members: int) -> None:
+    cluster = Cluster(replace(PLAIN, members=members), (150, 125, 100))
+    a, deaf, third = cluster.directors
+    deaf.begin_fault(Fault.FIREWALL)
+    deaf.set_servers(Server.REFUSES)
+    cluster.run(3 * cluster.hold)
+    lose_servers_and_yield(a)
+    cluster.run(cluster.hold)
+    assert cluster.client.arp_entry is third
+
+    served: list[bool] = []
+    cluster.on_change = lambda: served.append(cluster.client.is_served)
+    cluster.transitions.clear()
+    recover(a)
+    cluster.run(3 * cluster.hold)
+    changes = [(who, change.new) for who, change in cluster.transitions if change.instance == "V0"]
+    assert changes == [(a, "MASTER"), (third, "BACKUP")]
+    assert set(served) == {True}
+
+
 def test_a_director_in_maintenance_does_not_reclaim_the_vip_later() -> None:
     cluster, a, b = split_brain()
     lose_servers_and_yield(a)
