@@ -106,6 +106,8 @@ def own_as_virtual(case: Case) -> Iterator[ConfigProblem]:
                 message = f"{vip.address} is this machine's own address on {vip.dev}"
                 effect = "if the other director becomes master, this machine loses the address, or both have it"
                 fix = "delete it here and on the other director"
+                if instance.options and instance.options.dhcp_address:  # the gateway of a former single router
+                    fix = f"give {vip.dev} another address before you start pyvrrpd, or choose a free VIP"
                 line = case.line_of_address(instance, vip.address)
                 yield case.problem(line, message, effect, fix, word=0, check="own-address")
 

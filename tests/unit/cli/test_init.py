@@ -218,6 +218,20 @@ def test_an_address_of_this_machine_is_not_free(tmp_path: Path) -> None:
         assert f"this machine has {address} itself: write a free address" in errors
 
 
+@pytest.mark.root
+def test_the_present_router_may_keep_the_vip_until_the_start(tmp_path: Path) -> None:
+    script = f"""ip link add eth0 type veth peer name eth1
+        ip addr add 192.0.2.1/24 dev eth0
+        for name in lo eth0 eth1; do ip link set $name up; done
+        {COMMAND} init a.conf b.conf --interface eth0 --vip 192.0.2.1/24 --uplink eth1; echo "status $?"
+        {COMMAND} doctor --before-start --listen 0 a.conf; echo "status $?"
+        """
+    done = in_namespace(script, tmp_path)
+    assert re.findall("(?m)^status .", done.stdout) == ["status 0", "status 1"], done.stderr
+    assert "# problem: 192.0.2.1 is this machine's own address on eth0" in done.stdout
+    assert "give eth0 another address before you start pyvrrpd" in done.stdout
+
+
 def test_questions(tmp_path: Path) -> None:
     """A wrong answer is asked for again; an empty one takes the proposal."""
     path = tmp_path / "a.conf"
