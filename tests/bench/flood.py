@@ -1,6 +1,6 @@
 """A pair of directors during a flood of invalid packets, pyvrrpd beside keepalived. Not a test: no result is a failure.
 
-    sudo .venv/bin/python -m tests.bench.flood [--rate 50000] [--seconds 5] [--kind badsum ...]
+    sudo .venv/bin/python -m tests.bench.flood [--rate 50000] [--seconds 5] [--kind checksum ...]
 
 VRRP version 3 with an advertisement each 0.1 s (`password`: version 2, 1 s). The packets come from the bridge: 64
 different frames in turn. The output has the packets a second, the share of the master's advertisements that were sent,
