@@ -292,7 +292,7 @@ def scale(virtuals: int, loop: int) -> None:
         print(f"  CPU                                              {spent / since:8.2f}")
         print(f"  CPU per 1,000 checks                             {1e6 * spent / asked:8.1f} ms")
         began = time.monotonic()
-        shown = len(daemon.show()["lvs"]["virtual_servers"])
+        shown = len(daemon.part("lvs")["virtual_servers"])
         print(f"  `show` of {shown} virtual servers                   {time.monotonic() - began:8.1f} s")
     steps = snapshot_steps(configuration("TCP", targets, loop)[0])
     print(f"  snapshot for a new worker: CPU, longest step      {1000 * sum(steps):8.1f} {1000 * max(steps):.1f} ms")

@@ -23,7 +23,7 @@ FORGED = 5555
 
 def active(bed: TrafficBed, director: str) -> int:
     """Number of connections for which `pyvrrp drain --wait` waits."""
-    services = bed.daemons[director].show()["lvs"]["virtual_servers"]
+    services = bed.daemons[director].part("lvs")["virtual_servers"]
     return sum(server["active_connections"] for service in services for server in service["real_servers"])
 
 

@@ -460,9 +460,9 @@ def test_show_names_disabled_forwarding(nat: TrafficBed, name: str) -> None:
     family = "inet6" if "ipv6" in name else "inet"
     director, daemon = nat.directors["d1"], nat.daemons["d1"]
     nat.reload(virtual(pool(family=family), family=family))
-    assert daemon.show()["lvs"]["disabled_forwarding"] == []
+    assert daemon.part("lvs")["disabled_forwarding"] == []
     director.set_sysctls(f"{name}=0")
     try:
-        assert daemon.show()["lvs"]["disabled_forwarding"] == [name]
+        assert daemon.part("lvs")["disabled_forwarding"] == [name]
     finally:
         director.set_sysctls(f"{name}=1")

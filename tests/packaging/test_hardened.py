@@ -105,7 +105,7 @@ virtual_server 192.0.2.50 80 {{
     lab.until(lambda: list(users().values()) == [65534, 65534], what="they have become nobody")
 
     def checks() -> dict[str, object]:
-        ((server,),) = (service["real_servers"] for service in daemon.show()["lvs"]["virtual_servers"])
+        ((server,),) = (service["real_servers"] for service in daemon.part("lvs")["virtual_servers"])
         return {checker["kind"]: checker["up"] for checker in server["checkers"]}
 
     lab.until(lambda: "HTTP_GET" in str(checks()) and not all(checks().values()), what="the regex differs")

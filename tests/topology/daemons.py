@@ -167,7 +167,7 @@ class Daemon:
         return status
 
     def part(self, name: str) -> dict[str, Any]:
-        """The status of one worker. A worker that has just started has none yet."""
+        """The status of one worker or helper. It waits, because one that has just started has none yet."""
         found = []
 
         def is_known() -> bool:

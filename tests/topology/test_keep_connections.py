@@ -94,7 +94,7 @@ def test_connections_continue_after_two_masters_hear_each_other_again(lab: Lab, 
     gateways.until_copied("d1", "d2")
     lab.set_isolated(True)
     until_master(lab, "d2")
-    lab.until(lambda: lab.daemons["d2"].show()["connections"]["sent"], what="d2 sends its connections")
+    lab.until(lambda: lab.daemons["d2"].part("connections")["sent"], what="d2 sends its connections")
     gateways.lead_to("d2")
     assert gateways.all_work()
     before = times()
@@ -221,7 +221,7 @@ def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> 
     text = "not copied from 192.0.2.1: it refuses the connection: it needs keep_connections, too, and "
     text += f"its firewall must accept TCP port {director_link.PORT}"
     lab.until(lambda: f"(VI_1) connections: {text}" in lab.daemons["d2"].log(), what="d2 says so")
-    assert lab.daemons["d2"].show()["connections"]["problem"] in text
+    assert lab.daemons["d2"].part("connections")["problem"] in text
     lab.until(
         lambda: "(it refuses the connection" in show("--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock").stdout,
         what="it is in pyvrrp show",
@@ -275,7 +275,7 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
     lab.set_cable("d1", 1, up=False)
     lab.until(lambda: seen("d1") is seen("d2") is None, what="nobody is master")
     problem = "no other director is master"
-    lab.until(lambda: lab.daemons["d2"].show()["connections"]["problem"] == problem, what=f"d2 says: {problem}")
+    lab.until(lambda: lab.daemons["d2"].part("connections")["problem"] == problem, what=f"d2 says: {problem}")
     for name in ("d1", "d2"):
         lab.set_cable(name, 1, up=True)
     lab.until(lambda: "BACKUP" in (seen("d1"), seen("d2")), what="they are connected again")

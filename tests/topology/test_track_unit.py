@@ -57,7 +57,7 @@ def test_only_systemd_counts(lab: Lab, bus: Bus, tmp_path: Path) -> None:
             signal = "org.freedesktop.DBus.Properties.PropertiesChanged"
             bus.send_to_all(path, signal, kind, change, "@as []", user=65534)
         systemd.set("reloading")  # systemd reports this later than the user has sent the signals
-        shown = lambda: lab.daemons["d1"].show()["vrrp"]["trackers"][0]["detail"]  # noqa: E731
+        shown = lambda: lab.daemons["d1"].part("vrrp")["trackers"][0]["detail"]  # noqa: E731
         lab.until(lambda: shown() == "nginx.service is reloading", what="the change by systemd")
         assert lab.daemons["d1"].log().count("Entering FAULT STATE") == 0
         assert lab.holders() == ["d1"]
