@@ -72,11 +72,8 @@ def refused_clusters(case: Case) -> Iterator[ConfigProblem]:
     command = f"pyvrrp doctor {quote(case.file)}"
     hint = "run this as root: it listens for advertisements, and proposes a free id"
     for snapshot in case.snapshots:
-        for stranger in snapshot.strangers:
-            is_other_cluster = stranger.membership is Membership.OTHER_CLUSTER
-            if is_other_cluster and stranger.is_recent(case.status.taken):
-                message = _describe(snapshot, stranger.source)
-                yield finding("other-master", message, _SAME_ID, command, hint=hint)
+        for source in snapshot.other_cluster_senders(case.status.taken):
+            yield finding("other-master", _describe(snapshot, source), _SAME_ID, command, hint=hint)
 
 
 def is_stranger(instance: VrrpInstance, source: Address, sender: Sender) -> bool:
