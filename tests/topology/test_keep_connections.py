@@ -221,7 +221,7 @@ def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> 
     text = "not copied from 192.0.2.1: it refuses the connection: it needs keep_connections, too, and "
     text += f"its firewall must accept TCP port {director_link.PORT}"
     lab.until(lambda: f"(VI_1) connections: {text}" in lab.daemons["d2"].log(), what="d2 says so")
-    assert lab.daemons["d2"].part("connections")["problem"] in text
+    assert lab.daemons["d2"].part("connections")["problem"] == text.partition(": ")[2]
     lab.until(
         lambda: "(it refuses the connection" in show("--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock").stdout,
         what="it is in pyvrrp show",
