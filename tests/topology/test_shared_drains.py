@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import os
+import signal
 import socket
 from collections.abc import Callable
 from contextlib import ExitStack
@@ -95,9 +97,10 @@ def test_orders_reach_all_directors_also_one_that_returns(site: Site) -> None:
     output = site.run("d1", undrain, FIRST)
     assert "Confirmed by 192.0.2.2" in output
     assert "not confirmed by 192.0.2.3" in output
+    site.run("d1", drain, SECOND_SERVER)
     site.lab.start("d3", OURS, configuration("d3"))
-    site.until_drained("d3")
-    assert site.drained("d1") == site.drained("d2") == []
+    site.until_drained("d3", SECOND_SERVER)
+    assert site.drained("d1") == site.drained("d2") == [SECOND_SERVER]
 
 
 def test_a_backup_judges_by_the_master(site: Site) -> None:
@@ -124,6 +127,27 @@ def test_a_backup_judges_by_the_master(site: Site) -> None:
         site.lab.until(lambda: "has not applied" in site.shown("d1"), what="d1 keeps its only server that is up")
         with inside(site.lab.hosts["d1"].namespace):
             stack.enter_context(socket.create_server(("127.0.0.1", 8080), backlog=1000))
+        site.until_drained("d1", SECOND_SERVER)
+
+
+@pytest.mark.parametrize("is_last", [True, False])
+def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -> None:
+    def is_first_down() -> bool:
+        (pool,) = site.lab.daemons["d1"].part("lvs")["virtual_servers"]
+        return not pool["real_servers"][0]["alive"]
+
+    site.start(configuration("d1", check=CHECK if is_last else ""), configuration("d2"))
+    if is_last:  # the state for the next worker is saved shortly after the change
+        site.lab.until(is_first_down, lasting=1, what="d1 has only one server that is up")
+    workers = site.lab.daemons["d1"].show()["daemon"]["workers"]
+    (pid,) = (worker["pid"] for worker in workers if worker["role"] == "checkers")
+    os.kill(pid, signal.SIGSTOP)  # the daemon replaces it after 10 s
+    site.run("d2", drain, SECOND_SERVER)
+    site.lab.until(lambda: "has drained" in site.lab.daemons["d1"].log(), within=60, what="d1 has decided")
+    if is_last:
+        site.lab.until(lambda: "it is the last server" in site.shown("d1"), within=60, what="d1 keeps the server")
+        assert site.drained("d1") == []
+    else:
         site.until_drained("d1", SECOND_SERVER)
 
 

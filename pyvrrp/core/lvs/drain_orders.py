@@ -18,6 +18,7 @@ from pyvrrp.units import Micros
 MAX_ORDERS: Final = 10_000
 """A director forgets older orders. Their drains stay in effect."""
 _NOT_CONFIGURED: Final = "the configuration does not have this server"
+_UNKNOWN_HEALTH: Final = "the checkers worker does not answer, so it may be the last server that is up"
 
 
 class Subject(NamedTuple):
@@ -65,7 +66,8 @@ class Pool:
     servers: tuple[str, ...]
     weighted: frozenset[str]
     """The servers whose weight is above 0."""
-    up: frozenset[str]
+    up: frozenset[str] | None
+    """None while the checkers worker does not answer."""
 
 
 class Outcome(NamedTuple):
@@ -121,7 +123,7 @@ class _Drains:
         self._changed: set[str] = set()
         self._drained_in: defaultdict[str, set[Pool]] = defaultdict(set)
         self._available = {pool: set(pool.weighted) for pool in pools}
-        self._serving = {pool: set(pool.weighted & pool.up) for pool in pools}
+        self._serving = {pool: set(pool.weighted.intersection(pool.up or ())) for pool in pools}
         self.pools_of: defaultdict[str, list[Pool]] = defaultdict(list)
         self._servers_by_alias: defaultdict[str, set[str]] = defaultdict(set)
         """For each value of `--from`, the servers in its pools."""
@@ -144,7 +146,7 @@ class _Drains:
             self._drained_in[server].discard(pool)
             if server in pool.weighted:
                 self._available[pool].add(server)
-                if server in pool.up:
+                if pool.up is not None and server in pool.up:
                     self._serving[pool].add(server)
 
     def drain(self, order: DrainOrder, pools: Iterable[Pool]) -> str | None:
@@ -160,6 +162,8 @@ class _Drains:
         for pool in pools:
             if {server} in (self._available[pool], self._serving[pool]):
                 refusal = f"it is the last server of {pool.name} that takes new connections"
+            elif pool.up is None and server in self._available[pool]:
+                refusal = _UNKNOWN_HEALTH
             else:
                 self._take_out(server, pool)
         return refusal

@@ -217,7 +217,7 @@ class SharedDrains(Part):
         for virtual in self._running.config.virtual_servers:
             weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}
             weighted = frozenset(server for server, weight in weights.items() if weight)
-            up = frozenset(health.get(health_name(virtual), ()))
+            up = None if health is None else frozenset(health.get(health_name(virtual), ()))
             pools.append(Pool(str(virtual.key), names_of(virtual), tuple(weights), weighted, up))
         return pools
 

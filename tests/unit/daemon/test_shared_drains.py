@@ -27,10 +27,12 @@ from pyvrrp.daemon.shared_drains.confirmations import Receipts
 from pyvrrp.daemon.shared_drains.formats import OrderList, read_message, write_messages
 from pyvrrp.errors import ProblemClass
 from pyvrrp.kernel.throttle import Throttle
+from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json_text
 from tests.linear import assert_linear
 from tests.releases import unpack
 from tests.unit.config.files import loaded
+from tests.unit.lvs.samples import Driver
 
 ORDER = DrainOrder(server="10.0.0.1:80", virtual_server=None, drains=True, time=5, director="192.0.2.2 (far)")
 LOCAL = {"10.0.0.2:80": []}
@@ -45,6 +47,12 @@ def message(**changes: object) -> str:
     return to_json_text(OrderList((replace(ORDER, **changes),)))
 
 
+def health_report(config: Config) -> str:
+    """The answer of a checkers worker whose servers are all up."""
+    balancer = Driver(config, table={}).balancer
+    return json.dumps({"virtual_servers": [virtual.health for virtual in balancer.virtual_servers()]})
+
+
 class Director:
     """Stands for `RunningConfig`, with its real file."""
 
@@ -53,7 +61,7 @@ class Director:
         (directory / "overrides.json").write_text(json.dumps({"drain": LOCAL, **saved}))
         self.overrides, self.log, self.history = Overrides(str(directory)), Mock(), Mock()
         self.config = self._loaded = loaded(text or pool()).config
-        self.workers = Mock(read_snapshot=AsyncMock(return_value=None))
+        self.workers = Mock(read_snapshot=AsyncMock(return_value=health_report(self.config)))
         self.published: dict[str, str] = {}
         self.link = Mock(listeners={}, own_title="here", peers={})
         self.link.publish = self.published.update
@@ -135,6 +143,28 @@ async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> No
     director.shared.configure(director.config)
     await director.receive({})
     assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+
+
+async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
+    director = Director(tmp_path)
+    director.workers.read_snapshot.return_value = None
+    await director.receive({DRAIN_ORDERS[0]: message()})
+    assert drain.saved(director) == LOCAL
+    assert "the checkers worker does not answer" in director.log.call_args.args[1]
+    director.workers.read_snapshot.return_value = health_report(director.config)
+    director.shared.status_changed()
+    await director.receive({})
+    assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+
+
+@pytest.mark.parametrize("drains", [True, False])
+async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, drains: bool) -> None:
+    director = Director(tmp_path)
+    director.workers.read_snapshot.return_value = None
+    await director.receive({DRAIN_ORDERS[0]: message(server="10.0.0.2:80", drains=drains)})
+    (order,) = read_message("".join(director.published.values())).orders
+    assert order.refusal is None
+    assert drain.saved(director) == (LOCAL if drains else {})
 
 
 async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: Path) -> None:
