@@ -178,6 +178,10 @@ class Daemon:
         part: dict[str, Any] = found[-1]
         return part
 
+    def worker_pids(self) -> dict[str, int]:
+        """The process IDs of the workers, by their roles."""
+        return {worker["role"]: worker["pid"] for worker in self.show()["daemon"]["workers"]}
+
     def instance(self, name: str) -> dict[str, Any]:
         """The status of a VRRP instance."""
         instances: list[dict[str, Any]] = self.part("vrrp")["instances"]

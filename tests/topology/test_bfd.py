@@ -30,7 +30,7 @@ def test_a_master_without_its_session_gives_up_the_address(lab: Lab) -> None:
     lab.start("d1", OURS, bfd(lab.address("d2")), instance(priority=150, more=track("S")))
     lab.until_master("d1")
     lab.until(lambda: lab.daemons["d1"].session("S")["detection_time"] == 3 * SECOND, what="d2 has left its idle rate")
-    worker = next(worker["pid"] for worker in lab.daemons["d2"].show()["daemon"]["workers"] if worker["role"] == "bfd")
+    worker = lab.daemons["d2"].worker_pids()["bfd"]
     os.kill(worker, signal.SIGSTOP)
     lab.until_master("d2")
     view = lab.daemons["d1"].instance("VI_1")
@@ -87,7 +87,7 @@ def test_killed_workers_cause_no_failover(lab: Lab) -> None:
     lab.start("d2", OURS, bfd(lab.address("d1")))
     lab.until_master("d1")
     before = lab.daemons["d1"].session("S")
-    worker = {worker["role"]: worker["pid"] for worker in lab.daemons["d1"].show()["daemon"]["workers"]}
+    worker = lab.daemons["d1"].worker_pids()
     os.kill(worker["bfd"], signal.SIGKILL)
     lab.until(lambda: "bfd worker was killed" in lab.daemons["d1"].log(), what="it is replaced")
     until_session(lab, "d1", "Up")

@@ -22,7 +22,7 @@ def status(pid: int) -> dict[str, str]:
 
 
 def workers(lab: Lab) -> dict[str, int]:
-    return {worker["role"]: worker["pid"] for worker in lab.daemons["d1"].show()["daemon"]["workers"]}
+    return lab.daemons["d1"].worker_pids()
 
 
 def kept(pid: int) -> set[str]:

@@ -63,7 +63,7 @@ def units(lab: Lab, bus: Bus, tmp_path: Path) -> Iterator[Units]:
 
 
 def kill_worker(daemon: Daemon) -> None:
-    (worker,) = (worker["pid"] for worker in daemon.show()["daemon"]["workers"] if worker["role"] == "vrrp")
+    worker = daemon.worker_pids()["vrrp"]
     crash(worker)
 
 

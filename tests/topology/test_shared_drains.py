@@ -139,8 +139,7 @@ def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -
     site.start(configuration("d1", check=CHECK if is_last else ""), configuration("d2"))
     if is_last:  # the state for the next worker is saved shortly after the change
         site.lab.until(is_first_down, lasting=1, what="d1 has only one server that is up")
-    workers = site.lab.daemons["d1"].show()["daemon"]["workers"]
-    (pid,) = (worker["pid"] for worker in workers if worker["role"] == "checkers")
+    pid = site.lab.daemons["d1"].worker_pids()["checkers"]
     os.kill(pid, signal.SIGSTOP)  # the daemon replaces it after 10 s
     site.run("d2", drain, SECOND_SERVER)
     site.lab.until(lambda: "has drained" in site.lab.daemons["d1"].log(), within=60, what="d1 has decided")
