@@ -18,7 +18,7 @@ from pyvrrp.units import Micros
 MAX_ORDERS: Final = 10_000
 """A director forgets older orders. Their drains stay in effect."""
 _NOT_CONFIGURED: Final = "the configuration does not have this server"
-_UNKNOWN_HEALTH: Final = "the checkers worker does not answer, so it may be the last server that is up"
+_UNKNOWN_HEALTH: Final = "the checkers worker does not answer, so the health of the other servers is unknown"
 
 
 class Subject(NamedTuple):
