@@ -150,6 +150,17 @@ def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -
         site.until_drained("d1", SECOND_SERVER)
 
 
+def test_a_daemon_with_only_vrrp_does_not_wait_for_health_checks(site: Site) -> None:
+    site.lab.start("d1", OURS, configuration("d1"), flags=("--vrrp",))
+    site.lab.until_master("d1")
+    site.lab.start("d2", OURS, configuration("d2"))
+    site.until_connected(2)
+    site.run("d2", drain, FIRST)
+    site.lab.until(lambda: read_status(site.socket("d1")).drain_orders, what="d1 has the order")
+    (order,) = read_status(site.socket("d1")).drain_orders
+    assert not order.is_pending
+
+
 def test_sender_and_receiver_need_the_keyword(site: Site) -> None:
     site.start(configuration("d1"), configuration("d2", f"keep_connections\n{KEY}"))
     output = site.run("d2", drain, FIRST, wait=5)

@@ -212,7 +212,8 @@ class SharedDrains(Part):
             self._running.log(Level.ERROR, f"share_drains: the orders of other directors are {error}")
 
     async def _read_pools(self) -> list[Pool]:
-        health = await read_health(self._running)
+        has_checkers = "checkers" in self._running.workers  # with --vrrp, a drain must not wait for that worker
+        health = await read_health(self._running) if has_checkers else {}
         pools = []
         for virtual in self._running.config.virtual_servers:
             weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}

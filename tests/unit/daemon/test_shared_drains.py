@@ -8,7 +8,7 @@ import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import AsyncMock, MagicMock, Mock
 
 import pytest
 
@@ -61,7 +61,8 @@ class Director:
         (directory / "overrides.json").write_text(json.dumps({"drain": LOCAL, **saved}))
         self.overrides, self.log, self.history = Overrides(str(directory)), Mock(), Mock()
         self.config = self._loaded = loaded(text or pool()).config
-        self.workers = Mock(read_snapshot=AsyncMock(return_value=health_report(self.config)))
+        self.workers = MagicMock(read_snapshot=AsyncMock(return_value=health_report(self.config)))
+        self.workers.__contains__.return_value = True
         self.published: dict[str, str] = {}
         self.link = Mock(listeners={}, own_title="here", peers={})
         self.link.publish = self.published.update
