@@ -65,7 +65,7 @@ class Host:
         subprocess.run(["ip", "netns", "add", namespace], check=True)
         with inside(namespace):
             self._socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-            self._settings = f"{saved_settings.namespace()}.*"
+            self._settings = f"{saved_settings.namespace()}.[0-9]*"  # a pid follows; PID.sock must not match
         self.set_link("lo", up=True)
 
     @functools.cached_property
