@@ -88,7 +88,9 @@ class Workers:
         self.spare_descriptors = SpareDescriptors()
         self.session_lines = SessionLines()
         self.starter = SharedStarter()
-        self.pools = PoolRelay(lambda report: self.send(report, "vrrp"), log, runs_checks=options.run_checkers)
+        self.runs_checks = options.run_checkers
+        """False with --vrrp: there never is a checkers worker."""
+        self.pools = PoolRelay(lambda report: self.send(report, "vrrp"), log, runs_checks=self.runs_checks)
         self._options = options
         self._is_released = {"vrrp": not options.dont_release_vrrp, "checkers": not options.dont_release_ipvs}
         """Whether the command line allows to remove what a role has left."""

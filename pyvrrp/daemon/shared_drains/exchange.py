@@ -212,8 +212,7 @@ class SharedDrains(Part):
             self._running.log(Level.ERROR, f"share_drains: the orders of other directors are {error}")
 
     async def _read_pools(self) -> list[Pool]:
-        has_checkers = "checkers" in self._running.workers  # with --vrrp, a drain must not wait for that worker
-        health = await read_health(self._running) if has_checkers else {}
+        health = await read_health(self._running) if self._running.workers.runs_checks else {}
         pools = []
         for virtual in self._running.config.virtual_servers:
             weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}

@@ -8,7 +8,7 @@ import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
-from unittest.mock import AsyncMock, MagicMock, Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
@@ -19,6 +19,8 @@ from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides
 from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, SERVER_QUERIES, SERVER_REPLIES, Messages
 from pyvrrp.daemon.connections.this_director import pack
+from pyvrrp.daemon.options import Options
+from pyvrrp.daemon.processes.workers import Workers
 from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.daemon.reload.running_config import Result
 from pyvrrp.daemon.services import Services
@@ -61,8 +63,7 @@ class Director:
         (directory / "overrides.json").write_text(json.dumps({"drain": LOCAL, **saved}))
         self.overrides, self.log, self.history = Overrides(str(directory)), Mock(), Mock()
         self.config = self._loaded = loaded(text or pool()).config
-        self.workers = MagicMock(read_snapshot=AsyncMock(return_value=health_report(self.config)))
-        self.workers.__contains__.return_value = True
+        self.workers = Mock(runs_checks=True, read_snapshot=AsyncMock(return_value=health_report(self.config)))
         self.published: dict[str, str] = {}
         self.link = Mock(listeners={}, own_title="here", peers={})
         self.link.publish = self.published.update
@@ -156,6 +157,19 @@ async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
     director.shared.status_changed()
     await director.receive({})
     assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+
+
+@pytest.mark.parametrize("run_checkers", [True, False], ids=["during a stop", "with --vrrp"])
+async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
+    tmp_path: Path, monkeypatch, run_checkers: bool
+) -> None:
+    for name in ("SpareDescriptors", "SessionLines", "SharedStarter"):  # they open file descriptors
+        monkeypatch.setattr(f"pyvrrp.daemon.processes.workers.{name}", Mock())
+    director = Director(tmp_path)
+    options = Options(run_checkers=run_checkers)
+    director.workers = Workers(options, {}, Mock(), Mock(), Mock(), fail=Mock(), mail=Mock(), changed=Mock())
+    await director.receive({DRAIN_ORDERS[0]: message()})
+    assert drain.saved(director) == (LOCAL if run_checkers else {**LOCAL, ORDER.server: []})
 
 
 @pytest.mark.parametrize("drains", [True, False])
