@@ -9,6 +9,10 @@ from random import Random
 from typing import Any
 
 from pyvrrp.core.deadlines import Deadlines
+from pyvrrp.core.lvs.check_schedule import CheckSchedule, with_endpoint
+from pyvrrp.core.lvs.pool_health import PoolHealth
+from pyvrrp.core.lvs.real_server import RealServerState
+from pyvrrp.model.packed_servers import ServerPattern
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import from_graph, to_graph
 
@@ -44,12 +48,24 @@ def members(value: Any) -> dict[Any, Any] | None:
     else:
         slots = [name for cls in type(value).__mro__ for name in cls.__dict__.get("__slots__", ())]
         names = slots or list(vars(value))
-    return {name: getattr(value, name) for name in names if name not in NOT_NEEDED}
+    attributes = {name: getattr(value, name) for name in names if name not in NOT_NEEDED}
+    return attributes | normalized(value)
 
 
-def differences(one: Any, other: Any, path: str = "", seen: set[int] | None = None) -> Iterator[str]:
+def normalized(value: Any) -> dict[str, Any]:
+    """The attributes that can have several forms with the same meaning, in one form."""
+    if isinstance(value, RealServerState) and value.config.endpoint != value.endpoint:  # servers share their options
+        return {"config": ServerPattern(value.config).at(value.endpoint)}
+    if isinstance(value, CheckSchedule):
+        return {"checker": with_endpoint(value.checker, value.endpoint)}
+    if isinstance(value, PoolHealth):  # it neither updates nor reads the weights of a pool while forwarding is off
+        return {"_weights": {key: weights for key, weights in value._weights.items() if key not in value._sysctls}}
+    return {}
+
+
+def differences(one: Any, other: Any, path: str = "", seen: dict[int, Any] | None = None) -> Iterator[str]:
     """The attributes that differ."""
-    seen = set() if seen is None else seen
+    seen = {} if seen is None else seen
     if id(one) in seen:
         return
     parts, others = members(one), members(other)
@@ -57,7 +73,7 @@ def differences(one: Any, other: Any, path: str = "", seen: set[int] | None = No
         if one != other:
             yield f"{path}: {one!r} and {other!r}"
         return
-    seen.add(id(one))
+    seen[id(one)] = one  # keeps it alive: a later object could otherwise get the same id
     if type(one) is not type(other) or parts.keys() != others.keys():
         yield f"{path}: {one!r} and {other!r}"
         return

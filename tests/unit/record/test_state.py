@@ -22,7 +22,7 @@ from tests.property.pools.cluster import Cluster, Server, Settings
 from tests.unit.bfd.link import connected
 from tests.unit.lvs.announcing import OTHER_PORT, Announcing, announced
 from tests.unit.lvs.samples import RS1, RS2, RS3, Driver, config, real_server, virtual_server
-from tests.unit.record.restored import check
+from tests.unit.record.restored import check, differences
 from tests.unit.record.samples import KINDS, SECRETS
 from tests.unit.simulate.stage import config as vrrp_config
 from tests.unit.simulate.stage import instance, steps
@@ -137,3 +137,8 @@ def has(machine: Any, place: str) -> bool:
             return False
         machine = getattr(machine, name)
     return True
+
+
+def test_the_comparison_finds_a_difference_in_each_dictionary() -> None:
+    one, other = ([{"key": value} for _ in range(50)] for value in (1, 2))
+    assert len(list(differences(one, other))) == 50
