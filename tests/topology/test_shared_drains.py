@@ -15,6 +15,7 @@ from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.views import notes
 from pyvrrp.units import SECOND
+from tests.topology.commands import restart
 from tests.topology.daemons import OURS
 from tests.topology.lab import VIP, Lab
 from tests.topology.net import inside
@@ -146,6 +147,8 @@ def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -
     if is_last:
         site.lab.until(lambda: "it is the last server" in site.shown("d1"), within=60, what="d1 keeps the server")
         assert site.drained("d1") == []
+        restart(site.lab)
+        site.lab.until(lambda: "it is the last server" in site.shown("d1"), lasting=2, what="a restart keeps it too")
     else:
         site.until_drained("d1", SECOND_SERVER)
 
