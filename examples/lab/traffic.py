@@ -22,6 +22,7 @@ from __future__ import annotations
 import asyncio
 import sys
 import time
+from contextlib import closing
 
 TIMEOUT = 1.5
 """Seconds that the client waits for an answer by default."""
@@ -69,8 +70,8 @@ async def client(
         try:
             async with asyncio.timeout(patience):
                 reader, writer = await asyncio.open_connection(address, port)
-                name = (await reader.readline()).decode().strip() or "-"
-                writer.close()
+                with closing(writer):  # also after a timeout, or IPVS would count it as active
+                    name = (await reader.readline()).decode().strip() or "-"
         except (OSError, TimeoutError):
             pass
         waiting.discard(begin)

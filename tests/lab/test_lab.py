@@ -82,6 +82,8 @@ def operate_directors() -> None:
     server = "10.71.12.69:15000"
     pyvrrp("director1", "drain", server)
     until(lambda: not has_half_open_connection(server), "interrupted handshakes have expired", within=120)
+    # If the wait fails, the report shows the connections.
+    subprocess.run([RUN, "--exec", "director1", "grep", "-v", "TIME_WAIT", "/proc/net/ip_vs_conn_sync"])
     pyvrrp("director1", "drain", server, "--wait", "20s")
     pyvrrp("director1", "undrain", server)
     pyvrrp("director1", "failover", "NC-MAIN-API")
