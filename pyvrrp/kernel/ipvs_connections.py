@@ -36,6 +36,7 @@ from pyvrrp.wire.ipvs_connections import (
     taken_over,
     uncertain,
     virtual_address,
+    without_new_connections,
 )
 
 _GROUP: Final = IPv4Address("224.0.0.81")
@@ -145,6 +146,11 @@ def used_marks() -> set[bytes]:
     return used
 
 
+def _tcp_timeout() -> int:
+    with closing(LinuxIpvs()) as ipvs:
+        return ipvs.settings().timeouts.tcp
+
+
 def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
     """Update the copies in the kernel after a takeover (`taken_over`).
 
@@ -156,8 +162,11 @@ def take_over(copies: Iterable[bytes]) -> Generator[bool, None, None]:
         return
     with closing(Receiver()) as receiver:
         settings = services()
-        records = (encode(line.split(), settings.methods) for line in lines) if is_complete else copies
-        updates = filter(None, (taken_over(record, settings) for record in records if record))
+        records = copies
+        if is_complete:
+            listed = filter(None, (encode(line.split(), settings.methods) for line in lines))
+            records = without_new_connections(listed, copies, _tcp_timeout())
+        updates = filter(None, (taken_over(record, settings) for record in records))
         while part := list(islice(updates, _STEP_RECORDS)):
             receiver.add(part)
             yield True

@@ -227,6 +227,34 @@ def test_a_takeover_waits_for_the_thread_of_the_kernel(bed: TrafficBed, monkeypa
     assert not sync_daemons(bed.directors["d1"])
 
 
+def test_a_takeover_does_not_reopen_a_new_connection(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It closes between the listing and the update. `drain --wait` could then wait for it for 15 minutes."""
+    host, copies, listings = bed.directors["d1"], add_copies(bed), []
+    bed.hold_vip()
+    bed.answer_through("DR")
+    host.run("ipvsadm", "--set", "5000", "0", "0")
+    host.run("ipvsadm", "-A", "-t", f"{VIP}:80", "-s", "rr")
+    host.run("ipvsadm", "-a", "-t", f"{VIP}:80", "-r", f"{public('rs1', 'inet')}:80")
+
+    def is_listed_just_after_a_packet() -> bool:
+        connection.ask()
+        listings.append(ipvs_connections._list())
+        return any(int(line.split()[8]) >= 4999 for line in listings[-1].lines)
+
+    def count(state: bytes) -> int:
+        return sum(fields[7] == state for fields in rows())
+
+    with inside(host.namespace):
+        with closing(bed.connect("inet")) as connection:
+            bed.until(is_listed_just_after_a_packet, what="the connection is listed")
+        bed.until(lambda: count(b"ESTABLISHED") == 3, what="only the copies are open")
+        monkeypatch.setattr(ipvs_connections, "_list", lambda: listings[-1])
+        with closing(ipvs_connections.take_over(copies)) as steps:
+            next(steps)
+            bed.until(lambda: count(b"ESTABLISHED") == 0, what="the copies are inactive")
+        assert count(b"NONE") == 3
+
+
 def fill(bed: TrafficBed) -> None:
     """Give d1 a large table of ended connections."""
     ended = [copy[:10] + b"\x04" + copy[11:] for copy in map(record, range(1, 1200))]

@@ -18,6 +18,7 @@ from pyvrrp.wire.ipvs_connections import (
     timeout,
     uncertain,
     virtual_address,
+    without_new_connections,
 )
 
 REAL = bytes((10, 9, 9, 8))
@@ -114,3 +115,13 @@ def test_the_updates_after_a_takeover() -> None:
     services = Services({}, {(0, b"\0\0\0\x07", 0): 12})
     assert timeout(taken_over(encode(TEMPLATE.split(), {}), services)) == 12
     assert taken_over(encode(TCP.split(), {}), services) == uncertain(TCP.split())
+
+
+def test_a_takeover_leaves_out_only_new_tcp_connections() -> None:
+    connection, template = encode(TCP.split(), {}), encode(TEMPLATE.split(), {})
+    seconds = timeout(connection)
+    assert list(without_new_connections([connection], [], seconds + 1)) == []
+    assert list(without_new_connections([connection], [connection], seconds + 1)) == [connection]
+    assert list(without_new_connections([connection], [], seconds + 2)) == [connection], "it may have ended elsewhere"
+    assert list(without_new_connections([connection], [], seconds - 1)) == [connection], "only a copy lasts longer"
+    assert list(without_new_connections([template], [], timeout(template))) == [template]
