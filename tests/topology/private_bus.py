@@ -14,7 +14,7 @@ from pathlib import Path
 from pyvrrp.observe.control import is_open
 from tests.waiting import until
 
-POLICY = Path(__file__).parents[2] / "conf/dbus-1/org.keepalived.Vrrp1.conf"
+POLICY = Path(__file__).parents[2] / "conf/dbus-1/pyvrrp.conf"
 CONF = """<!DOCTYPE busconfig PUBLIC "-//freedesktop//DTD D-Bus Bus Configuration 1.0//EN"
   "http://www.freedesktop.org/standards/dbus/1.0/busconfig.dtd">
 <busconfig>

@@ -261,7 +261,7 @@ _TIMEOUT_SECONDS: Final = 5.0
 """Maximum time to connect to the bus, in seconds."""
 _DRAIN_SECONDS: Final = 1.0
 """Maximum time to send the last signals, in seconds."""
-_POLICY: Final = f"{sys.prefix}/share/dbus-1/system.d/org.keepalived.Vrrp1.conf"
+_POLICY: Final = f"{sys.prefix}/share/dbus-1/system.d/pyvrrp.conf"
 """The policy file that pip has installed."""
 
 

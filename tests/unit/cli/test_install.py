@@ -94,6 +94,16 @@ def test_updates_its_own_files(root: Path, monkeypatch: pytest.MonkeyPatch) -> N
     assert not (root / "usr/local/bin/pyvrrp").is_symlink(), "pip has put the program there"
 
 
+def test_an_upgrade_moves_the_policy_for_d_bus_away_from_the_path_of_keepalived(root: Path) -> None:
+    installed = command.Installed(str(root))
+    former = command.SystemFile("/etc/dbus-1/system.d/org.keepalived.Vrrp1.conf", "of version 0.10.0")
+    installed.carry_out(installed.additions([former]))
+    assert write(root) == 0
+    (policy,) = (root / "etc/dbus-1/system.d").iterdir()
+    assert policy.name == "pyvrrp.conf"
+    assert '<allow own="org.keepalived.Vrrp1"/>' in policy.read_text()
+
+
 def test_keeps_what_an_operator_changed(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     configuration = root / "etc/keepalived/keepalived.conf"
     configuration.parent.mkdir(parents=True)
