@@ -14,8 +14,9 @@
 | reloads and other changes of the running configuration | `reload` |
 | starting, replacing and stopping workers and helpers (it has an index of its own) | `processes` |
 | the control socket; its commands; the status for pyvrrp show | `control`, `commands`, `status` |
-| keeping open connections during pyvrrp failover --drain | `drain` |
-| sharing the drains of real servers between directors | `shared_drains` |
+| the drains of real servers, also those that directors share | `real_servers` |
+| the options of pyvrrp failover, such as --test | `failover` |
+| the drain of a director: keeping open connections during pyvrrp failover --drain | `drain` |
 | the same at a stop and after a start | `drain_timeout` |
 | waiting for the answers of other directors | `waiting` |
 | storing events for pyvrrp events | `events` |

@@ -124,16 +124,16 @@ async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command("server-report", {"server": str, "from": str}, is_event=_never)
 async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import server_report
+    from pyvrrp.daemon.real_servers import report
 
     shared = await daemon.services.shared_drains()
-    return await server_report.run(daemon.running, arguments, shared.queries.read if shared else None)
+    return await report.run(daemon.running, arguments, shared.queries.read if shared else None)
 
 
 @_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)
 async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
-        from pyvrrp.daemon.commands import failover_drain
+        from pyvrrp.daemon.failover import drain as failover_drain
 
         return await failover_drain.run(daemon, arguments)
     from pyvrrp.daemon.commands import failover
@@ -143,7 +143,7 @@ async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command("failover-warnings", {"name": str}, is_event=_never)
 async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import failover_drain
+    from pyvrrp.daemon.failover import drain as failover_drain
 
     return failover_drain.list_warnings(daemon.running, arguments)
 
@@ -156,7 +156,7 @@ async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
 )
 async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
-        from pyvrrp.daemon.commands import failover_drain
+        from pyvrrp.daemon.failover import drain as failover_drain
 
         return await failover_drain.resume(daemon, arguments)
     from pyvrrp.daemon.commands import failover
@@ -173,16 +173,16 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     describe=_test_line,
 )
 async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import failover_tests
+    from pyvrrp.daemon.failover import testing
 
-    return await failover_tests.run(daemon, arguments)
+    return await testing.run(daemon, arguments)
 
 
 @_command("failover-check", {"token": str, "failure": str}, is_volatile=_always, is_event=_never)
 async def _failover_check(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import failover_tests
+    from pyvrrp.daemon.failover import testing
 
-    return await failover_tests.next_check(daemon.running, arguments)
+    return await testing.next_check(daemon.running, arguments)
 
 
 @_command(

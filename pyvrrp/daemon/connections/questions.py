@@ -21,8 +21,8 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
-from pyvrrp.daemon.commands.failover_ports import ask_in_child, by_place
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
+from pyvrrp.daemon.failover.ports import ask_in_child, by_place
 from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text

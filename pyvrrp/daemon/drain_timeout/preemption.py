@@ -62,7 +62,7 @@ class _Attempt:
         return link.drains.is_progressing(self.group.instances)
 
     async def _prepare(self) -> None:
-        from pyvrrp.daemon.commands.failover_drain import connected_drains  # a backup may never need it
+        from pyvrrp.daemon.failover.drain import connected_drains  # a backup may never need it
 
         group = self.group
         try:

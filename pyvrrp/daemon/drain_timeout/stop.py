@@ -172,7 +172,7 @@ class StopDrain:
         return ready
 
     async def _offer(self, group: Group, ready: dict[str, Group]) -> None:
-        from pyvrrp.daemon.commands.failover_drain import connected_drains  # a stop without a drain must be quick
+        from pyvrrp.daemon.failover.drain import connected_drains  # a stop without a drain must be quick
 
         try:
             drains = await connected_drains(self._daemon, group.instances)

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.core.lvs import messages as lvs
 from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.core.vrrp.snapshot import Cause
-from pyvrrp.daemon.commands.failover_drain import find_obstacle
+from pyvrrp.daemon.failover.drain import find_obstacle
 from pyvrrp.observe.pool_tracker import describe_pools
 from pyvrrp.observe.prometheus import render, vrrp_families
 from pyvrrp.observe.status import Status

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.daemon.commands import failover_tests
+from pyvrrp.daemon.failover import testing as failover_tests
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.failover_report import MAX_TIMEOUT
 from tests.unit.cli.hosts import web

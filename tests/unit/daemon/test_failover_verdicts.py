@@ -16,10 +16,10 @@ from pyvrrp.checkers.ask.sockets import Datagrams
 from pyvrrp.config import load
 from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
-from pyvrrp.daemon.commands import failover_ports
-from pyvrrp.daemon.commands.failover_ports import Observed
-from pyvrrp.daemon.commands.failover_tests import FailoverTest
-from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.daemon.failover import ports as failover_ports
+from pyvrrp.daemon.failover.ports import Observed
+from pyvrrp.daemon.failover.testing import FailoverTest
+from pyvrrp.daemon.failover.verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pyvrrp.daemon.commands.marked_connections import count_rows
+from pyvrrp.daemon.real_servers.marked_connections import count_rows
 from pyvrrp.kernel.ipvs_listing import Listing
 from tests.unit.config.files import loaded
 

@@ -9,7 +9,7 @@ from unittest.mock import AsyncMock, MagicMock
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import AddressSnapshot
-from pyvrrp.daemon.commands.server_report import LocalServer
+from pyvrrp.daemon.real_servers.report import LocalServer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.units import MINUTE

@@ -21,12 +21,13 @@ from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, SERVER_QUERIES, SER
 from pyvrrp.daemon.connections.this_director import pack
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.processes.workers import Workers
+from pyvrrp.daemon.real_servers.drains import saved
+from pyvrrp.daemon.real_servers.shared_drains import exchange, queries
+from pyvrrp.daemon.real_servers.shared_drains.confirmations import Receipts
+from pyvrrp.daemon.real_servers.shared_drains.formats import OrderList, read_message, write_messages
 from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.daemon.reload.running_config import Result
 from pyvrrp.daemon.services import Services
-from pyvrrp.daemon.shared_drains import exchange, queries
-from pyvrrp.daemon.shared_drains.confirmations import Receipts
-from pyvrrp.daemon.shared_drains.formats import OrderList, read_message, write_messages
 from pyvrrp.errors import ProblemClass
 from pyvrrp.kernel.throttle import Throttle
 from pyvrrp.model.config import Config
@@ -58,9 +59,9 @@ def health_report(config: Config) -> str:
 class Director:
     """Stands for `RunningConfig`, with its real file."""
 
-    def __init__(self, directory: Path, text: str = "", **saved: object) -> None:
+    def __init__(self, directory: Path, text: str = "", **values: object) -> None:
         directory.mkdir(exist_ok=True)
-        (directory / "overrides.json").write_text(json.dumps({"drain": LOCAL, **saved}))
+        (directory / "overrides.json").write_text(json.dumps({"drain": LOCAL, **values}))
         self.overrides, self.log, self.history = Overrides(str(directory)), Mock(), Mock()
         self.config = self._loaded = loaded(text or pool()).config
         self.workers = Mock(runs_checks=True, read_snapshot=AsyncMock(return_value=health_report(self.config)))
@@ -131,7 +132,7 @@ async def test_a_full_disk_loses_no_drain_and_gives_no_confirmation(tmp_path: Pa
     director = Director(tmp_path)
     monkeypatch.setattr(director.overrides, "_write", lambda: Path("/dev/full").write_text("x"))
     await director.receive({DRAIN_ORDERS[0]: message()})
-    assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+    assert saved(director) == {**LOCAL, ORDER.server: []}
     receipts = Receipts([ORDER])
     receipts.add("here", read_message("".join(director.published.values())))
     assert "cannot save it" in receipts.answers()["here"]
@@ -144,19 +145,19 @@ async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> No
     director.overrides.read()
     director.shared.configure(director.config)
     await director.receive({})
-    assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+    assert saved(director) == {**LOCAL, ORDER.server: []}
 
 
 async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
     director = Director(tmp_path)
     director.workers.read_snapshot.return_value = None
     await director.receive({DRAIN_ORDERS[0]: message()})
-    assert drain.saved(director) == LOCAL
+    assert saved(director) == LOCAL
     assert "the checkers worker does not answer" in director.log.call_args.args[1]
     director.workers.read_snapshot.return_value = health_report(director.config)
     director.shared.status_changed()
     await director.receive({})
-    assert drain.saved(director) == {**LOCAL, ORDER.server: []}
+    assert saved(director) == {**LOCAL, ORDER.server: []}
 
 
 @pytest.mark.parametrize("run_checkers", [True, False], ids=["during a stop", "with --vrrp"])
@@ -169,7 +170,7 @@ async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
     options = Options(run_checkers=run_checkers)
     director.workers = Workers(options, {}, Mock(), Mock(), Mock(), fail=Mock(), mail=Mock(), changed=Mock())
     await director.receive({DRAIN_ORDERS[0]: message()})
-    assert drain.saved(director) == (LOCAL if run_checkers else {**LOCAL, ORDER.server: []})
+    assert saved(director) == (LOCAL if run_checkers else {**LOCAL, ORDER.server: []})
 
 
 @pytest.mark.parametrize("drains", [True, False])
@@ -179,7 +180,7 @@ async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, dra
     await director.receive({DRAIN_ORDERS[0]: message(server="10.0.0.2:80", drains=drains)})
     (order,) = read_message("".join(director.published.values())).orders
     assert order.refusal is None
-    assert drain.saved(director) == (LOCAL if drains else {})
+    assert saved(director) == (LOCAL if drains else {})
 
 
 async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: Path) -> None:
@@ -190,12 +191,12 @@ async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: P
 
 
 async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(tmp_path: Path) -> None:
-    saved = {"drain": {"10.0.0.1:8080": []}, "drain_orders": json.loads(message())}
-    reloaded, other = Director(tmp_path / "a", pool(real_port=8080), **saved), Director(tmp_path / "b")
+    values = {"drain": {"10.0.0.1:8080": []}, "drain_orders": json.loads(message())}
+    reloaded, other = Director(tmp_path / "a", pool(real_port=8080), **values), Director(tmp_path / "b")
     await other.receive({DRAIN_ORDERS[0]: message()})
     await drain.undrain(reloaded, {"server": "10.0.0.1"}, reloaded.shared)
     await other.receive(reloaded.published)
-    assert drain.saved(other) == LOCAL
+    assert saved(other) == LOCAL
 
 
 async def test_a_command_that_arrives_during_the_start_is_shared(tmp_path: Path, monkeypatch) -> None:

@@ -15,8 +15,8 @@ from typing import Any
 import pytest
 
 from pyvrrp.checkers.ask.answers import Vip
-from pyvrrp.daemon.commands import failover_ports
 from pyvrrp.daemon.connections import port_watch
+from pyvrrp.daemon.failover import ports as failover_ports
 from pyvrrp.daemon.processes import unprivileged
 from pyvrrp.daemon.processes.unprivileged import in_unprivileged_child
 from pyvrrp.kernel.listeners import Sockets

@@ -13,10 +13,10 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
-from pyvrrp.daemon.commands import failover_drain
 from pyvrrp.daemon.drain_timeout import preemption, restart, stop
 from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.drain_timeout.groups import Group
+from pyvrrp.daemon.failover import drain as failover_drain
 from pyvrrp.model.config import Config
 from pyvrrp.observe.status import DrainSnapshot
 from pyvrrp.units import SECOND

@@ -12,7 +12,7 @@ from pyvrrp.config import load
 from pyvrrp.core.drain.messages import Result, Role
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.daemon.commands import drain as drain_command
-from pyvrrp.daemon.commands.failover_drain import check_way_back, find_obstacle
+from pyvrrp.daemon.failover.drain import check_way_back, find_obstacle
 from pyvrrp.kernel import nftables
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.restart_obstacle import restart_obstacle

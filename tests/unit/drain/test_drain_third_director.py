@@ -10,8 +10,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.commands import failover_drain, failover_tests
 from pyvrrp.daemon.connections import follower
+from pyvrrp.daemon.failover import drain as failover_drain
+from pyvrrp.daemon.failover import testing as failover_tests
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.observe.status import ConnectionsSnapshot

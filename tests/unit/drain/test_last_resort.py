@@ -8,10 +8,11 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.daemon.commands import failover, failover_return
-from pyvrrp.daemon.commands.failover_return import Backup, LastResort, Schedule, ready_backups
+from pyvrrp.daemon.commands import failover
 from pyvrrp.daemon.commands.overrides import apply_failover
 from pyvrrp.daemon.drain_timeout.groups import all_groups
+from pyvrrp.daemon.failover import last_resort as failover_return
+from pyvrrp.daemon.failover.last_resort import Backup, LastResort, Schedule, ready_backups
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.observe.summary import summarize

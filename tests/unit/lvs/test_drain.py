@@ -9,8 +9,8 @@ import pytest
 
 from pyvrrp.core.lvs.ipvs_table import SetDestination, SetService
 from pyvrrp.core.lvs.messages import IpvsRefused, Refusal, TableRead
-from pyvrrp.daemon.commands.drain import server_name
 from pyvrrp.daemon.commands.overrides import apply_drain, renamed_drains
+from pyvrrp.daemon.real_servers.lookup import server_name
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.observe.control import BadRequestError

@@ -10,8 +10,8 @@ import pytest
 
 from pyvrrp.core.lvs.messages import Action, CheckFinished, ReportVirtualServer, StartCheck, TimePassed
 from pyvrrp.daemon.checkers.status import pieces
-from pyvrrp.daemon.commands.drain import without_server
 from pyvrrp.daemon.commands.overrides import apply_drain
+from pyvrrp.daemon.real_servers.pools import without_server
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint

@@ -11,8 +11,8 @@ from pyvrrp.config.agreement import settings_of_server
 from pyvrrp.config.lvs.server_changes import apply_changes
 from pyvrrp.core.lvs.ipvs_table import SetDestination, SetService
 from pyvrrp.core.lvs.messages import TableRead
-from pyvrrp.daemon.commands.drain import scheduler_warnings
 from pyvrrp.daemon.commands.overrides import apply_drain
+from pyvrrp.daemon.real_servers.pools import scheduler_warnings
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServerChange, ServiceFlag, ServiceKey, VirtualServer

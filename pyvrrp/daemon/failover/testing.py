@@ -1,7 +1,7 @@
 """`pyvrrp failover --test`: hands over, tests the new master, and takes the addresses back if this director is healthy.
 
 The whole test is a task of the supervisor. The client only waits for the report, and runs the operator's check
-(`failover_checks`). So the test ends properly whatever happens to the client. It changes the running configuration in
+(`checks`). So the test ends properly whatever happens to the client. It changes the running configuration in
 memory, and saves nothing.
 """
 
@@ -21,11 +21,12 @@ from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
-from pyvrrp.daemon.commands import failover, failover_drain
-from pyvrrp.daemon.commands.failover_checks import CallerSilentError, Check
-from pyvrrp.daemon.commands.failover_ports import Survey, read_ipvs_table
-from pyvrrp.daemon.commands.failover_verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.daemon.commands import failover
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
+from pyvrrp.daemon.failover import drain as failover_drain
+from pyvrrp.daemon.failover.checks import CallerSilentError, Check
+from pyvrrp.daemon.failover.ports import Survey, read_ipvs_table
+from pyvrrp.daemon.failover.verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover

@@ -143,7 +143,7 @@ class LastResort:
                     self._link.drains.abort(drain, "the VIPs have not moved")
 
     async def _prepare(self, group: Group, prepared: list[OldMaster]) -> None:
-        from pyvrrp.daemon.commands.failover_drain import connected_drains  # it would slow each plain failover down
+        from pyvrrp.daemon.failover.drain import connected_drains  # it would slow each plain failover down
 
         try:
             async with asyncio.timeout(seconds(longest_preparation(group))):

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final, Self
 
 from pyvrrp.config.tracked_pools import addresses_of
 from pyvrrp.core.lvs.snapshot import LvsSnapshot
-from pyvrrp.daemon.commands.drain import find, machine_or_server_name
-from pyvrrp.daemon.commands.marked_connections import count_marked, pools_with_unbound_copies
+from pyvrrp.daemon.real_servers.lookup import find, machine_or_server_name
+from pyvrrp.daemon.real_servers.marked_connections import count_marked, pools_with_unbound_copies
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import JSON, from_json, to_json
 from pyvrrp.observe.control import named

@@ -13,13 +13,20 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.lvs.drain_orders import Pool, apply_pending, merge, next_time, still_valid
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.core.notes import Kind, Level, Note
-from pyvrrp.daemon.commands.drain import health_name, read_health, save, saved
 from pyvrrp.daemon.commands.overrides import ORDERS, names_of
 from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_DIRECTORS, MAX_MESSAGE_LENGTH
 from pyvrrp.daemon.part import Part
-from pyvrrp.daemon.shared_drains.confirmations import Receipts, why_silent
-from pyvrrp.daemon.shared_drains.formats import MAX_TEXT_LENGTH, is_valid, read_message, read_orders, write_messages
-from pyvrrp.daemon.shared_drains.queries import Queries
+from pyvrrp.daemon.real_servers.drains import save, saved
+from pyvrrp.daemon.real_servers.pools import health_name, read_health
+from pyvrrp.daemon.real_servers.shared_drains.confirmations import Receipts, why_silent
+from pyvrrp.daemon.real_servers.shared_drains.formats import (
+    MAX_TEXT_LENGTH,
+    is_valid,
+    read_message,
+    read_orders,
+    write_messages,
+)
+from pyvrrp.daemon.real_servers.shared_drains.queries import Queries
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError

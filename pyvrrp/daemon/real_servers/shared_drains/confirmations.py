@@ -10,7 +10,7 @@ from typing import Final
 from pyvrrp.core.lvs.drain_orders import rank
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.connections.other_directors import Peer
-from pyvrrp.daemon.shared_drains.formats import MAX_TEXT_LENGTH, OrderList
+from pyvrrp.daemon.real_servers.shared_drains.formats import MAX_TEXT_LENGTH, OrderList
 from pyvrrp.daemon.waiting import wait_until
 
 CONFIRM_SECONDS: Final = 5.0

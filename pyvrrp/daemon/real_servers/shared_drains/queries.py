@@ -12,9 +12,9 @@ from dataclasses import dataclass, replace
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.daemon.commands.server_report import SILENT_WORKER, LocalServer
 from pyvrrp.daemon.connections.messages import MAX_DIRECTORS, MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
 from pyvrrp.daemon.connections.this_director import pack, unpack
+from pyvrrp.daemon.real_servers.report import SILENT_WORKER, LocalServer
 from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text

@@ -1,0 +1,12 @@
+"""What `pyvrrp failover` does besides the plain handover, which is in `commands.failover`.
+
+drain         `failover --drain` and `resume --drain`; the drain then continues in `daemon.drain`
+last_resort   hands over again after this director has been master as a last resort
+testing       --test, which uses the next three
+ports         asks the ports of the VIPs
+checks        --check; `tools.failover_client` runs the command
+verdicts      decides whether a test has passed; `observe.failover_report` is the result
+
+`cli.failover`, `cli.failover_drain` and `cli.failover_report` print the results. `tools.diagnosis.failover` has what
+`doctor` says about a future failover.
+"""

@@ -1,0 +1,11 @@
+"""The drains of real servers. `commands.drain` has the commands, and `core.lvs.drain_orders` makes the decisions.
+
+lookup               finds the real servers that a command names
+drains               reads and saves which of them are drained
+pools                says how a pool fares without one of its servers
+report               reports the clients and the checks of a server, for `--wait`
+marked_connections   counts the connections that IPVS does not count after a takeover
+shared_drains        shares the drains between directors (`share_drains`)
+
+`daemon.drain` is the other kind of drain: that of a director during a failover.
+"""
