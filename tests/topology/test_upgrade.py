@@ -30,17 +30,16 @@ from tests.waiting import lives
 pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
-EARLY_BUILDS_IN_CI = ("287b4ef", "3e632a49")
-"""Two builds of 0.1.0: one that starts its workers from the new files, and one that has a copy of its program."""
+IN_CI = ("287b4ef", "949b8bc4", list(VERSIONS)[-1])
+"""A build that starts its workers from the new files, an early one with a copy of its program, and the last release."""
 
 
 def releases(without: str = "") -> list[object]:
-    """The commits as parameters. The other builds of 0.1.0 are tested only before a release."""
+    """The commits as parameters. Most of them are tested only before a release."""
     parameters = []
-    for commit, version in VERSIONS.items():
+    for commit in VERSIONS:
         if commit != without:
-            is_in_ci = version != "0.1.0" or commit in EARLY_BUILDS_IN_CI
-            parameters.append(pytest.param(commit, marks=() if is_in_ci else pytest.mark.release))
+            parameters.append(pytest.param(commit, marks=() if commit in IN_CI else pytest.mark.release))
     return parameters
 
 
