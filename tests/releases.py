@@ -30,6 +30,7 @@ VERSIONS = {
     "8db9d5cf": "0.7.1",
     "13c19c9f": "0.8.0",
     "3d7c0cbd": "0.9.0",
+    "cedd08d5": "0.10.0",
 }
 """The version of each commit, from the oldest."""
 

@@ -36,11 +36,8 @@ IN_CI = ("287b4ef", "949b8bc4", list(VERSIONS)[-1])
 
 def releases(without: str = "") -> list[object]:
     """The commits as parameters. Most of them are tested only before a release."""
-    parameters = []
-    for commit in VERSIONS:
-        if commit != without:
-            parameters.append(pytest.param(commit, marks=() if commit in IN_CI else pytest.mark.release))
-    return parameters
+    commits = [commit for commit in VERSIONS if commit != without]
+    return [pytest.param(commit, marks=() if commit in IN_CI else pytest.mark.release) for commit in commits]
 
 
 def run_commands(package: Path, commands: list[str], socket: str, status: int = 0) -> str:
