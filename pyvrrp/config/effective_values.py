@@ -54,7 +54,7 @@ TEXTS: Final[Mapping[str, Callable[[Any], str | None]]] = {
 }
 """The arguments of other keywords, by block. None: the keyword cannot express the value."""
 SILENT: Final = """
-accept announce_linger dynamic_interfaces fail_open fwmark keep_state_on_restart mcast_src_ip smtp_alert
+accept announce_linger dynamic_interfaces fail_open fwmark keep_state_on_restart mcast_src_ip slow_start smtp_alert
 vmac_xmit_base
 """
 """Keywords whose lines stay as they are. No default is added for them."""

@@ -262,9 +262,11 @@ def _effect(
             )
         return None
     if change.what == "virtual_server" and change.how is How.REMOVED and change.name in services:
-        return _interrupted(services[change.name].real_servers)
+        return _interrupted(services[change.name].distinct_servers)
     if change.what == "real_server" and change.within[0] in services:
-        servers = tuple(server for server in services[change.within[0]].real_servers if server.address == change.name)
+        servers = tuple(
+            server for server in services[change.within[0]].distinct_servers if server.address == change.name
+        )
         if change.how is How.REMOVED:
             return _interrupted(servers)
         active = sum(server.active_connections for server in servers)

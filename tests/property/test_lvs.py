@@ -27,7 +27,7 @@ from pyvrrp.core.lvs.messages import (
     TableRead,
     TimePassed,
 )
-from pyvrrp.core.lvs.snapshot import CheckerSnapshot
+from pyvrrp.core.lvs.snapshot import CheckerSnapshot, VirtualServerSnapshot
 from pyvrrp.errors import KernelError
 from pyvrrp.model.checkers import Checker, CheckTiming, ConnectOptions, TcpCheck
 from pyvrrp.model.config import Config
@@ -143,6 +143,7 @@ def virtual_servers(draw: st.DrawFn) -> VirtualServer:
         hysteresis=draw(st.integers(0, 1)),
         sorry_server=sorry,
         fail_open=draw(st.booleans()),
+        slow_start=draw(st.sampled_from([0, 3 * SECOND, 20 * SECOND])),
         real_servers=tuple(draw(st.lists(real_servers(), min_size=1, max_size=4, unique_by=lambda one: one.endpoint))),
     )
 
@@ -237,6 +238,18 @@ class World:
                 }
             for server in servers:
                 assert server.alive == all(checker.up for checker in server.checkers)
+            check_slow_starts(shown[str(virtual.key)], pool)
+
+
+def check_slow_starts(virtual: VirtualServerSnapshot, pool: Mapping[Endpoint, Destination]) -> None:
+    in_ipvs = {str(at): destination.weight for at, destination in pool.items()}
+    servers = [server for server in virtual.real_servers if server.alive and not server.sorry]
+    if any(server.slow_start_percent for server in servers):
+        assert sum(server.weight for server in servers if server.warm_at is None) >= virtual.quorum
+    if virtual.quorum_up:
+        for server in servers:
+            factor = (server.slow_start_percent or 100) // 10 if virtual.slow_start else 1
+            assert in_ipvs[server.address] == server.weight * factor
 
 
 TARGETS = [Endpoint(at.address, port) for at in ENDPOINTS for port in (80, 81)]

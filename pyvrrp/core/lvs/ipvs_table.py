@@ -218,8 +218,25 @@ class DestinationState(NamedTuple):
     def traffic(self) -> Traffic:
         return Traffic(*self[3:])
 
+    @property
+    def is_at_threshold(self) -> bool:
+        """Only its upper threshold keeps new clients away. IPVS does not tell whether it is still on its way down to
+        the lower one."""
+        connections = self.active_connections + self.inactive_connections
+        return 0 < self.destination.upper_threshold <= connections and self.destination.weight > 0
+
 
 Dump: TypeAlias = Mapping[ServiceKey, tuple[ServiceState, Mapping[Endpoint, DestinationState]]]
+
+
+def has_full_service(kernel: Dump) -> bool:
+    """Whether a service refuses new clients, because all its destinations with a weight are at their threshold."""
+    for _, destinations in kernel.values():
+        in_use = (state for state in destinations.values() if state.destination.weight)
+        first = next(in_use, None)
+        if first is not None and first.is_at_threshold and all(state.is_at_threshold for state in in_use):
+            return True
+    return False
 
 
 def total(several: Iterable[Traffic]) -> Traffic:

@@ -16,7 +16,7 @@ from typing import Final
 
 from pyvrrp.core.failed_scripts import FailedScript
 from pyvrrp.core.lvs.balancer import Balancer
-from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table
+from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, has_full_service
 from pyvrrp.core.lvs.pool_health import health_of
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
@@ -59,7 +59,7 @@ def pieces(
     """
     summary, chosen = balancer.summary(), None
     if part == OVERVIEW and _size(balancer) > MANY:
-        summary, chosen = yield from _overview(balancer, unanswered)
+        summary, chosen = yield from _overview(balancer, read, unanswered)
     summary = replace(summary, disabled_forwarding=disabled_forwarding, failed_scripts=failed_scripts)
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
@@ -131,10 +131,11 @@ def _place(name: str) -> Endpoint | Address | None:
 
 
 def _overview(
-    balancer: Balancer, unanswered: Collection[ServiceKey]
+    balancer: Balancer, read: ReadCounters, unanswered: Collection[ServiceKey]
 ) -> Generator[str, None, tuple[LvsSnapshot, list[ServiceKey]]]:
     """The summary with the numbers of all servers, and the virtual servers with a problem."""
     without_quorum: list[ServiceKey] = []
+    full: list[ServiceKey] = []
     others: list[ServiceKey] = []
     troubled = {*balancer.troubled_services, *unanswered}
     virtual_servers = real_servers = real_servers_up = 0
@@ -144,6 +145,8 @@ def _overview(
         real_servers_up += sum(server.alive for server in virtual.servers.values())
         if not virtual.quorum_up:
             without_quorum.append(virtual.key)
+        elif virtual.has_thresholds and len(full) < _SHOWN and (yield from _is_full(balancer, virtual, read)):
+            full.append(virtual.key)
         elif len(others) < _SHOWN and not (virtual.is_well and troubled.isdisjoint(virtual.services)):
             others.append(virtual.key)
         yield ""
@@ -153,7 +156,17 @@ def _overview(
         real_servers=real_servers,
         real_servers_up=real_servers_up,
     )
-    return replace(balancer.summary(), totals=totals), [*without_quorum, *others][:_SHOWN]
+    return replace(balancer.summary(), totals=totals), [*without_quorum, *full, *others][:_SHOWN]
+
+
+def _is_full(balancer: Balancer, virtual: VirtualServerState, read: ReadCounters) -> Generator[str, None, bool]:
+    """Whether `uthreshold` refuses its new clients. Only the counters of the kernel tell that."""
+    entries = iter([(key, balancer.entry(key)) for key in virtual.services])
+    while step := dict(islice(entries, _STEP)):
+        if has_full_service(read(step) or {}):
+            return True
+        yield ""
+    return False
 
 
 def _virtual(virtual: VirtualServerState, kernel: Dump | None, wanted: Table, part: str) -> Iterator[str]:

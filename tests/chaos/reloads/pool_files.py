@@ -30,7 +30,7 @@ CHOICES = {
         port="80|80|443",
         range="1-2|2-3|1-3",
         name="a|b",
-        scheduler="rr|wrr|wlc|sh|flags",
+        scheduler="rr|wrr|wlc|sh|flags|slow|slow",
         method="NAT|DR|TUN",
         persistence="none|50|60|granular",
         sorry="none|none|8|9|inhibit",
@@ -137,7 +137,8 @@ def _pool_lines(pool: Pool) -> Iterator[str]:
     own = pool.settings
     port = "0" if own["kind"] == "mark" else own["port"]  # only NAT could change the port
     yield f"delay_loop {own['delay']}\nwarmup 0\nlvs_method {own['method']}"
-    yield "lvs_sched sh\nsh-port" if own["scheduler"] == "flags" else f"lvs_sched {own['scheduler']}"
+    scheduler = {"flags": "sh\nsh-port", "slow": "wrr\nslow_start 2"}.get(own["scheduler"], own["scheduler"])
+    yield f"lvs_sched {scheduler}"
     yield {"mark": "", "udp": "protocol UDP"}.get(own["kind"], "protocol TCP")
     yield f"quorum {min(int(own['quorum']), max(1, sum(int(server['weight']) for server in pool.servers.values())))}"
     if own["option"] != "none":

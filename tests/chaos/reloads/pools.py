@@ -106,6 +106,8 @@ class Pools(Comparison[PoolFile]):
             for server in service.real_servers:
                 if not pool.is_suspended and not all(check.checked for check in server.checkers):
                     yield f"{service.name} {server.address} was not checked"
+                if server.slow_start_percent is not None:
+                    yield f"{service.name} {server.address} is in a slow start"
 
     # Check 2: what the edit did not touch.
 

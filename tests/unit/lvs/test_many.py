@@ -30,6 +30,8 @@ from tests.linear import FEW, Life, assert_linear
 from tests.unit.lvs.samples import SORRY, Driver, config, endpoint, real_server, target_of, virtual_server
 
 pytestmark = pytest.mark.slow
+WARM = real_server(endpoint("10.9.0.1:80"), checks=0)
+"""It never fails, so the others get a slow start."""
 
 
 def places(number: int, net: int = 10) -> list[Endpoint]:
@@ -60,17 +62,19 @@ def announced(number: int) -> Config:
     )
 
 
-def pools(number: int, **options: object) -> Config:
+def pools(number: int, *more: RealServer, **options: object) -> Config:
     """Virtual servers with two real servers each."""
     keys = (ServiceKey.of(place, Protocol.TCP) for place in places(number, 11))
-    return config(*(virtual_server(*servers(2), key=key, **options) for key in keys))
+    return config(*(virtual_server(*servers(2), *more, key=key, **options) for key in keys))
 
 
 LISTS: dict[str, Callable[[int], Config]] = {
     "real_server": lambda n: config(virtual_server(*servers(n))),
     "real_server with inhibit_on_failure": lambda n: config(virtual_server(*servers(n, inhibit_on_failure=True))),
     "real_server and a sorry server": lambda n: config(virtual_server(*servers(n), quorum=n, sorry_server=SORRY)),
+    "real_server with slow_start": lambda n: config(virtual_server(WARM, *servers(n), slow_start=10 * SECOND)),
     "virtual_server": pools,
+    "virtual_server with slow_start": lambda n: pools(n, WARM, slow_start=10 * SECOND),
     "virtual_server with ha_suspend": lambda n: pools(n, ha_suspend=True),
     "virtual_server with announce": announced,
     "virtual_server_group": shared,

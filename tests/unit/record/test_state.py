@@ -107,7 +107,7 @@ def test_each_line_of_the_tables_has_a_place() -> None:
     hmac, ah = (Router(vrrp_config(instance(**KINDS[kind][0](SECRETS[2])))) for kind in ("HMAC version 2", "AH"))
     next(iter(ah.machines)).instance.track_pools(SECOND)
     group = Router(vrrp_config(instance(), groups=(SyncGroup(name="G", members=("V",)),)))
-    pool = Announcing(config(announced(real_server(RS1))), table={}).balancer
+    pool = Announcing(config(announced(real_server(RS1), slow_start=SECOND)), table={}).balancer
     _, bfd_end, _ = connected()
     (virtual,) = pool.virtual_servers()
     (server,) = virtual.servers.values()
