@@ -95,3 +95,17 @@ def test_plan_reload_previous_and_refusal(lab: Lab) -> None:
     assert f"{lab.daemons['d1'].conf}:1" in refused
     assert lab.hosts["d1"].holds(VIP)
     assert json.loads(reload(lab, "--json", status=1))["applied"] is False
+
+
+def test_a_strict_plan_of_a_file_that_is_not_in_place(lab: Lab, tmp_path: Path) -> None:
+    lab.start("d1", OURS, instance(vrid=51))
+    lab.until_master("d1")
+    new = tmp_path / "new.conf"
+    new.write_text(instance(vrid=52))
+    assert "until all directors have the same virtual_router_id" in reload(lab, "--plan", str(new))
+    assert "the change of VI_1 can cause a split brain" in reload(lab, "--plan", "--strict", str(new), status=1)
+    assert "nothing changes" in reload(lab, "--plan", "--strict"), "the daemon reads its own file again"
+
+    write(lab, instance(vrid=52))
+    assert "the running configuration stays active" in reload(lab, "--strict", status=1)
+    assert lab.daemons["d1"].instance("VI_1")["virtual_router_id"] == 51

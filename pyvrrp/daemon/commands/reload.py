@@ -20,23 +20,41 @@ from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.kernel.config_files import Files
+    from pyvrrp.model.config import Config
 
 _MANY_CHANGES: Final = 1000
 
 
 async def run(running: RunningConfig, arguments: Mapping[str, JSON]) -> JSON:
-    previous, before = arguments.get("previous") is True, running.config
-    messages: tuple[str, ...] = ()
+    previous = arguments.get("previous") is True
     if arguments.get("plan") is True:
-        if (silence := await running.files_answer()) is not None:
-            raise BadRequestError(silence)
-        loaded, reason = running.read_previous() if previous else running.read_new()
-        applied, problems = (None if reason is None else False), tuple(filter(None, [reason]))
-        messages = tuple(lasting_problems(loaded.problems))
-        after = running.with_overrides(loaded).config if reason is None else before
-    else:
-        result = await (running.undo_reload() if previous else running.reload())
-        applied, problems, after = result.applied, result.problems, running.config
+        return await plan(running, previous=previous)
+    before = running.config
+    result = await (running.undo_reload() if previous else running.reload())
+    return await _report(running, before, running.config, applied=result.applied, problems=result.problems)
+
+
+async def plan(running: RunningConfig, substitute: Files | None = None, *, previous: bool = False) -> JSON:
+    """Only compare. `substitute` reads other files in the place of the daemon's."""
+    if (silence := await running.files_answer(substitute)) is not None:
+        raise BadRequestError(silence)
+    loaded, reason = running.read_previous() if previous else running.read_new(substitute)
+    before, messages = running.config, tuple(lasting_problems(loaded.problems))
+    if reason is not None:
+        return await _report(running, before, before, applied=False, problems=(reason,), messages=messages)
+    return await _report(running, before, running.with_overrides(loaded).config, applied=None, messages=messages)
+
+
+async def _report(
+    running: RunningConfig,
+    before: Config,
+    after: Config,
+    *,
+    applied: bool | None,
+    problems: tuple[str, ...] = (),
+    messages: tuple[str, ...] = (),
+) -> JSON:
     report = partial(ReloadReport, file=running.file, applied=applied, problems=problems, messages=messages)
     with suppress(MemoryError):  # the operator must still be able to go back to a smaller configuration
         changes, kept = compare(before, after)

@@ -197,6 +197,13 @@ async def _reload(daemon: Daemon, arguments: Arguments) -> JSON:
     return await reload.run(daemon.running, arguments)
 
 
+@_command("reload-file-plan", {"copy": str}, is_event=_never, describe=lambda name, given: "pyvrrp reload --plan FILE")
+async def _reload_file_plan(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import file_plan
+
+    return await file_plan.run(daemon.running, arguments, daemon.sockets)
+
+
 @_command("restart", {"plan": bool}, disturbs_stop=_always)
 async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import restart

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import os
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -15,7 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
-from pyvrrp.daemon.configuration import log_lines, needs_restart, reload_refusal
+from pyvrrp.daemon.configuration import Reread, log_lines, needs_restart, reload_refusal
 from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.events.history import History
@@ -35,6 +36,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe.codec import JSON
 
 if TYPE_CHECKING:
+    from pyvrrp.kernel.config_files import Files
     from pyvrrp.model.globals import Places
 
 _READ_RETRY_SECONDS: Final = 5.0
@@ -76,7 +78,7 @@ class RunningConfig:
     def __init__(
         self,
         loaded: Loaded,
-        read: Callable[[], Loaded],
+        read: Reread,
         file: str,
         pid_file: str,
         directory: str,
@@ -166,28 +168,29 @@ class RunningConfig:
         config = self.drain_flags.apply(config)
         return loaded if config is loaded.config else replace(loaded, config=config)
 
-    def read_new(self) -> tuple[Loaded, str | None]:
-        """Read the files again. Also returns why a reload refuses them; None if it does not."""
+    def read_new(self, substitute: Files | None = None) -> tuple[Loaded, str | None]:
+        """Read the files again. Also returns why a reload refuses them; None if it does not.
+
+        `substitute` reads other files in their place, for a dry run.
+        """
         try:
-            return self._read_new()
+            return self._read_new(substitute)
         except MemoryError:  # it refers to what has been read, so nothing is free before its end
             pass
         gc.collect()
         return_free_memory()
         return Loaded(self._loaded.config), _NO_MEMORY
 
-    def _read_new(self) -> tuple[Loaded, str | None]:
+    def _read_new(self, substitute: Files | None) -> tuple[Loaded, str | None]:
         places = self.config.global_defs.places
-        new = self._read() if places is None else self._read_as_asked(places)
+        if substitute is not None and places is not None:
+            places = _without_written_files(places)
+        with reading_marker(places, self._pid_file):
+            new = self._read(substitute)
         reason = reload_refusal(new, self.active) or self._cannot_change(new)
         if reason is None and places is not None:
             reason = refused_by_check(places, new.problems, (text for _, text in log_lines(new.problems)))
         return new, reason
-
-    def _read_as_asked(self, places: Places) -> Loaded:
-        """Read the configuration. With reload_file, this file exists while it is read."""
-        with reading_marker(places, self._pid_file):
-            return self._read()
 
     def _cannot_change(self, new: Loaded) -> str | None:
         changed = needs_restart(self.config, new.config)
@@ -218,21 +221,21 @@ class RunningConfig:
         self._unanswered = await self.files_answer()
         self._jobs.done(_FILES)
 
-    async def files_answer(self) -> str | None:
+    async def files_answer(self, substitute: Files | None = None) -> str | None:
         """Read all files for a reload in a child process first, because a disk or the user database may hang.
 
         Returns why a reload must be refused. None if this process and the workers can read them now.
         """
         try:
-            await in_child(self._read_files, FILES_TIMEOUT_SECONDS)
+            await in_child(partial(self._read_files, substitute), FILES_TIMEOUT_SECONDS)
         except Exception as error:  # this process reports other reasons when it reads the files
             if is_silent(error):
                 return f"the configuration cannot be read: {reason_of(error)}"
         return None
 
-    def _read_files(self) -> None:
+    def _read_files(self, substitute: Files | None) -> None:
         """Read the configuration, and import what a worker may need for it: Python's own modules are on a disk."""
-        if self._read().config != self._loaded.config:
+        if self._read(substitute).config != self._loaded.config:
             for module in _MODULES:
                 import_module(module)
 
@@ -398,6 +401,12 @@ class RunningConfig:
         self._loaded = new
         self.active = self.with_overrides(new)
         self.workers.configure(_with_deprecated(self.config, self.deprecated_vips), done)
+
+
+def _without_written_files(places: Places) -> Places:
+    """The files of reload_file and reload_check_config describe the real configuration, and not a substitute."""
+    check_log = None if places.reload_check_config is None else os.devnull
+    return replace(places, reload_file=None, reload_check_config=check_log)
 
 
 def _with_deprecated(config: Config, vips: frozenset[Address]) -> Config:

@@ -20,7 +20,7 @@ from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line, error_line, status_line
 from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import Change, How, Kept, ReloadReport, Risk, Setting, with_effects
+from pyvrrp.observe.reload_plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
 from pyvrrp.observe.status import Status
 from pyvrrp.units import SECOND
 from tests.topology import lab
@@ -357,3 +357,41 @@ def test_a_connected_director_rules_out_keepalived(version: str) -> None:
     connected = (OtherDirector(address="192.0.2.2", is_there=True, since=0),)
     assert with_effects((change,), replace(EXAMPLE_STATUS, other_directors=()))[0].risks == (risk,)
     assert with_effects((change,), replace(EXAMPLE_STATUS, other_directors=connected))[0].risks == ()
+
+
+# --strict
+
+
+def risky(name: str = "VI_1") -> Change:
+    return replace(instance_change(name, "virtual_router_id", "51", "52"), risks=(Risk("two masters"),))
+
+
+@pytest.mark.parametrize("plan", [True, False])
+def test_strict_refuses_a_risk(daemon: Reloading, capsys: pytest.CaptureFixture[str], plan: bool) -> None:
+    assert daemon.run(replace(PLAN, changes=(risky(),)), plan=plan, strict=True) == 1
+    assert daemon.asked == [{"plan": True, "previous": False}]
+    output = capsys.readouterr()
+    assert "two masters" in output.out
+    assert "the reload is refused: the change of VI_1 can cause a split brain (--strict)" in output.err
+
+
+def test_a_risk_changes_no_status_without_strict(daemon: Reloading) -> None:
+    assert daemon.run(replace(PLAN, changes=(risky(),)), plan=True) == 0
+
+
+def test_strict_applies_a_change_without_a_risk(daemon: Reloading) -> None:
+    assert daemon.run(PLAN, replace(PLAN, applied=True), strict=True) == 0
+    assert [arguments["plan"] for arguments in daemon.asked] == [True, False]
+
+
+def test_the_json_of_a_strict_refusal_has_all_changes(daemon: Reloading, capsys: pytest.CaptureFixture[str]) -> None:
+    changes = tuple(risky(f"r{number}") for number in range(7))
+    assert daemon.run(replace(PLAN, changes=changes), plan=True, strict=True, json_output=True) == 1
+    printed = json.loads(capsys.readouterr().out)
+    assert printed["applied"] is False
+    assert printed["problems"] == ["the change of r0, r1, r2, r3, r4 and 2 more can cause a split brain (--strict)"]
+    assert len(printed["changes"]) == 7
+
+
+def test_strict_refuses_changes_that_it_cannot_see(daemon: Reloading) -> None:
+    assert daemon.run(replace(PLAN, changes=(UNLISTED,)), plan=True, strict=True) == 1

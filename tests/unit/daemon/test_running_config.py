@@ -236,7 +236,7 @@ async def test_a_reload_is_refused_if_a_worker_could_not_import_its_modules(monk
     monkeypatch.setattr(running_config, "FILES_TIMEOUT_SECONDS", 5)
     running = object.__new__(RunningConfig)
     running._loaded = SimpleNamespace(config="old")
-    running._read = lambda: SimpleNamespace(config="old")
+    running._read = lambda files: SimpleNamespace(config="old")
     assert await running.files_answer() is None
-    running._read = lambda: SimpleNamespace(config="new")
+    running._read = lambda files: SimpleNamespace(config="new")
     assert "no answer from the disk" in await running.files_answer()
