@@ -18,7 +18,8 @@ from pathlib import Path
 import pytest
 
 from tests.kernel import real_servers
-from tests.kernel.services_bed import DIRECTORS, SERVERS, UNPACKED, Site, steps
+from tests.kernel.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, Site, steps
+from tests.topology.machines import start_readme_pair, stop_second_director
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 
@@ -142,7 +143,9 @@ def site(recipe: Recipe, tmp_path: Path) -> Iterator[Site]:
 
 
 def set_up(site: Site, recipe: Recipe) -> None:
-    """Follow the guide for a web service, but with the `init` command of the recipe."""
+    """Follow README, and then the guide for a web service, but with the `init` command of the recipe."""
+    start_readme_pair(site.machines)
+    stop_second_director(site.machines, (DOCS / "balance-a-web-service.md").read_text())
     (first_director, init), _ = steps(recipe.heading)
     (_, web_init), prepare_servers, *later_steps = steps(recipe.setup, "balance-a-web-service.md")
     if recipe.setup == "Two networks":
@@ -158,8 +161,7 @@ def set_up(site: Site, recipe: Recipe) -> None:
         if recipe.is_persistent and "expire_nodest_conn" in block:  # the page says to skip this step
             continue
         if where == DIRECTORS:
-            # `doctor` listens for seconds. The test runs it later, beside a client.
-            site.machines.play(where, block.replace("pyvrrp doctor --before-start &&", ""))
+            site.machines.play(where, block)
     if recipe.further_step:
         site.play(recipe.further_step)
     if recipe.is_persistent:  # otherwise no drain would move the only client

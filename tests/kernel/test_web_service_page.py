@@ -1,4 +1,4 @@
-"""Plays docs/balance-a-web-service.md: the commands of the page, on machines that are namespaces."""
+"""Plays docs/balance-a-web-service.md: the commands of the page, on a pair that already runs README's file."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from textwrap import dedent
 
 import pytest
 
-from tests.topology.machines import Machines, commands
+from tests.topology.machines import Machines, commands, start_readme_pair, stop_second_director
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
@@ -82,6 +82,8 @@ def test_the_page(section: str, tmp_path: Path) -> None:
         servers = {"web1", "web2"} & ADDRESSES[section].keys() or {"director1", "director2"}
         for name in servers:
             serve(machines, name, stack)
+        start_readme_pair(machines)
+        stop_second_director(machines, PAGE)
         question = ""
         for where, block in played(section):
             if where == ["client"]:

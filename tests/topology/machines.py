@@ -17,7 +17,9 @@ from tempfile import TemporaryFile
 
 from tests.logs import log_file_option
 from tests.topology.daemons import BIN
+from tests.waiting import until
 
+README = (Path(__file__).parents[2] / "README.md").read_text().partition("## Share an address")[2].partition("\n## ")[0]
 PROGRAMS = {
     "scp": """
 for word; do
@@ -30,7 +32,9 @@ done
 cp -p "$file" "$DIRECTORY/director2/${target:-${file##*/}}"
 """,
     "systemctl": """
+[ "$1" = enable ] && [ -e /run/keepalived.pid ] && exit
 [ "$1" = stop ] || exec "$BIN/pyvrrpd" "$LOG"  # it returns when the daemon runs
+[ -e /run/keepalived.pid ] || exit 0
 kill $(cat /run/keepalived.pid)
 while [ -e /run/keepalived.pid ]; do sleep 0.05; done
 """,
@@ -118,3 +122,22 @@ class Machines:
         script = "set -e\n" + re.sub(r"(pyvrrp doctor.*)", r"\1 || exit", block)
         for name in names:
             self.run(name, script)
+
+
+def start_readme_pair(machines: Machines, vip: str = "192.0.2.10") -> None:
+    """Follow README, as most people do before they follow a guide. director1 then has the VIP."""
+    directors = ["director1", "director2"]
+    write_files, start, _ = commands(README.replace("192.0.2.10", vip), {"the first": directors[:1], "each": directors})
+    machines.play(*write_files)
+    machines.play(*start)
+
+    def holders() -> list[str]:
+        return [name for name in directors if f"{vip}/" in machines.run(name, "ip address")]
+
+    until(lambda: holders() == ["director1"], "the first director is master", within=60, lasting=1)
+
+
+def stop_second_director(machines: Machines, page: str) -> None:
+    """Run the command that a guide gives for a pair on which pyvrrp already runs."""
+    (command,) = re.findall(r"If pyvrrp already runs on both[^`]*`(.*?)` on the second one", page)
+    machines.run("director2", command)

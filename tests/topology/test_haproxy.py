@@ -12,14 +12,13 @@ from pathlib import Path
 import pytest
 
 from tests.topology.lab import URGENT
-from tests.topology.machines import Machines, commands
+from tests.topology.machines import Machines, commands, start_readme_pair
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
 PAGE = (Path(__file__).parents[2] / "docs/haproxy.md").read_text()
 FIRST, SECOND, CLIENT = "director1", "director2", "client"
 ANSWER = "from the web server"
-README = (Path(__file__).parents[2] / "README.md").read_text().partition("## Share an address")[2].partition("\n## ")[0]
 DOWNLOAD = 30_000_000
 """More bytes than the socket buffers hold."""
 
@@ -31,8 +30,6 @@ case "$*" in
 "reload haproxy") kill -USR2 $(cat /run/haproxy.pid) ;;
 "reload nginx") nginx -s reload ;;
 "stop haproxy" | "stop nginx") pid=$(cat /run/$2.pid); kill -KILL $pid $(cat /proc/$pid/task/$pid/children) ;;
-"stop pyvrrp") [ ! -e /run/keepalived.pid ] || exec "$0-pyvrrp" "$@" ;;
-"enable --now pyvrrp") [ -e /run/keepalived.pid ] || exec "$0-pyvrrp" "$@" ;;
 *) exec "$0-pyvrrp" "$@" ;;
 esac >/dev/null
 """
@@ -123,10 +120,8 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
             describe=lambda: show(master),
         )
 
-    if service == "haproxy":  # the pair of README runs already
-        for where, block in list(commands(README, places))[:2]:
-            machines.play(where, block)
-        until(lambda: holders() == [FIRST], "the first director is master", lasting=1)
+    if service == "haproxy":  # with nginx, the machines are new
+        start_readme_pair(machines)
     for where, block in steps:
         machines.play(where, block)
         if "pyvrrp init" in block:  # on a busy machine, a worker can wait longer for the CPU than these files allow

@@ -13,13 +13,12 @@ import pytest
 
 from tests.topology.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.lab import CALM, VIP, Lab, instance
-from tests.topology.machines import Machines, commands
+from tests.topology.machines import README, Machines, commands, start_readme_pair, stop_second_director
 from tests.topology.net import inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
 ROOT = Path(__file__).parents[2]
-README = (ROOT / "README.md").read_text().partition("## Share an address")[2].partition("\n## ")[0]
 SECURITY = (ROOT / "docs/security.md").read_text().partition("## Sign advertisements")[2].partition("\n## ")[0]
 BY_HAND = (ROOT / "examples/lab/README.md").read_text().partition("## Two directors by hand")[2]
 FIRST, SECOND = "director1", "director2"
@@ -66,6 +65,25 @@ def test_a_pair_shares_an_address_and_signs_its_advertisements(machines: Machine
         if "stop" not in commands_there:
             machines.play(where, commands_there)
     until(lambda: said in machines.run(SECOND, "pyvrrp show"), "the second director accepts the signatures")
+
+
+def test_two_routers_that_already_run_the_file_of_readme(tmp_path: Path) -> None:
+    page = (ROOT / "docs/internet-connection.md").read_text()
+    init, start, *_ = re.findall(r"```sh\n(.*?)```", page, re.DOTALL)
+    (rules,) = re.findall(r"```nft\n(.*?)```", page, re.DOTALL)
+    (tmp_path / "nftables.conf").write_text(rules)
+    start = start.replace("systemctl enable --now nftables", f"nft -f {tmp_path}/nftables.conf")
+    with ExitStack() as stack:
+        addresses = {FIRST: ["192.168.1.2", "203.0.113.2"], SECOND: ["192.168.1.3", "203.0.113.3"]}
+        machines = Machines(tmp_path, addresses, stack)
+        machines.play([FIRST, SECOND], "ip address flush dev eth1")
+        start_readme_pair(machines, vip="192.168.1.1")
+        machines.play([FIRST], f"{init}\ncp second.conf {tmp_path}")
+        stop_second_director(machines, page)
+        machines.play([FIRST], start)
+        machines.play([SECOND], start.replace("first.conf", f"{tmp_path}/second.conf"))
+        said = "This machine has 192.168.1.1; 192.168.1.3 would take over."  # only the new files tell the master that
+        until(lambda: said in machines.run(FIRST, "pyvrrp show"), "both routers use the new files", within=60)
 
 
 @pytest.mark.keepalived

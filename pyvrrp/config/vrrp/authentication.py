@@ -71,7 +71,8 @@ class AuthenticationDraft:
             return None
         if version == 3 or strict:
             what = "strict mode" if strict else "version 3"
-            problems.error(line, f"{what} does not support authentication", UNSIGNED, suggestion="delete the block")
+            message = f"{what} does not support authentication"
+            problems.error(line, message, UNSIGNED, suggestion="delete the block", minor=True)
         elif not self.password:
             problems.error(line, "auth_pass is missing", UNSIGNED)
         elif signed:

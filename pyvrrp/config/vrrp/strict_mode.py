@@ -67,7 +67,7 @@ def warn_unreachable(instance: VrrpInstance, lines: Mapping[str, Line], block: L
 
 
 def _reset(word: str, line: Line, value: str, problems: Problems) -> None:
-    problems.error(line, f"strict mode requires {word} {value}", f"{word} is {value}", word=0)
+    problems.error(line, f"strict mode requires {word} {value}", f"{word} is {value}", word=0, minor=True)
 
 
 def _written(value: object) -> str:

@@ -1,4 +1,7 @@
-"""Find out whether the answers of real servers reach the clients."""
+"""Find out whether the answers of real servers reach the clients.
+
+That depends on the file that the daemon has loaded, so `--before-start` skips it: only the reload may add the gateway.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ def judge_answers(
     case: Case, read: Callable[[], Mapping[tuple[Endpoint, Address], int]] | None = None
 ) -> Iterator[ConfigProblem]:
     """The cause can only be found on the real server itself."""
-    if not case.loaded.config.virtual_servers:
+    if case.before_start or not case.loaded.config.virtual_servers:
         return
     waiting = client_table(case).half_open() if read is None else read()
     if not waiting:
@@ -71,14 +74,16 @@ class Probe:
     device: str
     source: Address
     """The address of the virtual server."""
-    gateway: Address
-    """What the real server's default route should be."""
+    gateway: Address | None
+    """What the real server's default route should be; None if its network lacks the VIP for that."""
     is_one_armed: bool = False
     """`source` is in the real server's network."""
 
 
 def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
     """Real servers with NAT whose default gateway is not the master."""
+    if case.before_start:
+        return
     yield from _lost_as_master(case)
     found = list(probes(case))
     if not found:
@@ -90,20 +95,20 @@ def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
     waiting = waiting_servers(case)
     if waiting:
         waiting -= blocked_servers(case)
-    wrong: dict[tuple[Address, bool], list[str]] = {}
+    wrong: dict[tuple[Address | None, str, bool], list[str]] = {}
     for probe in found:
         if probe.real in lost or (returns[probe] is None and probe.real in waiting):
-            wrong.setdefault((probe.gateway, probe.real in served), []).append(str(probe.real))
-    for (gateway, is_served), servers in wrong.items():
+            command = _route_command(probe.real, probe.gateway)
+            wrong.setdefault((probe.gateway, command, probe.real in served), []).append(str(probe.real))
+    for (gateway, command, is_served), servers in wrong.items():
         where = f"the real server {', '.join(servers)}"
-        command = f"ip {'-6 ' if gateway.version == 6 else ''}route replace default via {gateway}"
         if is_served:
             message = f"{where} has answered its latest clients, but not a ping from the VIP"
             effect, hint = "its default gateway may have changed", "run this only if new clients get no answer"
             yield finding("return-path", message, effect, command, Severity.NOTICE, hint, machine=where)
             continue
         message = f"answers to clients do not come back through this machine from {where}"
-        hint = f"its default gateway must be {gateway}, unless both directors use source NAT."
+        hint = f"its default gateway must be {gateway or 'a VIP'}, unless both directors use source NAT."
         hint += " Clients in its own network need DR or source NAT"
         yield finding("return-path", message, "clients drop them", command, hint=hint, machine=where)
 
@@ -131,10 +136,15 @@ def _lost_as_master(case: Case) -> Iterator[ConfigProblem]:
         hint += " unless both directors use source NAT"
         if is_one_armed:
             hint += ". If it is, the clients were in its own network, and need DR or source NAT"
-        command = f"ip {'-6 ' if next(iter(servers)).version == 6 else ''}route "
-        command += "show default" if gateway is None else f"replace default via {gateway}"
+        command = _route_command(next(iter(servers)), gateway)
         effect = "a failover stops the service"
         yield finding("return-path", message, effect, command, hint=hint, machine=where, is_guess=is_one_armed)
+
+
+def _route_command(server: Address, gateway: Address | None) -> str:
+    """The command that sets the default route of a real server. Without a gateway, it only shows that route."""
+    action = "show default" if gateway is None else f"replace default via {gateway}"
+    return f"ip {'-6 ' if server.version == 6 else ''}route {action}"
 
 
 def probes(case: Case) -> Iterator[Probe]:
@@ -143,9 +153,12 @@ def probes(case: Case) -> Iterator[Probe]:
     seen = set()
 
     @cache
-    def gateway_in(held: Interface) -> Address:
-        """After a failover, only a VIP is still on the master. It can be a /32, or on a VMAC device."""
-        return min((vip for vip in virtual_addresses & own if vip in held.network), key=int, default=held.ip)
+    def gateway_in(held: Interface) -> Address | None:
+        """After a failover, only a VIP is still on the master. It can be a /32, on a VMAC device, or not loaded yet."""
+        if not virtual_addresses:  # a single director
+            return held.ip
+        in_network = {vip for vip in virtual_addresses if vip in held.network}
+        return min(in_network & own or in_network, key=int, default=None)
 
     for path in nat_paths(case):
         source, address = path.frontend.address, path.server.endpoint.address

@@ -82,6 +82,7 @@ _LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""
 _MARGIN: Final = 4
 """Lines of the screen for the command itself, the prompt after it, and the number of other findings."""
+_START_ANYWAY: Final = "To start anyway, run the commands after the first `&&`."
 WRONG: Final = 1
 UNUSABLE: Final = 3
 PROBLEM: Final = "problem"
@@ -136,7 +137,8 @@ def check_director(
         case.before_start = before_start
         return _examine_director(case, listen, ports)
 
-    return _report(examine, place, goal=_served(loaded.config), successor=successor(status), json_output=json_output)
+    goal, footer = _served(loaded.config), _START_ANYWAY if before_start else ""
+    return _report(examine, place, goal=goal, successor=successor(status), footer=footer, json_output=json_output)
 
 
 def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -> tuple[list[ConfigProblem], Seen]:
@@ -249,9 +251,13 @@ def _report(
     *,
     goal: str = "",
     successor: Successor | None = None,
+    footer: str = "",
     json_output: bool,
 ) -> int:
-    """Collect the findings in a network namespace, and print them. Returns the exit status."""
+    """Collect the findings in a network namespace, and print them. Returns the exit status.
+
+    `footer`: the last line of the text, unless the exit status is 0.
+    """
     try:
         with visit(namespace_path(netns)):
             findings, seen = examine()
@@ -261,7 +267,7 @@ def _report(
         _complain(f"pyvrrp doctor: {error}")
         return UNUSABLE
     adapted = found if first else [inside(problem, netns) for problem in found]
-    return _print(adapted, goal, successor, seen, json_output=json_output)
+    return _print(adapted, goal, successor, seen, footer=footer, json_output=json_output)
 
 
 def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
@@ -289,7 +295,13 @@ def _progress(text: str) -> Iterator[None]:
 
 
 def _print(
-    findings: Sequence[ConfigProblem], goal: str, successor: Successor | None, seen: Seen | None, *, json_output: bool
+    findings: Sequence[ConfigProblem],
+    goal: str,
+    successor: Successor | None,
+    seen: Seen | None,
+    *,
+    footer: str,
+    json_output: bool,
 ) -> int:
     order = list(_LABELS.values())
     findings = sorted(findings, key=lambda problem: order.index(_LABELS[problem.severity]))
@@ -298,8 +310,10 @@ def _print(
         sys.stdout.write(to_json(findings, status, seen))
         return status
     width, color = _width(sys.stdout), enable_colors(sys.stdout)
-    height = None if width is None else shutil.get_terminal_size().lines
+    last_lines = ["", *_comment(footer, width or UNLIMITED)] if status and footer else []
+    height = None if width is None else shutil.get_terminal_size().lines - len(last_lines)
     sys.stdout.write(render(findings, goal, successor, width=width, height=height, color=color, seen=seen))
+    sys.stdout.writelines(f"{line}\n" for line in last_lines)
     return status
 
 

@@ -198,6 +198,8 @@ class Opening:
     """Properties that are only likely: the interfaces and the addresses of clients."""
     only_flags: tuple[str, ...] = ()
     """For the later packets of a TCP connection: the flags, as `MASK SET`, to which a new rule must be limited."""
+    for_snooping: bool = False
+    """Only switches with IGMP or MLD snooping need the packets."""
 
     @property
     def known(self) -> dict[str, Value]:

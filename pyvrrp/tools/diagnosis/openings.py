@@ -58,15 +58,16 @@ def firewall(case: Case) -> Iterator[ConfigProblem]:
         key = describe(drop), doubt, drop.extent.is_guess, bool(command), is_served
         found.setdefault(key, []).append((opening, command))
     for (place, doubt, is_guess, _, is_served), dropped in found.items():
-        effect, what = dropped[0][0].effect, listing(dict.fromkeys(opening.what for opening, _ in dropped), short=True)
+        worst = min((opening for opening, _ in dropped), key=lambda opening: opening.for_snooping)
+        what = listing(dict.fromkeys(opening.what for opening, _ in dropped), short=True)
         command = joined(command for _, command in dropped)
         yield finding(
             "firewall",
             f"the firewall drops {what} {place}",
-            f"if they are needed, {effect}" if is_guess else effect,
+            f"if they are needed, {worst.effect}" if is_guess else worst.effect,
             command,
             hint=doubt or zone(command),
-            is_guess=is_guess or bool(doubt),
+            is_guess=is_guess or bool(doubt) or worst.for_snooping,
             contradicted_by=(lambda _: True) if is_served else None,
         )
 
@@ -221,6 +222,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
         what="IGMP queries of switches",
         effect="some switches stop delivering advertisements after minutes",
         packet=_packet(version, IGMP, state="new", **here),
+        for_snooping=True,
     )
     if version == 4:
         yield membership

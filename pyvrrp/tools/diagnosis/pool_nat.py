@@ -246,6 +246,7 @@ def untested(case: Case) -> Iterator[str]:
     """Yields sentences about the parts of the pools that no examination can see from this machine."""
     paths, own = list(server_paths(case)), case.host.own_addresses
     counts = answer_counts() if paths else {}
+    skipped: dict[Address, None] = {}
     of_backup: dict[Address, None] = {}
     unused: dict[Address, None] = {}
     direct: dict[Address, None] = {}
@@ -256,10 +257,17 @@ def untested(case: Case) -> Iterator[str]:
                 direct[server] = None
         elif not path.frontend.needs_answers or uses_source_nat(case, path):
             continue
+        elif case.before_start:
+            skipped[server] = None
         elif path.frontend.address not in own:
             of_backup[server] = None
         elif not counts.get(server):
             unused[server] = None
+    if skipped:
+        yield (
+            f"--before-start does not test the return path from {listing(skipped, short=True)}."
+            " Afterwards, run pyvrrp doctor on the master."
+        )
     if of_backup:
         yield (
             f"The return path from {listing(of_backup, short=True)} cannot be tested on a backup."

@@ -42,6 +42,9 @@ def severities(conf: str) -> set[Severity]:
         web(more="state SLAVE"),
         web(more="unicast_src_ip 192.0.2.1"),
         web(more="authentication {\nauth_pass 1111\n}"),
+        web(more="version 3\nauthentication {\nauth_type PASS\nauth_pass 1111\n}"),
+        web(more="version 3\nstrict_mode on\naccept\nauthentication {\nauth_type PASS\nauth_pass 1111\n}"),
+        web(more="version 3\nstrict_mode on\naccept\nhigher_prio_send_advert on"),
         web(more="virtual_rules {\nfrom 192.0.2.10 table 5\n}"),
         SCRIPT % "fail 2" + web(more=TRACK % "chk"),
         web() + pool("DR").replace("lb_algo rr", "lb_algo loadbalance"),
@@ -59,6 +62,7 @@ def test_an_odd_line_is_a_notice(conf: str) -> None:
         web(more="192.0.2.11/24"),
         web(more="unicast_src_ip 192.0.2.1\nunicast_fault_no_peer"),
         web(more="priorty 150"),
+        web(more="strict_mode on"),  # the VIP accepts no packets
         SCRIPT % "weight -20" + web(more="nopreempt\n" + TRACK % "chk"),
         web() + pool("dr"),
     ],

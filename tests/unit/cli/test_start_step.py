@@ -11,14 +11,18 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.errors import Severity
-from pyvrrp.tools.diagnosis import asking
+from pyvrrp.tools.diagnosis import answers, asking, doctor, openings, pool_nat
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import hear
 from pyvrrp.tools.diagnosis.programs import others, service
 from pyvrrp.tools.install import _print_next_steps
 from tests.unit.cli import clusters
 from tests.unit.cli.commands import VIP, init
 from tests.unit.cli.examined import case_of
-from tests.unit.cli.hosts import HOST, web
+from tests.unit.cli.hosts import HOST, pool, web
+from tests.unit.cli.pool_directors import DR, NAT, director, names, without_traffic  # noqa: F401
+from tests.unit.kernel.connection_table import fake_connections
 
 ROOT = Path(__file__).parents[3]
 START = "systemctl enable --now pyvrrp"
@@ -89,3 +93,88 @@ def test_what_the_start_corrects_is_no_problem() -> None:
     assert problems() == ["pyvrrpd", "keepalived.service", "ucarp.service"]
     case.before_start = True
     assert problems() == ["ucarp.service"]
+
+
+def master_without_gateway(conf: str, monkeypatch: pytest.MonkeyPatch, version: int = 4) -> Case:
+    """It has the VIP of the service, but none in the network of the real server, which therefore answers no client."""
+
+    async def ping(probe: object, source: object) -> bool:
+        return source is None
+
+    monkeypatch.setattr(answers, "_answers", ping)
+    case = director(conf, "", version=version, is_master=True)
+    inside = director(conf, "", version=version).host.devices["eth1"]
+    case.host = replace(case.host, devices={**case.host.devices, "eth1": inside})
+    return case
+
+
+@pytest.mark.parametrize("version", [4, 6])
+def test_a_gateway_that_the_reload_adds_is_no_problem(version: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    case = master_without_gateway(NAT, monkeypatch, version)
+    (found,) = answers.judge_return_path(case)
+    assert found.command.endswith("254"), "the gateway is the VIP of the file, not the director's own address"
+    case.before_start = True
+    assert names(answers.judge_return_path(case)) == ""
+    assert "--before-start does not test the return path" in "".join(pool_nat.untested(case))
+
+
+@pytest.mark.parametrize(
+    ("conf", "command"),
+    [(web() + pool(), "ip route show default"), (pool(), "ip route replace default via 10.0.0.1")],
+    ids=["pair", "single director"],
+)
+def test_only_a_single_director_advises_its_own_address(
+    conf: str, command: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert [found.command for found in answers.judge_return_path(master_without_gateway(conf, monkeypatch))] == [
+        command
+    ]
+
+
+def test_clients_of_the_earlier_file_do_not_decide(monkeypatch: pytest.MonkeyPatch) -> None:
+    row = ["TCP", "C6336464", "9C40", "C000020A", "0050", "0A000005", "0050", "SYN_RECV", "50"]
+    fake_connections(monkeypatch, [row] * 3)
+    case = director(DR, "", is_master=True)
+    assert names(answers.judge_answers(case)) == "real-server-answers"
+    case.before_start = True
+    assert names(answers.judge_answers(case)) == ""
+
+
+@pytest.mark.parametrize(
+    ("version", "rule", "expected"),
+    [
+        (4, "INPUT -p igmp -j DROP", "(firewall)"),
+        (4, "OUTPUT -p igmp -j DROP", "(firewall)"),
+        (6, "INPUT -p ipv6-icmp -m icmp6 --icmpv6-type 130 -j DROP", "(firewall)"),
+        (4, "INPUT -p 112 -j DROP", "firewall"),
+        (6, "INPUT -p ipv6-icmp -m icmp6 --icmpv6-type 135 -j DROP", "firewall"),
+    ],
+)
+def test_what_only_some_switches_need_is_a_notice(version: int, rule: str, expected: str) -> None:
+    found = list(openings.firewall(director(web(more="version 3"), rule, version=version)))
+    assert names(found) == expected
+    assert found[0].command
+
+
+@pytest.mark.parametrize("severity", [Severity.WARNING, Severity.UNCHECKED, Severity.NOTICE])
+@pytest.mark.parametrize("before_start", [False, True])
+def test_the_last_line_says_how_to_start_anyway(
+    severity: Severity,
+    before_start: bool,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    found = [finding("a", f"finding {number}", severity=severity) for number in range(20)]
+    monkeypatch.setattr(doctor, "gather", lambda: HOST)
+    monkeypatch.setattr(doctor, "_running", lambda *_: (None, None))
+    monkeypatch.setattr(doctor, "_examine_director", lambda *_: (found, None))
+    monkeypatch.setattr(doctor, "_width", lambda _: 80)
+    monkeypatch.setenv("LINES", "24")
+    file = tmp_path / "keepalived.conf"
+    file.write_text(web())
+    options = {"listen": 0, "json_output": False, "config_id": None, "netns": None}
+    status = doctor.check_director(str(file), before_start=before_start, **options)
+    lines = capsys.readouterr().out.splitlines()
+    assert (lines[-1] == "# To start anyway, run the commands after the first `&&`.") is (before_start and status == 1)
+    assert len(lines) <= 22, "the answer in the first line stays on the screen"
