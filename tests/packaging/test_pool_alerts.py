@@ -81,6 +81,22 @@ def test_a_drained_server_may_be_down(weight: int, expected: dict[str, str], tmp
     assert_alerts(tmp_path, director("d1", {A: weight, B: 0}, down=A), expected)
 
 
+@pytest.mark.parametrize("down", ["", A])
+@pytest.mark.parametrize(
+    ("drained", "at", "fires"),
+    [
+        pytest.param("1x800", "13h", True, id="forgotten"),
+        pytest.param("1x800", "11h", False, id="during a working day"),
+        pytest.param("1x400 0 1x400", "13h", False, id="two deployments"),
+    ],
+)
+def test_a_server_that_stays_drained(drained: str, at: str, fires: bool, down: str, tmp_path: Path) -> None:
+    series = director("d1", {A: 0, B: 1}, down=down, minutes=800)
+    (weight,) = (one["series"] for one in series if "_weight" in one["series"] and A in one["series"])
+    series.append({"series": weight.replace("_weight", "_drained"), "values": drained})
+    assert_alerts(tmp_path, series, {A: "RealServerDrainForgotten"} if fires else {}, at=at)
+
+
 @pytest.mark.parametrize("lines", ["weight 0", "inhibit_on_failure"])
 @pytest.mark.parametrize("is_drained", [False, True])
 def test_only_a_drain_hides_a_server_that_is_down(lines: str, is_drained: bool, tmp_path: Path) -> None:
