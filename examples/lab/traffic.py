@@ -109,14 +109,13 @@ class Kept:
             begin = time.monotonic()
             name, reason = "-", "closed"
             try:
-                async with asyncio.timeout(PATIENCE):
+                async with asyncio.timeout(PATIENCE) as greeting:
                     reader, writer = await asyncio.open_connection(*self.at)
-                    name = (await reader.readline()).decode().strip() or "-"
-                try:
-                    while await self.ask(reader, writer, name):  # noqa: ASYNC110
-                        await asyncio.sleep(EVERY)
-                finally:
-                    writer.close()
+                    with closing(writer):
+                        name = (await reader.readline()).decode().strip() or "-"
+                        greeting.reschedule(None)  # each question has its own timeout
+                        while await self.ask(reader, writer, name):  # noqa: ASYNC110
+                            await asyncio.sleep(EVERY)
             except TimeoutError:
                 reason = "timeout"
             except OSError as error:
@@ -163,9 +162,9 @@ async def load(address: str, port: int, number: int, length: float) -> int:
         while time.monotonic() < end:
             try:
                 reader, writer = await asyncio.open_connection(address, port)
-                if await reader.readline() and time.monotonic() < end:
-                    answered += 1
-                writer.close()
+                with closing(writer):
+                    if await reader.readline() and time.monotonic() < end:
+                        answered += 1
             except OSError:
                 pass
 
@@ -182,9 +181,10 @@ async def pages(address: str, port: int, own: list[str]) -> int:
         try:
             async with asyncio.timeout(5):
                 reader, writer = await asyncio.open_connection(address, port, local_addr=(source, 0))
-                writer.write(b"page\n")
-                await reader.readline()
-                return len(await reader.readline()) > PAGE
+                with closing(writer):
+                    writer.write(b"page\n")
+                    await reader.readline()
+                    return len(await reader.readline()) > PAGE
         except (OSError, TimeoutError):
             return False
 
