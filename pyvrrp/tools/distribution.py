@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import platform
+import re
 import sys
 from importlib.util import find_spec
 from shlex import quote
@@ -17,7 +18,7 @@ class Distribution(NamedTuple):
     modules: str = ""
     """The package with the rarer modules of the running kernel; empty if it is a part of the kernel's package."""
     network_settings: str = ""
-    """Where a DHCP client that runs by itself is configured."""
+    """Where a DHCP client that runs by itself is configured; empty if that depends on the release."""
     apache: str = "apache2"
     """The unit of the Apache web server."""
     kill_mode: str = "process"
@@ -38,15 +39,21 @@ class Distribution(NamedTuple):
         return f"install the package {package}" + (f" ({self.install(package)})" if self.installer else "")
 
 
+def _ubuntu_modules(kernel: str) -> str:
+    """From Linux 6.15 on, Ubuntu has no separate package for the rarer modules."""
+    version = tuple(int(number) for number in re.findall(r"\d+", kernel)[:2])
+    return f"linux-modules-extra-{kernel}" if version < (6, 15) else ""
+
+
 MODULE_HINT: Final = "if it fails, install the distribution's full kernel package and reboot"
 _KERNEL: Final = os.uname().release
 _DEBIAN: Final = Distribution("apt-get install", network_settings="/etc/network/interfaces", kill_mode="control-group")
 _FAMILIES: Final = {
     "debian": _DEBIAN,
-    "ubuntu": _DEBIAN._replace(modules=f"linux-modules-extra-{_KERNEL}", network_settings="/etc/netplan"),
+    "ubuntu": _DEBIAN._replace(modules=_ubuntu_modules(_KERNEL), network_settings="/etc/netplan"),
     **dict.fromkeys(
         ("rhel", "centos", "fedora"),
-        Distribution("dnf install", f"kernel-modules-extra-{_KERNEL}", "/etc/sysconfig/network-scripts", "httpd"),
+        Distribution("dnf install", f"kernel-modules-extra-{_KERNEL}", apache="httpd"),
     ),
     "suse": Distribution("zypper install", "kernel-default-extra", "/etc/sysconfig/network"),
     "alpine": Distribution("apk add", network_settings="/etc/network/interfaces"),

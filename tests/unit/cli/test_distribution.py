@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import os
 import platform
+import runpy
 import sys
+from types import SimpleNamespace
 
 import pytest
 
@@ -39,7 +41,6 @@ def test_the_command_that_installs(release: dict[str, str], command: str, monkey
     ("release", "fix"),
     [
         (ROCKY, f"dnf install kernel-modules-extra-{os.uname().release}"),
-        (UBUNTU, f"apt-get install linux-modules-extra-{os.uname().release}"),
         ({"ID": "debian"}, "full kernel package"),
     ],
 )
@@ -49,6 +50,29 @@ def test_doctor_names_the_package_of_a_module(
     run_on(monkeypatch, release)
     (found,) = missing_module("vmac", "macvlan", Host(modules={"macvlan": Module.ABSENT}), "no device")
     assert fix in str(found.suggestion)
+
+
+@pytest.mark.parametrize(
+    ("kernel", "fix"),
+    [
+        ("5.15.0-25-generic", "apt-get install linux-modules-extra-5.15.0-25-generic"),
+        ("6.8.0-90-generic", "apt-get install linux-modules-extra-6.8.0-90-generic"),
+        ("6.14.0-1009-aws", "apt-get install linux-modules-extra-6.14.0-1009-aws"),
+        ("6.15.0-4-generic", "full kernel package"),
+        ("7.0.0-14-generic", "full kernel package"),
+    ],
+)
+def test_only_older_kernels_of_ubuntu_have_extra_modules(
+    kernel: str, fix: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    run_on(monkeypatch, UBUNTU)
+    monkeypatch.setattr(os, "uname", lambda: SimpleNamespace(release=kernel))
+    assert fix in runpy.run_path(distribution.__file__)["module_hint"]()
+
+
+def test_rhel_has_no_single_place_for_network_settings(monkeypatch: pytest.MonkeyPatch) -> None:
+    run_on(monkeypatch, ROCKY)
+    assert distribution.this_distribution().network_settings == "", "RHEL 10 has no network-scripts"
 
 
 def test_a_python_package_is_installed_for_this_python(monkeypatch: pytest.MonkeyPatch) -> None:
