@@ -19,14 +19,9 @@ _CONFIGURED: Final = frozenset({"configured", "configuring", "degraded", "pendin
 _DIRECTORIES: Final = ("etc", "run", "usr/local/lib", "usr/lib")
 """Directories in which both programs read settings. A file in an earlier directory replaces those of the same name."""
 _LASTING_DIRECTORIES: Final = ("etc", "usr/local/lib", "usr/lib", "lib")
+_RC_LOCAL: Final = ("etc/rc.local", "etc/rc.d/rc.local")
 _BOOT_SCRIPTS: Final = (
-    *(
-        "etc/rc.local",
-        "etc/rc.d/rc.local",
-        "etc/local.d/*.start",
-        "etc/network/interfaces",
-        "etc/network/interfaces.d/*",
-    ),
+    *("etc/local.d/*.start", "etc/network/interfaces", "etc/network/interfaces.d/*"),
     *("etc/systemd/system/*.service", "etc/systemd/system/*.d/*.conf", "etc/tuned/**/tuned.conf", "proc/cmdline"),
 )
 """Other files in which people set sysctls."""
@@ -68,7 +63,8 @@ class Managers:
     def saved_sysctls(self) -> Iterator[SavedSysctl]:
         """The sysctls that are set at boot, in this order."""
         files = self._named("sysctl.d", _LASTING_DIRECTORIES)
-        if not (self._root / "run/systemd/system").is_dir():  # systemd reads it only through a link in sysctl.d
+        has_systemd = (self._root / "run/systemd/system").is_dir()
+        if not has_systemd:  # systemd reads it only through a link in sysctl.d
             files.append("/etc/sysctl.conf")
         if _variables(self._root / "etc/ufw/ufw.conf").get("ENABLED") == "yes":
             files.append("/etc/ufw/sysctl.conf")
@@ -76,10 +72,17 @@ class Managers:
             for line in read_lines(self._root / file.removeprefix("/")):
                 if found := re.match(r"-?/?(net[./][^\s=]+)\s*=\s*(\S+)", line):
                     yield SavedSysctl(found[1].replace(".", "/"), found[2], file)
-        for path in (path for pattern in _BOOT_SCRIPTS for path in self._root.glob(pattern)):
+        runs_rc_local = not has_systemd or self._has_unit("rc-local.service")  # systemd 260 has removed this unit
+        scripts = (*_RC_LOCAL, *_BOOT_SCRIPTS) if runs_rc_local else _BOOT_SCRIPTS
+        for path in (path for pattern in scripts for path in self._root.glob(pattern)):
             for line in (line for line in read_lines(path) if not line.startswith("#")):
                 for name in re.findall(r"\bnet[./]ipv[46][./][\w./]+", line):
                     yield SavedSysctl(name.replace(".", "/"), None, f"/{path.relative_to(self._root)}")
+
+    def _has_unit(self, name: str) -> bool:
+        """Whether systemd has this unit after a reboot. A masked unit is a link to /dev/null."""
+        paths = (self._root / place / "systemd/system" / name for place in _LASTING_DIRECTORIES)
+        return next((path.is_file() for path in paths if path.exists()), False)
 
     def _ignores_carrier(self, device: str) -> bool:
         """NetworkManager does this without a setting for devices that consist of others."""

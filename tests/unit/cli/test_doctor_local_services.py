@@ -226,6 +226,16 @@ BIND = "net.ipv4.ip_nonlocal_bind"
         ({"etc/sysctl.conf": "-net/ipv4/ip_nonlocal_bind=1"}, None),
         ({"etc/sysctl.d/a.conf": "net.*.ip_nonlocal_bind=1"}, None),
         ({"etc/rc.local": "echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind"}, None),
+        ({"etc/rc.local": f"sysctl {BIND}=1", "run/systemd/system/x": ""}, "no file"),
+        ({"etc/rc.d/rc.local": f"sysctl {BIND}=1", "run/systemd/system/x": ""}, "no file"),
+        (
+            {"etc/rc.local": f"sysctl {BIND}=1", "run/systemd/system/x": "", "lib/systemd/system/rc-local.service": ""},
+            None,
+        ),
+        (
+            {"etc/rc.local": f"sysctl {BIND}=1", "run/systemd/system/x": "", "etc/systemd/system/rc-local.service": ""},
+            None,
+        ),
         ({"etc/systemd/system/haproxy.service.d/a.conf": f"ExecStartPre=sysctl -w {BIND}=1"}, None),
     ],
 )
