@@ -28,7 +28,9 @@ def forwarding(case: Case) -> Iterator[ConfigProblem]:
         scopes = {
             _scope(case, real.endpoint.address)
             for real in case.real_servers
-            if real.forwarding is Forwarding.NAT and real.endpoint.address.version == version
+            if real.forwarding is Forwarding.NAT
+            and real.endpoint.address.version == version
+            and not is_forwarding_forced(case, real.endpoint.address)
         }
         off = sorted(scope for scope in scopes if settings.get(f"net/ipv{version}/conf/{scope}/forwarding") == 0)
         if not off:
@@ -42,6 +44,12 @@ def forwarding(case: Case) -> Iterator[ConfigProblem]:
             message = f"this machine does not forward IPv{version}"
         effect = "clients get no answers from real servers behind NAT"
         yield finding("forwarding", message, effect, set_sysctls(*changes))
+
+
+def is_forwarding_forced(case: Case, server: Address) -> bool:
+    """Whether the device of an IPv6 server forwards its answers, whatever the setting for all devices is."""
+    route = case.host.routes.get(server) if server.version == 6 else None
+    return route is not None and bool(case.host.sysctls.get(f"net/ipv6/conf/{route.device}/force_forwarding"))
 
 
 def _scope(case: Case, address: Address) -> str:

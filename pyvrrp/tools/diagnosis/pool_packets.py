@@ -33,6 +33,7 @@ from pyvrrp.tools.diagnosis.drops import Drop, Extent, find_drops
 from pyvrrp.tools.diagnosis.facts import Module
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, TCP_FLAGS, Firewall, Opening, Value
 from pyvrrp.tools.diagnosis.frontends import ALL_PORTS, Frontend, all_frontends, network_of, place_name
+from pyvrrp.tools.diagnosis.load_balancing import is_forwarding_forced
 from pyvrrp.tools.diagnosis.pool_traffic import served_by, served_ports
 
 CONNTRACK: Final = "net/ipv4/vs/conntrack"
@@ -180,6 +181,7 @@ def blocked_servers(case: Case) -> set[Address]:
     """Returns the real servers whose clients get no answer because of this machine's firewall or forwarding."""
     behind_nat = {path.server.endpoint.address for path in nat_paths(case)}
     found = {one for one in behind_nat if case.host.sysctls.get(f"net/ipv{one.version}/conf/all/forwarding") == 0}
+    found = {one for one in found if not is_forwarding_forced(case, one)}
     for one in client_drops(case):
         if not (one.opening.doubt or one.drop.extent.is_guess or one.is_served):
             found |= one.servers

@@ -18,9 +18,11 @@ from pyvrrp.tools.diagnosis import (
     answers,
     asking,
     doctor,
+    load_balancing,
     pool_ftp,
     pool_marks,
     pool_nat,
+    pool_packets,
     pool_traffic,
     routes,
 )
@@ -252,6 +254,18 @@ def test_a_server_that_answers_no_ping_from_the_vip(
     fake_connections(monkeypatch, [row] * 3 if state else [])
     monkeypatch.setattr(pool_traffic, "answer_counts", lambda: Counter({SERVER: 9}))
     assert names(answers.judge_return_path(director(conf, rules, 1, is_master=True))) == expected
+
+
+@pytest.mark.parametrize(
+    ("version", "device", "value", "forwards"),
+    [(6, "eth1", 1, True), (6, "eth1", 0, False), (6, "eth0", 1, False), (4, "eth1", 1, False)],
+)
+def test_force_forwarding_of_the_servers_device(version: int, device: str, value: int, forwards: bool) -> None:
+    case = director(NAT, "", version=version)
+    sysctls = {f"net/ipv{version}/conf/{scope}/forwarding": 0 for scope in ("all", "eth1")}
+    case.host = replace(case.host, sysctls={**sysctls, f"net/ipv6/conf/{device}/force_forwarding": value})
+    assert names(load_balancing.forwarding(case)) == ("" if forwards else "forwarding")
+    assert bool(pool_packets.blocked_servers(case)) is not forwards
 
 
 def test_the_module_for_ftp_needs_no_sysctl() -> None:
