@@ -1,8 +1,9 @@
 """A small synchronous netlink socket, for rtnetlink and generic netlink.
 
 The tools use pyroute2. It is too slow for the daemon; docs/development/architecture.md has the figures. A takeover must
-be fast, so this socket sends many messages in one system call, followed by an empty message (NLMSG_NOOP) that requests
-an acknowledgement.
+be fast, so this socket sends many messages in one system call, followed by an empty message that only asks for an
+acknowledgement. It lacks NLM_F_REQUEST, so the kernel does nothing else with it. It has the type of the message before
+it, because SELinux judges each message by its type, and does not know NLMSG_NOOP.
 
 This relies on the behaviour of the kernel: it handles all messages of one send in order, before the call returns. If
 one fails, the next ones are handled anyway. Errors are reported even without a requested acknowledgement. So each
@@ -262,7 +263,8 @@ class Netlink(_Socket):
         for sequence, (kind, flags, body) in enumerate(messages, first):
             parts.append(HEADER.pack(16 + len(body), kind, flags | NLM_F_REQUEST, sequence & 0xFFFFFFFF, 0))
             parts.append(body)
-        parts.append(HEADER.pack(16, NLMSG_NOOP, NLM_F_REQUEST | NLM_F_ACK, last & 0xFFFFFFFF, 0))
+        last_kind = messages[-1][0]
+        parts.append(HEADER.pack(16, last_kind, NLM_F_ACK, last & 0xFFFFFFFF, 0))
         refused: list[tuple[int, int, str]] = []
         answered = 0
         with translated("send netlink messages"):

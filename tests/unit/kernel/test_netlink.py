@@ -5,6 +5,8 @@ from __future__ import annotations
 import errno
 import socket
 from collections.abc import Iterator
+from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 from hypothesis import given
@@ -14,9 +16,11 @@ from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.netlink import (
     HEADER,
     NETLINK_ROUTE,
+    NLM_F_ACK,
     NLM_F_REQUEST,
     Message,
     Netlink,
+    _messages,
     attribute,
     attributes,
     receive_buffers,
@@ -120,6 +124,17 @@ def test_a_batch_that_is_larger_than_one_message(netlink: Netlink) -> None:
     kind, flags, body = hopeless(1)
     long = body + attribute(0x3FF0, bytes(60_000))
     assert len(netlink.transact([(kind, flags, long)] * 5, "long")) == 5
+
+
+def test_a_batch_has_only_the_types_of_its_requests() -> None:
+    """SELinux judges each message by its type. It warns about NLMSG_NOOP, and a strict policy refuses the batch."""
+    with closing(Netlink(NETLINK_ROUTE)) as netlink:
+        netlink._socket = spy = Mock(wraps=netlink._socket)
+        assert [position for position, _ in netlink.transact([harmless(), hopeless(1)], "add")] == [1]
+    (sent,) = spy.send.call_args_list
+    *requests, end = _messages(memoryview(sent.args[0]))
+    assert [kind for kind, *_ in requests] == [RTM_GETLINK, RTM_NEWADDR]
+    assert end[:2] == (RTM_NEWADDR, NLM_F_ACK), "without NLM_F_REQUEST, the kernel only acknowledges it"
 
 
 def test_nothing_to_do(netlink: Netlink) -> None:
