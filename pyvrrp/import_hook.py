@@ -16,7 +16,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Callable
     from importlib.machinery import ModuleSpec
-    from types import ModuleType
     from typing import Any
 
 _RELEASED = "pyvrrp.released"
@@ -37,9 +36,7 @@ class _Modules:
         for hook in sys.meta_path:
             if hook is not cls and (spec := hook.find_spec(name, path, target)) is not None:
                 if spec.loader is not None:  # a folder without __init__.py has none
-                    spec.loader.create_module = _create  # type: ignore[method-assign]
-                    if not _is_own_program(name):
-                        spec.loader.exec_module = _execute  # type: ignore[method-assign]
+                    spec.loader.exec_module = _execute  # type: ignore[method-assign]
                 return spec
         if name.startswith(_RELEASED):  # it has no former names, and may be missing in an upgrade
             return None
@@ -56,23 +53,22 @@ def _is_own_program(importing: str) -> bool:
 
 
 def _execute(module: Any) -> None:
-    """Run a module, and then its file in `pyvrrp/released`, which adds old members and parameters."""
+    """Run a module, and only then add its old names: `dataclasses` looks up many names that a module does not have."""
+    spec = module.__spec__
+    type(spec.loader).exec_module(spec.loader, module)
+    if spec.submodule_search_locations is None:  # not in packages, because Python looks up submodules the same way
+        vars(module).setdefault("__getattr__", old_names(spec.name))
+    if not _is_own_program(spec.name):
+        _add_old_members(spec.name)
+
+
+def _add_old_members(module: str) -> None:
+    """Import the file of a module in `pyvrrp/released`, which adds old members and parameters to its classes."""
     from importlib.machinery import PathFinder
 
-    loader = module.__spec__.loader
-    type(loader).exec_module(loader, module)
-    file = f"{_RELEASED}.{module.__name__.partition('.')[2].replace('.', '_')}"
+    file = f"{_RELEASED}.{module.partition('.')[2].replace('.', '_')}"
     if PathFinder.find_spec(file, [f"{__file__.rpartition('/')[0]}/released"]):
         __import__(file)
-
-
-def _create(spec: ModuleSpec) -> ModuleType | None:
-    """Make a module that also has former names. Packages get none, because Python looks up submodules the same way."""
-    if spec.submodule_search_locations is not None:
-        return None
-    module = type(sys)(spec.name)
-    module.__getattr__ = old_names(spec.name)  # type: ignore[method-assign]
-    return module
 
 
 def old_names(module: str) -> Callable[[str], Any]:

@@ -8,7 +8,7 @@ import subprocess
 import sys
 
 OLDEST = (3, 11)
-OTHERS = ("python3.12", "python3.11", "python3.13", "python3.14")
+OTHERS = ("python3.12", "python3.11", "python3.13", "python3.14", "python3.15")
 """Ubuntu 22.04 has only a release candidate of 3.11, so 3.12 comes first."""
 
 

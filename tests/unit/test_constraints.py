@@ -12,7 +12,7 @@ from tests.pins import CONSTRAINTS, pins
 from tests.releases import ROOT
 
 
-@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14"])
+@pytest.mark.parametrize("python", ["3.11", "3.12", "3.13", "3.14", "3.15"])
 def test_each_requirement_is_pinned_within_its_range(python: str) -> None:
     file = tomllib.loads((ROOT / "pyproject.toml").read_text())
     lists = [file["build-system"]["requires"], file["project"]["dependencies"], *file["dependency-groups"].values()]

@@ -188,6 +188,25 @@ def test_our_own_programs_load_no_old_names(command):
     assert "released" not in imports
 
 
+@pytest.mark.slow
+def test_a_module_gets_its_old_names_after_its_code_has_run(tmp_path):
+    """From Python 3.15 on, `dataclasses` looks up each annotation in the module of its class, as this program does."""
+    (tmp_path / "pyvrrpd").write_text("""
+import dataclasses, sys, pyvrrp.cli
+decorate, asked = dataclasses.dataclass, []
+def dataclass(*arguments, **options):
+    module = sys.modules[sys._getframe(1).f_globals["__name__"]]
+    asked.append(getattr(module, "int", None))
+    return decorate(*arguments, **options)
+dataclasses.dataclass = dataclass
+import pyvrrp.daemon.vrrp.role
+print(len(asked) > 10, "pyvrrp.released" in sys.modules)
+from pyvrrp.core.lvs.check_schedule import Probe
+print(Probe.__name__)
+""")
+    assert run(tmp_path / "pyvrrpd").stdout == "True False\nSharedCheck\n"
+
+
 def test_another_program_with_the_name_of_a_command_gets_them(tmp_path):
     (tmp_path / "keepalived").write_text("from pyvrrp.errors import Severity; print(Severity.INACTIVE)")
     assert run(tmp_path / "keepalived").stdout == "not active yet\n"
