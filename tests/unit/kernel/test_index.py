@@ -7,7 +7,9 @@ import re
 import pytest
 
 
-@pytest.mark.parametrize("name", ["kernel", "daemon", "daemon.processes", "observe", "tools.diagnosis"])
+@pytest.mark.parametrize(
+    "name", ["kernel", "daemon", "daemon.connections", "daemon.processes", "observe", "tools.diagnosis"]
+)
 def test_the_index_names_each_module_once(name: str) -> None:
     package = importlib.import_module(f"pyvrrp.{name}")
     last_cells = re.findall(r"([^|\n]*)\|$", package.__doc__ or "", re.MULTILINE)
