@@ -10,12 +10,11 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from functools import cached_property
-from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.ipvs_listing import ConnectionReader
+from pyvrrp.kernel.ipvs_listing import ConnectionReader, Row, parse_endpoint, parse_rows
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.rtnetlink import IFADDRMSG, RTM_GETADDR, parse_address
 from pyvrrp.model.endpoint import Endpoint
@@ -66,35 +65,36 @@ class ClientTable:
         """Read the table. It yields after each page and each own address, so that the caller can do other work."""
         with suppress(OSError), closing(ConnectionReader(max_rows=max_rows, max_seconds=max_seconds)) as reader:
             while not reader.has_ended:
-                for line in reader.read(0):
-                    self._add(line.decode(errors="replace").split())
+                for row in parse_rows(reader.read(0)):
+                    self._add(row)
                 yield
             self.is_complete = reader.is_complete
         for address in _own_addresses() if self._groups or self._served else ():
             self._own.add(spell(address))
             yield
 
-    def _add(self, row: list[str]) -> None:
-        """An entry without a client port is no connection: it keeps a client with its server (persistence_timeout)."""
-        if len(row) < 9 or row[0] not in ("TCP", "UDP") or row[2] == "0000":
+    def _add(self, row: Row) -> None:
+        if row.protocol not in ("TCP", "UDP") or row.is_template:
             return
-        client, key, state, expires = row[1], tuple(row[3:7]), row[7], int(row[8])
+        expires = int(row.expires)
         if expires > MAX_SECONDS:
             expires = 0
-        if state not in (HALF_OPEN, "CLOSE"):
-            clients = self._served.setdefault((row[0], row[3], row[4]), set())
+        if row.state not in (HALF_OPEN, "CLOSE"):
+            clients = self._served.setdefault((row.protocol, row.vip, row.vip_port), set())
             if len(clients) < _MAX_CLIENTS:
-                clients.add(client)
-        if row[0] != "TCP":
+                clients.add(row.client)
+        if row.protocol != "TCP":
             return
+        key = row.vip, row.vip_port, row.real, row.real_port
         if (group := self._groups.get(key)) is None:
-            group = self._groups[key] = _Group(_endpoint(*key[:2]), _endpoint(*key[2:]))
+            virtual, real = parse_endpoint(row.vip, row.vip_port), parse_endpoint(row.real, row.real_port)
+            group = self._groups[key] = _Group(virtual, real)
             self._by_virtual.setdefault(group.virtual, []).append(group)
             self._by_real.setdefault(group.real.address, []).append(group)
-        if state == HALF_OPEN:
-            group.half_open.append((client, expires))
+        if row.state == HALF_OPEN:
+            group.half_open.append((row.client, expires))
         else:
-            group.latest[state] = max(expires, group.latest.get(state, 0))
+            group.latest[row.state] = max(expires, group.latest.get(row.state, 0))
 
     def half_open(self) -> dict[tuple[Endpoint, Address], int]:
         """Count the clients that wait, by virtual and real server. The result is empty if the table is incomplete."""
@@ -134,7 +134,7 @@ class ClientTable:
     def served_ports(self) -> set[tuple[Protocol, Endpoint]]:
         """Return the UDP ports that another machine has reached, and the TCP ports whose latest client was answered."""
         found = (
-            (Protocol[protocol], _endpoint(address, port))
+            (Protocol[protocol], parse_endpoint(address, port))
             for (protocol, address, port), clients in self._served.items()
             if clients - self._own
         )
@@ -198,7 +198,3 @@ def _own_addresses() -> Iterator[Address]:
 def spell(address: Address) -> str:
     """Write an address as the table does."""
     return f"{int(address):08X}" if address.version == 4 else address.exploded
-
-
-def _endpoint(address: str, port: str) -> Endpoint:
-    return Endpoint(ip_address(address.strip("[]") if ":" in address else int(address, 16)), int(port, 16))

@@ -12,22 +12,67 @@ from __future__ import annotations
 
 import math
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import closing, suppress
+from ipaddress import ip_address
 from time import monotonic
 from typing import Final, NamedTuple
+
+from pyvrrp.model.endpoint import Endpoint
 
 _TABLE: Final = "/proc/thread-self/net/ip_vs_conn"
 _READ_BYTES: Final = 65536
 """The largest page size."""
 _FULL_PAGE_BYTES: Final = 3600
 """A shorter page is the last one. Another `read` would walk the whole table again."""
+_ORIGIN: Final = 8
+"""The index of the column with the origin. Without it, the last column of a `Row` has this index."""
 
 
 class Listing(NamedTuple):
     lines: Sequence[bytes]
     """The rows, without the header and without line ends."""
     is_complete: bool = True
+
+
+class Row(NamedTuple):
+    """A row of the table, in the kernel's spelling. Parsing its addresses is slow, so see `parse_endpoint` for that."""
+
+    protocol: str
+    client: str
+    client_port: str
+    vip: str
+    vip_port: str
+    real: str
+    real_port: str
+    state: str
+    expires: str
+    """The seconds until the entry expires."""
+    origin: str
+    """LOCAL, or SYNC for a copy from another director. It is empty unless the table was listed `with_origin`."""
+
+    @property
+    def is_template(self) -> bool:
+        """An entry without a client port is no connection: it keeps a client with its server (persistence_timeout)."""
+        return self.client_port == "0000"
+
+    @property
+    def is_copy(self) -> bool:
+        return self.origin == "SYNC"
+
+
+def parse_rows(lines: Iterable[bytes]) -> Iterator[Row]:
+    """Split the lines of a listing into their columns, and skip incomplete ones."""
+    for line in lines:
+        columns = line.decode(errors="replace").split()
+        origin = columns.pop(_ORIGIN) if len(columns) > _ORIGIN and columns[_ORIGIN] in ("LOCAL", "SYNC") else ""
+        if len(columns) > _ORIGIN:
+            yield Row._make([*columns[: _ORIGIN + 1], origin])
+
+
+def parse_endpoint(address: str, port: str) -> Endpoint:
+    """Parse an address and a port of a `Row`. Raises ValueError."""
+    return Endpoint(ip_address(address.strip("[]") if ":" in address else int(address, 16)), int(port, 16))
 
 
 def count_buckets() -> int:

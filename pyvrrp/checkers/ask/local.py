@@ -17,7 +17,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_clients import spell
-from pyvrrp.kernel.ipvs_listing import read_connections
+from pyvrrp.kernel.ipvs_listing import parse_rows, read_connections
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.net import Address
 
@@ -132,8 +132,9 @@ def _ipvs_connections() -> int:
 def _connections_to(vips: Collection[Address]) -> _Scheduled:
     lines, is_complete = read_connections(max_rows=_MAX_ROWS, max_seconds=_MAX_SECONDS, with_origin=True)
     if is_complete:
-        spelled, rows = set(map(spell, vips)), (line.decode().split() for line in lines if b" LOCAL " in line)
-        return _Scheduled({tuple(row[:5]) for row in rows if row[3] in spelled})
+        spelled = set(map(spell, vips))
+        rows = (row for row in parse_rows(lines) if row.vip in spelled and not row.is_copy)
+        return _Scheduled({(row.protocol, row.client, row.client_port, row.vip, row.vip_port) for row in rows})
     with suppress(KernelError), closing(LinuxIpvs()) as ipvs:
         wanted = {key: entry for key, entry in ipvs.table().items() if not key.endpoint or key.endpoint.address in vips}
         return _Scheduled(None, sum(state.traffic.connections for state, _ in ipvs.dump(wanted).values()))

@@ -9,11 +9,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
-from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.ipvs_listing import Listing, read_connections
+from pyvrrp.kernel.ipvs_listing import Listing, parse_endpoint, parse_rows, read_connections
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer
@@ -48,8 +47,8 @@ class Count(NamedTuple):
         return max(0, min(self.active - counter, self.copies))
 
 
-class _Row(NamedTuple):
-    """A row of /proc/net/ip_vs_conn_sync, without its client and its timeout."""
+class _Group(NamedTuple):
+    """What the rows have in common that differ only in their client and their timeout."""
 
     protocol: str
     virtual: Endpoint
@@ -98,7 +97,7 @@ def count_rows(listing: Listing, config: Config, server: str, pools: Sequence[Vi
     states: Counter[str] = Counter()
     copies: Counter[str] = Counter()
     doubt = "" if listing.is_complete else _INCOMPLETE
-    for row, number in _rows(listing.lines).items():
+    for row, number in _count_groups(listing.lines).items():
         if (row.protocol, row.virtual) in unmarked:
             continue
         wanted = [member.is_wanted for member in members.get(row.real.address, ()) if _may_own(member, row)]
@@ -131,7 +130,7 @@ def _members(config: Config, server: str, pools: Sequence[VirtualServer]) -> dic
     return members
 
 
-def _may_own(member: _Member, row: _Row) -> bool:
+def _may_own(member: _Member, row: _Group) -> bool:
     if member.port not in (0, row.real.port):
         return False
     group, protocol = member.pool.group, member.pool.key.protocol
@@ -141,22 +140,15 @@ def _may_own(member: _Member, row: _Row) -> bool:
     return has_vip and protocol.name == row.protocol
 
 
-def _rows(lines: Iterable[bytes]) -> dict[_Row, int]:
+def _count_groups(lines: Iterable[bytes]) -> dict[_Group, int]:
     """Count equal rows first, because few of them differ, and parsing addresses is slow."""
-    texts: Counter[tuple[str, ...]] = Counter()
-    for line in lines:
-        fields = line.decode(errors="replace").split()
-        is_template = fields[2:3] == ["0000"]
-        if not is_template:
-            texts[*fields[:1], *fields[3:9]] += 1
-    rows = {}
-    for text, number in texts.items():
+    texts = Counter(
+        (row.protocol, (row.vip, row.vip_port), (row.real, row.real_port), row.state, row.is_copy)
+        for row in parse_rows(lines)
+        if not row.is_template
+    )
+    groups = {}
+    for (protocol, virtual, real, state, is_copy), number in texts.items():
         with suppress(ValueError):
-            protocol, vip, port, real, real_port, state, origin = text
-            rows[_Row(protocol, _endpoint(vip, port), _endpoint(real, real_port), state, origin == "SYNC")] = number
-    return rows
-
-
-def _endpoint(address: str, port: str) -> Endpoint:
-    digits = address.strip("[]").replace(":", "")
-    return Endpoint(ip_address(bytes.fromhex(digits)), int(port, 16))
+            groups[_Group(protocol, parse_endpoint(*virtual), parse_endpoint(*real), state, is_copy)] = number
+    return groups

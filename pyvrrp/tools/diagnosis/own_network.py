@@ -19,6 +19,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attributes
+from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.net import Address, Interface
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 
@@ -151,9 +152,8 @@ def find_mac(device: str) -> str | None:
 def _sysctl(path: str) -> int:
     """A sysctl by its path below /proc/sys; of several numbers, the last one. Raises KeyError if it has none."""
     try:
-        with open(f"/proc/sys/{path}", encoding="ascii") as file:
-            return int(file.read().split()[-1])
-    except (OSError, ValueError, IndexError):  # for example without IPVS
+        return int((LinuxSysctls().read(path) or "").split()[-1])
+    except (ValueError, IndexError):  # for example without IPVS
         raise KeyError(path) from None
 
 
