@@ -28,6 +28,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import check_drains, check_release, replace_program
+from pyvrrp.cli.unless_last import UNLESS_LAST, explain_old_daemon, refused_drain
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -242,6 +243,8 @@ class DrainResult:
     """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
     confirmations: tuple[Confirmation, ...] | None = None
     """With `share_drains`, what each other director has done. None if the drain is only on this director."""
+    was_drained: bool = False
+    """Whether it was drained already, in all these virtual servers. A daemon up to release 0.10.0 does not say."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -366,15 +369,30 @@ def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None) -> 
 
 
 def drain(
-    server: str, *, virtual_server: str | None = None, socket: StrPath | None = None, netns: str | None = None
+    server: str,
+    *,
+    virtual_server: str | None = None,
+    unless_last: bool = False,
+    socket: StrPath | None = None,
+    netns: str | None = None,
 ) -> DrainResult:
     """Send no new connections to a real server, until `undrain`. This does not wait for its connections to end.
 
     `server` is ``ADDRESS:PORT``, or an address for all ports. `virtual_server` limits the change to one virtual server.
+    With `unless_last`, it raises RefusedError and changes nothing if the server is the last one that serves in a pool.
     With `share_drains`, this function and `undrain` reach all directors.
     `wait_for_drain` belongs to another kind of drain: that of `failover`.
     """
-    result = _read(DrainResult, _run("drain", {"server": server, "from": virtual_server}, socket, netns))
+    arguments: dict[str, Any] = {"server": server, "from": virtual_server}
+    if unless_last:
+        arguments[UNLESS_LAST] = unless_last
+    try:
+        answer = _run("drain", arguments, socket, netns)
+    except RefusedError as error:
+        raise explain_old_daemon(error) from None
+    if "refusal" in answer:
+        raise refused_drain(answer["server"], answer["refusal"], None)
+    result = _read(DrainResult, answer)
     return replace(result, persistence=result.persistence * SECOND)  # the daemon sends seconds
 
 

@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 from pyvrrp.cli.daemon_commands import INTERRUPTED, WRONG_COMMAND_LINE, call, prints_errors
 from pyvrrp.cli.new_program import check_version, present_daemon
 from pyvrrp.cli.output import REFUSED, print_error, say
-from pyvrrp.cli.server_reader import ServerReader, StatusReader
+from pyvrrp.cli.server_reader import ServerReader, StatusReader, pause_before
 from pyvrrp.cli.server_waits import wait_for_checks, wait_for_clients
+from pyvrrp.cli.unless_last import UNLESS_LAST, explain_old_daemon, refused_drain
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import (
@@ -37,14 +38,28 @@ if TYPE_CHECKING:
 
 @prints_errors
 def drain(
-    server: str, *, virtual_server: str | None, wait: Micros | None, socket: str | None, netns: str | None
+    server: str,
+    *,
+    virtual_server: str | None,
+    wait: Micros | None,
+    socket: str | None,
+    netns: str | None,
+    unless_last: bool = False,
 ) -> int:
     """Send no new connections to a real server, and wait until the present ones end. Returns the exit status."""
-    result = call("drain", {"server": server, "from": virtual_server}, socket=socket, netns=netns)
+    arguments: dict[str, JSON] = {"server": server, "from": virtual_server}
+    deadline = None
+    if unless_last:
+        deadline = time.monotonic() + seconds(wait or 0)
+        result = _drain_unless_last(arguments, wait, deadline, socket, netns)
+    else:
+        result = call("drain", arguments, socket=socket, netns=netns)
     assert isinstance(result, dict)
     name, virtual_servers = str(result["server"]), result["virtual_servers"]
     assert isinstance(virtual_servers, list)
     where = f" from {virtual_server}" if virtual_server else ""
+    if result.get("was_drained"):
+        say(f"{name} was drained already{where}")
     say(f"{name} gets no new connections{where} until you run: pyvrrp undrain {quote(name)}")
     if result.get("confirmations") is not None:
         _print_confirmations(result["confirmations"])
@@ -62,7 +77,28 @@ def drain(
     path = find_daemon(path=socket, netns=netns, part=DAEMON).path
     if "confirmations" not in result:  # the daemon is of an earlier release
         return wait_for_clients(StatusReader(path, name, set(map(str, virtual_servers))), wait)
-    return wait_for_clients(ServerReader(path, name, virtual_server), wait)
+    return wait_for_clients(ServerReader(path, name, virtual_server), wait, deadline)
+
+
+def _drain_unless_last(
+    arguments: dict[str, JSON], wait: Micros | None, deadline: float, socket: str | None, netns: str | None
+) -> JSON:
+    """Repeat the command until the daemon drains the server, and return its result. Raises RefusedError."""
+    announced = ""
+    while True:
+        try:
+            result = call("drain", {**arguments, UNLESS_LAST: True}, socket=socket, netns=netns)
+        except RefusedError as error:
+            raise explain_old_daemon(error) from None
+        assert isinstance(result, dict)
+        if "refusal" not in result:
+            return result
+        server, refusal = str(result["server"]), str(result["refusal"])
+        if time.monotonic() < deadline and refusal != announced:
+            say(f"Waiting to drain {server}: {refusal}")
+            announced = refusal
+        if not pause_before(deadline):
+            raise refused_drain(server, refusal, wait)
 
 
 def _print_confirmations(result: JSON) -> None:

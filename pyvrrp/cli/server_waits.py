@@ -33,6 +33,11 @@ _FORWARDED_WHILE_DOWN: Final = (
     "IPVS sends it the packets of its UDP clients until they are idle for 5 minutes (the default of lvs_timeouts udp)."
     " If the server has crashed or lost power, you need not wait."
 )
+_CLOSED_BY_SERVER: Final = (
+    "With DR and TUN, IPVS does not see that the server closes a connection. It counts the connection until the client"
+    " closes it too, or until it is idle for 15 minutes (the default of lvs_timeouts tcp)."
+    " Wait longer than that, for example with --wait 20m. On the server, ss -tn lists the connections that are open."
+)
 _IDLE_SINCE_FAILOVER: Final = "after a failover, IPVS counts a connection only from its next packet on"
 _SEE_STATE: Final = "pyvrrp show has the state of the workers and of the other directors"
 _WITHOUT_WAIT: Final = "pyvrrp show lists the real servers. To end the drain of a removed one, leave out --wait"
@@ -41,12 +46,13 @@ Show = Callable[[int], None]
 """Shows the number of remaining connections."""
 
 
-def wait_for_clients(reader: ServerReader, limit: Micros | None) -> int:
+def wait_for_clients(reader: ServerReader, limit: Micros | None, deadline: float | None = None) -> int:
     """Wait until no active connection is left, and no UDP packets arrive. Returns the exit status.
 
-    Without a `limit`, only print how many there are.
+    Without a `limit`, only print how many there are. `deadline`: when the limit ends, if it has begun earlier.
     """
-    server, end = reader.server, time.monotonic() + seconds(limit or 0)
+    server = reader.server
+    end = time.monotonic() + seconds(limit or 0) if deadline is None else deadline
     failure_status = 0 if limit is None else REFUSED
     reading = _read_clients(reader, end)
     if limit and _is_in_use(reading):
@@ -65,7 +71,9 @@ def wait_for_clients(reader: ServerReader, limit: Micros | None) -> int:
         return _wait_for_udp(reader, reading, limit, end)
     if limit is None:
         return 0
-    return print_error(f"{server} still has active connections after {format_age(limit)}; it stays drained", REFUSED)
+    message = f"{server} still has active connections after {format_age(limit)}; it stays drained"
+    may_be_closed = any(report.counts_closed for report in reading.reports)
+    return print_error(message, REFUSED, _CLOSED_BY_SERVER if may_be_closed else None)
 
 
 def _read_clients(reader: ServerReader, deadline: float) -> Reading:

@@ -64,6 +64,8 @@ class ServerReport:
     inactive: int = 0
     doubt: str = ""
     """Why `active` may be too low."""
+    counts_closed: bool = False
+    """`active` may be too high: with DR and TUN, IPVS does not see that the server closes a connection."""
     is_settling: bool = False
     """The director has just taken over, so open connections can still count as inactive."""
     udp: tuple[UdpCounter, ...] = ()
@@ -139,6 +141,7 @@ def report_on(lvs: LvsSnapshot, server: str, pools: Collection[str] | None, now:
         undrained=next((pool.name for pool, real in members if not real.drained), ""),
         active=sum(member.active for member in members),
         inactive=sum(real.inactive_connections for _, real in members),
+        counts_closed=any(real.forwarding != "NAT" for _, real in members),
         udp=tuple(_udp_counter(member) for member in members if member.may_have_udp_clients),
         down=tuple(dict.fromkeys(down))[:_MAX_DETAILS],
     )

@@ -4,11 +4,19 @@ from __future__ import annotations
 
 from dataclasses import replace
 from random import Random
+from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
-from pyvrrp.core.lvs.drain_orders import MAX_ORDERS, Pool, apply_pending, merge, next_time, rank, still_valid
+from pyvrrp.core.lvs.drain_orders import MAX_ORDERS, Pool, Subject, apply_pending, merge, rank, still_valid
 from pyvrrp.core.lvs.snapshot import DrainOrder
+from pyvrrp.daemon.commands.overrides import renamed_values
+from pyvrrp.daemon.real_servers.drains import saved
+from pyvrrp.daemon.real_servers.orders import decide
+from pyvrrp.daemon.real_servers.pools import Health
+from pyvrrp.model.config import Config
+from tests.unit.config.files import loaded
 
 
 def pool(name: str, servers: str, *, down: str = "", weightless: str = "") -> Pool:
@@ -25,52 +33,78 @@ def order(server: str, time: int = 1, virtual_server: str | None = None, *, drai
 POOLS = [pool("http", "abcd"), pool("https", "abd")]
 
 
-def covered(command: DrainOrder) -> set[tuple[str, str]]:
-    pools = [each for each in POOLS if command.virtual_server in (None, *each.aliases)]
-    return {(each.name, command.server) for each in pools if command.server in each.servers}
+A, B, C, D = (f"10.0.0.{number}:80" for number in range(1, 5))
+VIP = "192.0.2.10"
 
 
-def after(drains: set[tuple[str, str]], command: DrainOrder) -> set[tuple[str, str]]:
-    return drains | covered(command) if command.drains else drains - covered(command)
+def configuration(pools: dict[int, tuple[str, ...]]) -> Config:
+    text = ""
+    for port, servers in pools.items():
+        blocks = "".join(f"real_server {server.replace(':', ' ')} {{\n}}\n" for server in servers)
+        text += f"virtual_server {VIP} {port} {{\nprotocol TCP\nlb_algo rr\nlb_kind NAT\n{blocks}}}\n"
+    return loaded(text).config
+
+
+FIRST_FILE = {80: (A, B, C, D), 443: (A, B, D)}
+SECOND_FILE = {**FIRST_FILE, 8080: (A, C, D)}
+FIRST_CONFIG, SECOND_CONFIG = configuration(FIRST_FILE), configuration(SECOND_FILE)
+
+
+def covered(server: str, limit: str | None, file: dict[int, tuple[str, ...]]) -> set[tuple[int, str]]:
+    ports = [port for port in file if limit in (None, VIP, f"{VIP}:{port}", f"[{VIP}]:tcp:{port}")]
+    return {(port, server) for port in ports if server in file[port]}
+
+
+def after(drains: set[tuple[int, str]], command: DrainOrder) -> set[tuple[int, str]]:
+    named = covered(command.server, command.virtual_server, FIRST_FILE)
+    return drains | named if command.drains else drains - named
 
 
 class Director:
+    """Stands for `RunningConfig` and for `SharedDrains`."""
+
     def __init__(self, name: str, clock_error: int) -> None:
-        self.name, self.clock_error = name, clock_error
+        self.own_name, self.clock_error = name, clock_error
         self.orders: tuple[DrainOrder, ...] = ()
-        self.saved: dict[str, list[str]] = {}
+        self.overrides = SimpleNamespace(values={"drain": {}})
+        self.file, self.config = FIRST_FILE, FIRST_CONFIG
+        self.pools = Health(runs_checks=False).pools(self.config.virtual_servers)
 
     @property
-    def drains(self) -> set[tuple[str, str]]:
+    def drains(self) -> set[tuple[int, str]]:
         found = set()
-        for server, limits in self.saved.items():
+        for server, limits in saved(self).items():
             for limit in limits or [None]:
-                found |= covered(order(server, virtual_server=limit))
+                found |= covered(server, limit, self.file)
         return found
 
-    def empty_pools(self) -> set[str]:
-        return {each.name for each in POOLS if all((each.name, server) in self.drains for server in each.servers)}
+    def empty_pools(self) -> set[int]:
+        drains = self.drains
+        return {port for port, servers in SECOND_FILE.items() if all((port, server) in drains for server in servers)}
 
-    def run(self, command: DrainOrder, now: int) -> DrainOrder:
-        time = next_time(self.orders, now + self.clock_error)
-        given = replace(command, time=time, director=self.name, is_pending=False)
-        drains, self.saved = after(self.drains, given), {}
-        for name, server in sorted(drains):
-            self.saved.setdefault(server, []).append(name)
+    def run(self, subject: Subject, now: int, *, drains: bool) -> DrainOrder:
+        with patch("time.time_ns", lambda: 1000 * (now + self.clock_error)):
+            (given,), self.overrides.values["drain"] = decide(self, self, [subject], drains=drains)
         self.orders = merge(self.orders, [given])
         assert self.orders[-1] == given, "a new order wins, whatever the clock says"
         return given
 
+    def add_pool(self) -> None:
+        self.overrides.values = renamed_values(self.overrides.values, FIRST_CONFIG, SECOND_CONFIG)
+        self.file, self.config = SECOND_FILE, SECOND_CONFIG
+        self.pools = Health(runs_checks=False).pools(self.config.virtual_servers)
+
     def message(self) -> list[DrainOrder]:
-        return [replace(known, is_pending=True, refusal=None) for known in still_valid(self.orders, self.saved)]
+        return [replace(known, is_pending=True, refusal=None) for known in still_valid(self.orders, saved(self))]
 
     def receive(self, message: list[DrainOrder]) -> None:
         empty = self.empty_pools()
-        self.orders, self.saved = apply_pending(merge(self.orders, message), self.saved, POOLS)
+        outcome = apply_pending(merge(self.orders, message), saved(self), self.pools)
+        self.orders, self.overrides.values["drain"] = outcome
         assert self.empty_pools() <= empty, "a received order has emptied a pool"
 
 
-def play(seed: int, servers: str, clock_error: int) -> tuple[list[Director], list[DrainOrder]]:
+def play(seed: int, servers: tuple[str, ...], clock_error: int) -> tuple[list[Director], list[DrainOrder]]:
     random = Random(seed)
     directors = [Director(name, random.randint(-clock_error, clock_error)) for name in "xyz"]
     commands, messages = [], []
@@ -78,26 +112,30 @@ def play(seed: int, servers: str, clock_error: int) -> tuple[list[Director], lis
         present = directors[:2] if seed % 2 and step > 10 else directors
         director = random.choice(present)
         if not messages or random.random() < 0.5:
-            limit = random.choice([None, None, "vip", "http"])
-            command = order(random.choice(servers), virtual_server=limit, drains=random.random() < 0.6)
-            commands.append(director.run(command, 1_000_000 + 100 * step))
+            subject = Subject(random.choice(servers), random.choice([None, None, VIP, f"{VIP}:80"]))
+            commands.append(director.run(subject, 1_000_000 + 100 * step, drains=random.random() < 0.6))
         else:
             message = random.choice(messages)
             director.receive(random.sample(message, random.randint(0, len(message))))
         messages.append(director.message())
-    for sender in 2 * directors:
-        for receiver in directors:
-            receiver.receive(sender.message())
+    exchange_all(directors)
     return directors, commands
 
 
+def exchange_all(directors: list[Director]) -> None:
+    for sender in 2 * directors:
+        for receiver in directors:
+            receiver.receive(sender.message())
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("clock_error", [0, 100_000], ids=["right clocks", "wrong clocks"])
-@pytest.mark.parametrize("servers", ["abc", "abcd"], ids=["one server stays", "pools can become empty"])
-def test_directors_end_with_the_last_order_for_each_server(servers: str, clock_error: int) -> None:
+@pytest.mark.parametrize("servers", [(A, B, C), (A, B, C, D)], ids=["one server stays", "pools can become empty"])
+def test_directors_end_with_the_last_order_for_each_server(servers: tuple[str, ...], clock_error: int) -> None:
     refusals = 0
     for seed in range(100):
         directors, commands = play(seed, servers, clock_error)
-        expected: set[tuple[str, str]] = set()
+        expected: set[tuple[int, str]] = set()
         for command in sorted(commands, key=rank) if clock_error else commands:
             expected = after(expected, command)
         for director in directors:
@@ -105,7 +143,21 @@ def test_directors_end_with_the_last_order_for_each_server(servers: str, clock_e
             refusals += len(refused)
             assert director.drains <= expected, seed
             assert {server for _, server in expected - director.drains} == refused, seed
-    assert bool(refusals) == (servers == "abcd")
+    assert bool(refusals) == (D in servers)
+
+
+@pytest.mark.slow
+def test_directors_still_agree_after_a_reload_adds_a_pool() -> None:
+    new_drains = 0
+    for seed in range(60):
+        directors, _ = play(seed, (A, B, C), 100_000)
+        before = directors[0].drains
+        for director in directors:
+            director.add_pool()
+        exchange_all(directors)
+        assert directors[0].drains == directors[1].drains == directors[2].drains >= before, seed
+        new_drains += len(directors[0].drains - before)
+    assert new_drains
 
 
 def test_merging_does_not_depend_on_sequence_or_repeats() -> None:
@@ -127,21 +179,29 @@ def test_only_the_newest_orders_are_kept() -> None:
 
 
 @pytest.mark.parametrize(
-    ("pools", "saved", "is_refused"),
+    ("pools", "drained", "is_refused"),
     [
         ([pool("http", "ab")], {"a": []}, False),
         ([pool("http", "ab", down="ab")], {"a": []}, False),
         ([pool("http", "ab", down="b")], {}, True),
         ([pool("http", "ab", weightless="b")], {}, True),
-        ([pool("http", "a", down="a")], {}, True),
-        ([pool("http", "ab"), pool("https", "a")], {"a": ["http"]}, True),
+        ([pool("http", "ab", down="a", weightless="b")], {}, True),
+        ([pool("http", "ab"), pool("https", "ac", down="c")], {"a": ["http"]}, True),
+        ([pool("http", "a", down="a")], {"a": []}, False),
+        ([pool("http", "ab"), pool("https", "a")], {"a": []}, False),
         ([pool("http", "bc")], {}, True),
     ],
 )
-def test_a_pool_keeps_its_last_server(pools: list[Pool], saved: dict[str, list[str]], is_refused: bool) -> None:
+def test_a_pool_keeps_its_last_server(pools: list[Pool], drained: dict[str, list[str]], is_refused: bool) -> None:
     outcome = apply_pending([order("a")], {}, pools)
-    assert outcome.drained == saved
+    assert outcome.drained == drained
     assert outcome.orders[0].is_pending == is_refused
+
+
+def test_an_undrained_server_that_is_down_makes_no_room() -> None:
+    outcome = apply_pending([order("b", 1, drains=False), order("a", 2)], {"b": []}, [pool("http", "ab", down="b")])
+    assert outcome.drained == {}
+    assert outcome.orders[1].is_pending
 
 
 def test_an_order_changes_only_what_it_names() -> None:

@@ -1,24 +1,34 @@
-"""Merges and applies the orders of `pyvrrp drain` and `pyvrrp undrain` that directors share.
+"""Applies the orders of `pyvrrp drain` and `pyvrrp undrain`, and merges those that directors share.
 
-Each director keeps the last order for each real server, and for each value of `--from`. In a pool,
-the latest order that covers it wins. So directors that know the same orders agree, in whatever
-sequence and however often they have received them.
+A command takes the same path on its own director and on the others. Only its `Protection` differs.
+
+With `share_drains`, each director keeps the last order for each real server, and for each value of
+`--from`. In a pool, the latest order that covers it wins. So directors that know the same orders
+agree, in whatever sequence and however often they have received them.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from enum import Enum, auto
 from typing import Final, NamedTuple
 
+from pyvrrp.core.lvs.serving import Members, ServerState
 from pyvrrp.core.lvs.snapshot import DrainOrder
+from pyvrrp.sentences import listing
 from pyvrrp.units import Micros
 
 MAX_ORDERS: Final = 10_000
 """A director forgets older orders. Their drains stay in effect."""
-_NOT_CONFIGURED: Final = "the configuration does not have this server"
+NOT_CONFIGURED: Final = "the configuration does not have this server"
 _UNKNOWN_HEALTH: Final = "the checkers worker does not answer, so the health of the other servers is unknown"
+_STATE_WORDS: Final = {
+    ServerState.DOWN: "is down",
+    ServerState.DRAINED: "is drained",
+    ServerState.WEIGHTLESS: "has weight 0",
+}
 
 
 class Subject(NamedTuple):
@@ -68,6 +78,24 @@ class Pool:
     """The servers whose weight is above 0."""
     up: frozenset[str] | None
     """None while the checkers worker does not answer."""
+    fail_open: bool = False
+
+    def members(self) -> Members:
+        """Its servers without their drains. While their health is unknown, all count as up."""
+        up = self.servers if self.up is None else self.up
+        return Members(self.servers, self.weighted, up, fail_open=self.fail_open)
+
+
+class Protection(Enum):
+    """Which server an order must leave in a pool. No pool is protected from a command that names all its servers."""
+
+    NONE = auto()
+    """For a plain `drain` on this director: the operator may empty a pool."""
+    LAST_SERVING = auto()
+    """For `drain --unless-last`: the last server that takes new connections."""
+    LAST_AVAILABLE = auto()
+    """For other orders of other directors: also the last undrained server, even if it is down.
+    Nobody waits for such an order, so the pool would stay empty when the server is up again."""
 
 
 class Outcome(NamedTuple):
@@ -76,36 +104,46 @@ class Outcome(NamedTuple):
     drained: dict[str, list[str]]
 
 
-def apply_pending(orders: Sequence[DrainOrder], drained: Mapping[str, list[str]], pools: Sequence[Pool]) -> Outcome:
-    """Apply the orders of other directors, but never drain the last server of a pool.
+def is_for_unknown_server(order: DrainOrder) -> bool:
+    """Whether the order is pending only because the director lacks the server, so that it has no clients there."""
+    return order.refusal is not None and order.refusal.startswith(NOT_CONFIGURED)
+
+
+def apply_pending(
+    orders: Sequence[DrainOrder],
+    drained: Mapping[str, list[str]],
+    pools: Sequence[Pool],
+    protections: Mapping[Micros, Protection] | None = None,
+) -> Outcome:
+    """Apply the pending orders, as far as their protection allows.
 
     `drained` has the drained servers, each with the pools to which that is limited.
+    `protections` is by the time of an order. The default is LAST_AVAILABLE.
     """
-    drains = _Drains(drained, pools)
-    decided = _decided_pools(orders, drains.pools_of)
-    pending = [order for order in orders if order.is_pending]
-    refusals: dict[DrainOrder, str | None] = {}
-    for order in pending:  # these come first, because they can make room for a drain
-        if not order.drains:
+    drains = Drains(drained, pools)
+    decided = _decided_pools(orders, drains)
+    commands: defaultdict[tuple[Micros, str], dict[DrainOrder, list[Pool]]] = defaultdict(dict)
+    for order in orders:
+        if order.is_pending and order.drains:
+            commands[order.time, order.director][order] = decided[order]
+        elif order.is_pending:  # these come first, because they can make room for a drain
             drains.undrain(order, decided[order])
-    for order in pending:
-        if order.drains:
-            refusals[order] = drains.drain(order, decided[order])
+    refusals: dict[DrainOrder, str] = {}
+    for (time, _), command in commands.items():
+        refusals |= drains.drain(command, (protections or {}).get(time, Protection.LAST_AVAILABLE))
     results = []
     for order in orders:
         refusal = refusals.get(order)
         results.append(replace(order, is_pending=bool(refusal), refusal=refusal) if order.is_pending else order)
-    return Outcome(tuple(results), drains.saved_form())
+    return Outcome(tuple(results), drains.saved_form(orders))
 
 
-def _decided_pools(
-    orders: Sequence[DrainOrder], pools_of: Mapping[str, list[Pool]]
-) -> defaultdict[DrainOrder, list[Pool]]:
+def _decided_pools(orders: Sequence[DrainOrder], drains: Drains) -> defaultdict[DrainOrder, list[Pool]]:
     """Return for each order the pools in which it is the latest one for its server."""
     by_subject = {subject_of(order): order for order in orders}
     decided: defaultdict[DrainOrder, list[Pool]] = defaultdict(list)
     for server in {order.server for order in orders if order.is_pending}:
-        for pool in pools_of.get(server, ()):
+        for pool in drains.pools_of[server]:
             subjects = [Subject(server, name) for name in (None, *pool.aliases)]
             covering = [by_subject[subject] for subject in subjects if subject in by_subject]
             if covering:
@@ -113,74 +151,125 @@ def _decided_pools(
     return decided
 
 
-class _Drains:
+class Drains:
     """Which servers are drained in which pools."""
 
     def __init__(self, saved: Mapping[str, list[str]], pools: Sequence[Pool]) -> None:
         self._saved = dict(saved)
-        self._unlimited = {server for server, limits in saved.items() if not limits}
-        """The servers whose drain also covers the pools that a reload adds."""
+        self._limits: defaultdict[str, set[str | None]] = defaultdict(set)
+        """For each server, the values of `--from` with which it was saved. None stands for all pools."""
+        for server, limits in saved.items():
+            self._limits[server].update(limits or [None])
         self._changed: set[str] = set()
-        self._drained_in: defaultdict[str, set[Pool]] = defaultdict(set)
-        self._available = {pool: set(pool.weighted) for pool in pools}
-        self._serving = {pool: set(pool.weighted.intersection(pool.up or ())) for pool in pools}
+        self._members: dict[Pool, Members] = {}
         self.pools_of: defaultdict[str, list[Pool]] = defaultdict(list)
-        self._servers_by_alias: defaultdict[str, set[str]] = defaultdict(set)
-        """For each value of `--from`, the servers in its pools."""
-        limits = {server: set(names) for server, names in saved.items()}
+        self._subjects: set[Subject] = set()
+        """All that an order can name on this director."""
         for pool in pools:
-            for alias in pool.aliases:
-                self._servers_by_alias[alias].update(pool.servers)
-            for server in pool.servers:
-                self.pools_of[server].append(pool)
-                if server in self._unlimited or not pool.aliases.isdisjoint(limits.get(server, ())):
-                    self._take_out(server, pool)
+            self._add(pool)
+
+    def _add(self, pool: Pool) -> None:
+        members = self._members[pool] = pool.members()
+        names = (None, *pool.aliases)
+        for server in pool.servers:
+            self.pools_of[server].append(pool)
+            self._subjects.update(Subject(server, name) for name in names)
+            if not self._limits[server].isdisjoint(names):
+                members.drain(server)
+
+    def is_drained(self, server: str, pool: Pool) -> bool:
+        return self._members[pool].state_of(server) is ServerState.DRAINED
+
+    def why_last(self, servers: Collection[str], pools: Iterable[Pool]) -> str | None:
+        """Say why `--unless-last` must keep these servers in one of the pools. None: all can spare them."""
+        for pool in pools:
+            leaving = {server for server in pool.servers if server in servers}
+            refusal = self._refusal(leaving, pool, Protection.LAST_SERVING)
+            if refusal is None:
+                continue
+            if pool.up is None:
+                return refusal
+            state_of = self._members[pool].state_of
+            others = [f"{other} {_STATE_WORDS[state_of(other)]}" for other in pool.servers if other not in leaving]
+            return f"{refusal}: {listing(others, short=True)}"
+        return None
+
+    def _refusal(self, leaving: set[str], pool: Pool, protection: Protection) -> str | None:
+        """Say why the pool cannot spare these servers of its own. None: it can."""
+        members = self._members[pool]
+        if protection is Protection.NONE or len(leaving) == len(pool.servers):
+            return None
+        if leaving.isdisjoint(members.available):
+            return None
+        if pool.up is None:
+            return _UNKNOWN_HEALTH
+        is_last_serving = bool(members.serving) and members.serving <= leaving
+        is_last_available = protection is Protection.LAST_AVAILABLE and members.available <= leaving
+        if is_last_serving or is_last_available:
+            return f"it is the last server of {pool.name} that takes new connections"
+        return None
+
+    def drain(self, command: Mapping[DrainOrder, list[Pool]], protection: Protection) -> dict[DrainOrder, str]:
+        """Apply each order of one command in those of its pools that can spare the server. Returns the refusals."""
+        refusals: dict[DrainOrder, str] = {}
+        orders_in: defaultdict[Pool, list[DrainOrder]] = defaultdict(list)
+        for order, pools in command.items():
+            if subject_of(order) not in self._subjects:
+                where = " in that virtual server" if self.pools_of[order.server] else ""
+                refusals[order] = f"{NOT_CONFIGURED}{where}"
+                continue
+            self._forget_replaced_limits(order)
+            for pool in pools:
+                orders_in[pool].append(order)
+        for pool, orders in orders_in.items():
+            refusal = self._refusal({order.server for order in orders}, pool, protection)
+            for order in orders:
+                if refusal is None:
+                    self._members[pool].drain(order.server)
+                else:
+                    refusals[order] = refusal
+        return refusals
 
     def undrain(self, order: DrainOrder, pools: Iterable[Pool]) -> None:
-        server = order.server
-        if order.virtual_server is None:
-            self._changed.add(server)
-            self._unlimited.discard(server)
+        self._forget_replaced_limits(order)
         for pool in pools:
-            self._changed.add(server)
-            self._drained_in[server].discard(pool)
-            if server in pool.weighted:
-                self._available[pool].add(server)
-                if pool.up is not None and server in pool.up:
-                    self._serving[pool].add(server)
+            self._members[pool].undrain(order.server)
 
-    def drain(self, order: DrainOrder, pools: Iterable[Pool]) -> str | None:
-        """Drain the server in those pools that can spare it. Returns why another one cannot."""
-        server, refusal = order.server, None
-        if server not in self.pools_of:
-            return _NOT_CONFIGURED
+    def _forget_replaced_limits(self, order: DrainOrder) -> None:
+        self._changed.add(order.server)
         if order.virtual_server is None:
-            self._unlimited.add(server)
-        elif server not in self._servers_by_alias[order.virtual_server]:
-            return f"{_NOT_CONFIGURED} in that virtual server"
-        self._changed.add(server)
-        for pool in pools:
-            if {server} in (self._available[pool], self._serving[pool]):
-                refusal = f"it is the last server of {pool.name} that takes new connections"
-            elif pool.up is None and server in self._available[pool]:
-                refusal = _UNKNOWN_HEALTH
-            else:
-                self._take_out(server, pool)
-        return refusal
+            self._limits[order.server].clear()
+        else:
+            self._limits[order.server].discard(order.virtual_server)
 
-    def _take_out(self, server: str, pool: Pool) -> None:
-        self._drained_in[server].add(pool)
-        self._available[pool].discard(server)
-        self._serving[pool].discard(server)
+    def saved_form(self, orders: Iterable[DrainOrder]) -> dict[str, list[str]]:
+        """Return the drained servers, each with its limits.
 
-    def saved_form(self) -> dict[str, list[str]]:
+        A limit stays as the operator has typed it, so that it also covers the pools that a reload adds.
+        If the server is not drained in all pools of a limit, the names of the drained pools replace it.
+        """
+        limits = {server: set(self._limits[server]) for server in self._changed}
+        for order in orders:
+            if order.drains and order.server in limits and subject_of(order) in self._subjects:
+                limits[order.server].add(order.virtual_server)
         saved = dict(self._saved)
-        for server in sorted(self._changed):
-            pools = self._drained_in[server]
-            if not pools:
-                saved.pop(server, None)
-            elif server in self._unlimited and pools.issuperset(self.pools_of[server]):
+        for server in sorted(limits):
+            complete = self._complete_limits(server, limits[server])
+            if None in complete:
                 saved[server] = []
+            elif complete:
+                saved[server] = sorted(map(str, complete))
             else:
-                saved[server] = sorted({pool.name for pool in pools})
+                saved.pop(server, None)
         return saved
+
+    def _complete_limits(self, server: str, limits: set[str | None]) -> set[str | None]:
+        """Return limits that cover exactly the pools in which the server is drained."""
+        kept = set(limits)
+        drained_in = []
+        for pool in self.pools_of[server]:
+            if self.is_drained(server, pool):
+                drained_in.append(pool)
+            else:
+                kept -= {None, *pool.aliases}
+        return kept | {pool.name for pool in drained_in if kept.isdisjoint(pool.aliases)}

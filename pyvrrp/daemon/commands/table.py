@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias
 
+from pyvrrp.core.notes import Kind
 from pyvrrp.units import format_seconds
 
 if TYPE_CHECKING:
@@ -108,11 +109,18 @@ def _command(
     return add
 
 
-@_command("drain", {"server": str, "from": str, "director": bool})
+@_command(
+    "drain",
+    {"server": str, "from": str, "director": bool, "unless-last": bool},
+    is_event=lambda given: not given.get("unless-last"),  # a client repeats it each second while it is refused
+)
 async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
     from pyvrrp.daemon.commands import drain
 
-    return await drain.run(daemon.running, arguments, await daemon.services.shared_drains())
+    def note_event() -> None:
+        daemon.history.note(Kind.COMMAND, "", command_line("drain", arguments))
+
+    return await drain.run(daemon.running, arguments, await daemon.services.shared_drains(), note_event)
 
 
 @_command("undrain", {"server": str, "from": str, "director": bool, "details": bool})

@@ -11,13 +11,12 @@ from dataclasses import replace
 from typing import Final, NamedTuple
 
 from pyvrrp.config.agreement import Settings, real_servers_in, why_unused
+from pyvrrp.core.lvs.serving import Members, ServerState, health_name, parse_health
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.observe.others import OtherDirector, OtherInstance
 
-_USABLE: Final = "usable"
-_DOWN: Final = "down"
 _ALL_DOWN: Final = "has no healthy real server"
 _MAX_POOLS: Final = 20
 """Maximum number of pools that the status names for one VIP."""
@@ -43,7 +42,7 @@ def configured_pools(config: Config) -> Iterator[Pool]:
         addresses = [key.endpoint.address] if key.endpoint else [address for span in ranges for address in span]
         if vips.isdisjoint(addresses) and not virtual.announce:
             addresses = []
-        title = f"{key.protocol.name if key.protocol else 'FWM'} {key.endpoint or key}"
+        title = health_name(virtual)
         yield Pool(str(key), title, frozenset(map(str, addresses)), virtual.ha_suspend, key.protocol is not None)
 
 
@@ -53,21 +52,31 @@ class Servers(NamedTuple):
     settings: Mapping[str, Settings]
     health: Mapping[str, Sequence[str]]
 
-    def states(self, pool: Pool) -> Iterator[str]:
-        """The state of each real server. One whose health is unknown counts as healthy."""
+    def members(self, pool: Pool) -> Members:
+        """A server whose health is unknown counts as up. `fail_open` does not count: it is only a last resort."""
         addresses, results = self.health.get(pool.title, ("", ""))
-        health = {} if pool.has_ha_suspend else dict(zip(addresses.split(), results.split(), strict=False))
+        health = {} if pool.has_ha_suspend else parse_health(addresses, results)
         # The settings of thousands of servers do not fit into a message.
         settings = self.settings.get(f"virtual_server {pool.name}")
         servers = real_servers_in(settings) if settings else dict.fromkeys(health, "")
-        for address, description in servers.items():
-            yield why_unused(description) or (_DOWN if health.get(address) == "0" else _USABLE)
+        reasons = {address: why_unused(description) for address, description in servers.items()}
+        weighted = (address for address, reason in reasons.items() if reason != ServerState.WEIGHTLESS)
+        up = (address for address in servers if health.get(address, True))
+        members = Members(servers, weighted, up, fail_open=False)
+        for address, reason in reasons.items():
+            if reason == ServerState.DRAINED:
+                members.drain(address)
+        return members
 
 
 def unusable_pools(pools: Iterable[Pool], servers: Servers) -> dict[Pool, Counter[str]]:
     """The pools without a usable real server, and the states of their servers."""
-    unusable = {pool: Counter(servers.states(pool)) for pool in pools if _USABLE not in servers.states(pool)}
-    return {pool: states for pool, states in unusable.items() if states}
+    unusable: dict[Pool, Counter[str]] = {}
+    for pool in pools:
+        members = servers.members(pool)
+        if members.servers and not members.serving:
+            unusable[pool] = Counter(map(members.state_of, members.servers))
+    return unusable
 
 
 def with_unusable_pools(
@@ -76,8 +85,9 @@ def with_unusable_pools(
     """Add a failure to the other director's backups for each of its `unusable` pools that is better off here."""
     by_address = defaultdict[str | None, list[InstanceTracker]](list)
     for pool, theirs in unusable.items():
-        ours = set(here.states(pool))
-        if _USABLE in ours or (_DOWN in ours and _DOWN not in theirs):  # fail_open uses servers that are down
+        ours = here.members(pool)
+        # A server that is only down can come up again, and fail_open uses it.
+        if ours.serving or (ours.available and ServerState.DOWN not in theirs):
             failure = _describe(pool, theirs)
             for address in pool.addresses or (None,):
                 by_address[address].append(failure)
@@ -94,7 +104,7 @@ def with_unusable_pools(
 
 def _describe(pool: Pool, states: Counter[str]) -> InstanceTracker:
     name = pool.title if pool.has_protocol else pool.name
-    if states.keys() == {_DOWN}:
+    if states.keys() == {ServerState.DOWN}:
         return InstanceTracker(kind="virtual_server", name=name, failure=_ALL_DOWN)
     detail = ", ".join(f"{count} {state}" for state, count in sorted(states.items()))
     return InstanceTracker(kind="virtual_server", name=name, failure="has no usable real server", detail=detail)

@@ -2,7 +2,9 @@
 
 lookup               finds the real servers that a command names
 drains               reads and saves which of them are drained
-pools                says how a pool fares without one of its servers
+pools                reads the health of the pools, and says how one fares without a server
+orders               turns a command into orders, and puts them into effect
+unless_last          `drain --unless-last`, on a master and on a backup
 report               reports the clients and the checks of a server, for `--wait`
 marked_connections   counts the connections that IPVS does not count after a takeover
 shared_drains        shares the drains between directors (`share_drains`)

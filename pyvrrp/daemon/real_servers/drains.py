@@ -12,6 +12,10 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
 
 
+class NotNowError(Exception):
+    """The server is not drained, but a later attempt may succeed. The message has the reason."""
+
+
 def saved(running: RunningConfig) -> dict[str, list[str]]:
     """The drained servers, and the virtual servers to which that is limited."""
     value = running.overrides.values.get("drain")

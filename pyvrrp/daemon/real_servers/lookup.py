@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from ipaddress import ip_address
 from typing import TYPE_CHECKING
 
@@ -42,6 +42,15 @@ def find(config: Config, server: str, limit: str | None) -> Iterator[tuple[Virtu
     for virtual in config.virtual_servers:
         if limit is None or has_name(virtual, limit):
             yield from ((virtual, real) for real in virtual.real_servers if is_address_of(server, str(real.endpoint)))
+
+
+def pools_with(config: Config, servers: Collection[str]) -> list[VirtualServer]:
+    """The virtual servers that have one of these real servers."""
+    return [
+        virtual
+        for virtual in config.virtual_servers
+        if any(str(endpoint) in servers for endpoint, _ in virtual.real_servers.places())
+    ]
 
 
 def check_server(config: Config, server: str, limit: str | None) -> list[tuple[VirtualServer, RealServer]]:

@@ -1,50 +1,90 @@
-"""Says how a pool fares without one of its real servers."""
+"""Reads the state of the pools, and says how a pool fares without one of its real servers."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Collection, Iterable
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from pyvrrp.core.lvs.drain_orders import Drains, Pool
+from pyvrrp.core.lvs.serving import health_name, parse_health
+from pyvrrp.daemon.commands.overrides import names_of
+from pyvrrp.daemon.real_servers.drains import saved
+from pyvrrp.daemon.real_servers.lookup import find
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.schedulers import WITHOUT_FALLBACK
 from pyvrrp.observe.control import HEALTH
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
-    from pyvrrp.model.lvs import VirtualServer
-    from pyvrrp.model.real_server import RealServer
+    from pyvrrp.model.lvs import ServiceKey, VirtualServer
     from pyvrrp.observe.codec import JSON
 
 
-async def read_health(running: RunningConfig) -> dict[str, set[str]] | None:
-    """The real servers that are up, by `health_name`. It is None if the worker does not answer."""
+@dataclass(slots=True)
+class Health:
+    """What the checkers worker has reported, by `health_name`. Without a report, the health of each pool is unknown."""
+
+    up: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    weightless: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
+    """The servers to which a check has given the weight 0."""
+    runs_checks: bool = True
+
+    def pools(self, virtuals: Iterable[VirtualServer]) -> list[Pool]:
+        return [self.pool(virtual) for virtual in virtuals]
+
+    def pool(self, virtual: VirtualServer) -> Pool:
+        name = health_name(virtual)
+        weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}
+        weighted = {server for server, weight in weights.items() if weight}.difference(self.weightless.get(name, ()))
+        up = self.up.get(name) if self.runs_checks else weights
+        return Pool(
+            name=str(virtual.key),
+            aliases=names_of(virtual),
+            servers=tuple(weights),
+            weighted=frozenset(weighted),
+            up=None if up is None else frozenset(up).intersection(weights),
+            fail_open=virtual.fail_open,
+        )
+
+
+async def read_health(running: RunningConfig) -> Health:
+    """Ask the checkers worker. A reload or another command can run meanwhile, so read everything else afterwards."""
+    if not running.workers.runs_checks:
+        return Health(runs_checks=False)
+    health = Health()
     text = await running.workers.read_snapshot("checkers", HEALTH)
-    if text is None:
-        return None
-    up: dict[str, set[str]] = {}
-    for name, servers, health in json.loads(text)["virtual_servers"]:
-        found = (server for server, is_up in zip(servers.split(), health.split(), strict=True) if is_up == "1")
-        up.setdefault(name, set()).update(found)  # a firewall mark has the same name for IPv4 and IPv6
-    return up
+    rows = json.loads(text)["virtual_servers"] if text is not None else []
+    for name, addresses, results, *weightless in rows:  # a firewall mark has the same name for IPv4 and IPv6
+        health.up[name].update(server for server, is_up in parse_health(addresses, results).items() if is_up)
+        health.weightless[name].update(weightless)
+    return health
 
 
-def health_name(virtual: VirtualServer) -> str:
-    key = virtual.key
-    return f"{'FWM' if key.protocol is None else key.protocol.name} {key.endpoint or key}"
+def why_last(
+    running: RunningConfig, health: Health, server: str, limit: str | None, judged: Collection[ServiceKey] | None
+) -> str | None:
+    """Say why a pool of this director needs the server. `judged` has the pools that count; None means all."""
+    found = list(find(running.config, server, limit))
+    virtuals = {virtual.key: virtual for virtual, _ in found if judged is None or virtual.key in judged}
+    pools = health.pools(virtuals.values())
+    return Drains(saved(running), pools).why_last({str(real.endpoint) for _, real in found}, pools)
 
 
 async def without_server(running: RunningConfig, virtuals: Iterable[VirtualServer]) -> list[JSON]:
     """The names of those virtual servers in which no real server takes new connections."""
-    up = await read_health(running) or {}
-
-    def takes(virtual: VirtualServer, server: RealServer) -> bool:
-        known = up.get(health_name(virtual))
-        is_used = known is None or str(server.endpoint) in known or (virtual.fail_open and not known)
-        return bool(server.weight) and not server.drained and is_used
-
-    alone = (virtual for virtual in virtuals if not any(takes(virtual, server) for server in virtual.real_servers))
-    return [str(virtual.key.endpoint or virtual.key) for virtual in alone]
+    health = await read_health(running)
+    names: list[JSON] = []
+    for virtual in virtuals:
+        members = health.pool(virtual).members()
+        for endpoint, real in virtual.real_servers.places():
+            if real.drained:
+                members.drain(str(endpoint))
+        if not members.serving:
+            names.append(str(virtual.key.endpoint or virtual.key))
+    return names
 
 
 def scheduler_warnings(servers: Iterable[tuple[VirtualServer, Endpoint, int]]) -> list[JSON]:

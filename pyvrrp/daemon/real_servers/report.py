@@ -22,7 +22,7 @@ from pyvrrp.units import SECOND, Micros
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.daemon.reload.running_config import RunningConfig
-    from pyvrrp.model.lvs import VirtualServer
+    from pyvrrp.model.lvs import ServiceKey, VirtualServer
 
 SILENT_WORKER: Final = Reading(problem="the checkers worker does not answer")
 _SETTLE_TIME: Final[Micros] = 10 * SECOND
@@ -81,6 +81,10 @@ class LocalServer:
             self._owners |= owners
             if not owners or owners & masters:
                 self._served.append(pool)
+
+    @property
+    def served_keys(self) -> set[ServiceKey]:
+        return {pool.key for pool in self._served}
 
     @property
     def mastered(self) -> tuple[str, ...]:

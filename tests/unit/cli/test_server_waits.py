@@ -192,6 +192,7 @@ NO_MASTER = Reading(problem="the master does not answer")
         ([replace(IDLE, doubt="the table is large")], 0, 0, "may be too low: the table is large"),
         ([replace(IDLE, undrained="FWM 7"), IDLE], 0, 1, ": 0"),
         ([replace(IDLE, undrained="FWM 7")], 1, 9, "is not drained in FWM 7 on the master 192.0.2.1"),
+        ([replace(IDLE, active=1, counts_closed=True)], 1, 9, "until it is idle for 15 minutes"),
         ([SILENT], 5, 9, "no answer"),
         ([NO_MASTER, IDLE], 0, 1, ": 0"),
         ([NO_MASTER], 1, 9, "cannot count the clients"),
@@ -214,3 +215,9 @@ def test_drain_waits_for_the_master(daemon: Daemon, monkeypatch, capsys, reports
     assert drain.prints_errors(wait_for_clients)(ServerReader("", SERVER, None), 9 * SECOND) == status
     assert daemon.waited == took
     assert text in " ".join("".join(capsys.readouterr()).split())
+
+
+@pytest.mark.parametrize(("kind", "counts_closed"), [("NAT", False), ("DR", True), ("TUN", True)])
+def test_only_nat_sees_that_the_server_closes_a_connection(kind: str, counts_closed: bool) -> None:
+    lvs = Driver(configuration("", f"lb_kind {kind}")).balancer.snapshot(None)
+    assert report_on(lvs, SERVER, None, 0).counts_closed == counts_closed

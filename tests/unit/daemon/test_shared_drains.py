@@ -65,6 +65,8 @@ class Director:
         self.overrides, self.log, self.history = Overrides(str(directory)), Mock(), Mock()
         self.config = self._loaded = loaded(text or pool()).config
         self.workers = Mock(runs_checks=True, read_snapshot=AsyncMock(return_value=health_report(self.config)))
+        self.workers.read_instances = AsyncMock(return_value=())
+        self.workers.instances.return_value = ()
         self.published: dict[str, str] = {}
         self.link = Mock(listeners={}, own_title="here", peers={})
         self.link.publish = self.published.update
@@ -101,6 +103,7 @@ DAMAGED = {
     "director": message(server="director"),
     "loopback": message(server="127.0.0.1:80"),
     "time": message(time=1 << 70),
+    "unless_last": message().replace('"unless_last":[]', '"unless_last":7'),
     "two lines": message(director="a\nb"),
 }
 
@@ -136,6 +139,13 @@ async def test_a_full_disk_loses_no_drain_and_gives_no_confirmation(tmp_path: Pa
     receipts = Receipts([ORDER])
     receipts.add("here", read_message("".join(director.published.values())))
     assert "cannot save it" in receipts.answers()["here"]
+
+
+@pytest.mark.parametrize(("time", "answers"), [(4, {}), (5, {"there": ""}), (6, {"there": ""})])
+def test_an_older_order_is_no_confirmation(time: int, answers: dict[str, str]) -> None:
+    receipts = Receipts([ORDER])
+    receipts.add("there", OrderList((replace(ORDER, time=time),)))
+    assert receipts.answers() == answers
 
 
 async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> None:
@@ -257,6 +267,8 @@ def test_the_cost_is_linear_up_to_2500_pools(tmp_path: Path, has_one_port: bool)
         yield "undrain --from", lambda: asyncio.run(drain.undrain(sender, limited, sender.shared))
         yield "receive that", lambda: asyncio.run(receiver.receive(sender.published))
         assert receiver.config == sender.config
+        guarded = {"server": "10.0.0.1", "unless-last": True}
+        yield "drain --unless-last", lambda: asyncio.run(drain.run(sender, guarded, sender.shared))
 
     assert_linear(life, few=250)
 

@@ -7,13 +7,15 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from pyvrrp.core.lvs.drain_orders import rank
+from pyvrrp.core.lvs.drain_orders import is_for_unknown_server, rank
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.connections.other_directors import Peer
 from pyvrrp.daemon.real_servers.shared_drains.formats import MAX_TEXT_LENGTH, OrderList
 from pyvrrp.daemon.waiting import wait_until
 
 CONFIRM_SECONDS: Final = 5.0
+MASTER_SECONDS: Final = 30.0
+"""`--unless-last` cannot go on without the master, which needs more time with thousands of pools."""
 _UNSAVED: Final = "it has applied the order, but cannot save it, so a restart would forget it"
 
 
@@ -22,18 +24,28 @@ class Receipts:
         self._orders = {order.server: order for order in orders}
         self._problems: defaultdict[str, dict[str, str]] = defaultdict(dict)
         """By director and server. The text is empty if the order is applied and saved."""
+        self.refusals: dict[str, str] = {}
+        """The directors on which the command lacks its effect, each with the first reason."""
         self._changed = asyncio.Event()
+
+    @property
+    def is_empty(self) -> bool:
+        """Whether the command has no order that can be shared."""
+        return not self._orders
 
     def add(self, director: str, message: OrderList) -> None:
         for theirs in message.orders:
             ours = self._orders.get(theirs.server)
             if ours is not None and _answers(theirs, ours):
-                self._problems[director][ours.server] = _problem(theirs, ours, is_saved=message.is_saved)
+                problem = _problem(theirs, ours, is_saved=message.is_saved)
+                self._problems[director][ours.server] = problem
+                if problem not in ("", _UNSAVED) and not is_for_unknown_server(theirs):
+                    self.refusals.setdefault(director, problem)
                 self._changed.set()
 
-    async def wait_for(self, directors: Callable[[], set[str]]) -> None:
+    async def wait_for(self, directors: Callable[[], set[str]], seconds: float) -> None:
         """Wait until all these directors have answered, or until the timeout. More can connect meanwhile."""
-        await wait_until(lambda: directors().issubset(self.answers()), self._changed, CONFIRM_SECONDS)
+        await wait_until(lambda: directors().issubset(self.answers()), self._changed, seconds)
 
     def answers(self) -> dict[str, str]:
         """Return the directors that have all orders, each with its first problem or an empty text."""

@@ -5,20 +5,29 @@ from __future__ import annotations
 import asyncio
 import time
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.core.lvs.drain_orders import Pool, apply_pending, merge, next_time, still_valid
+from pyvrrp.core.lvs.drain_orders import (
+    NOT_CONFIGURED,
+    Outcome,
+    Protection,
+    apply_pending,
+    is_for_unknown_server,
+    merge,
+    still_valid,
+)
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.core.notes import Kind, Level, Note
-from pyvrrp.daemon.commands.overrides import ORDERS, names_of
+from pyvrrp.daemon.commands.overrides import ORDERS
 from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_DIRECTORS, MAX_MESSAGE_LENGTH
 from pyvrrp.daemon.part import Part
 from pyvrrp.daemon.real_servers.drains import save, saved
-from pyvrrp.daemon.real_servers.pools import health_name, read_health
-from pyvrrp.daemon.real_servers.shared_drains.confirmations import Receipts, why_silent
+from pyvrrp.daemon.real_servers.pools import read_health
+from pyvrrp.daemon.real_servers.shared_drains.confirmations import CONFIRM_SECONDS, MASTER_SECONDS, Receipts, why_silent
 from pyvrrp.daemon.real_servers.shared_drains.formats import (
     MAX_TEXT_LENGTH,
     is_valid,
@@ -56,7 +65,13 @@ class SharedDrains(Part):
         self._link = link
         self._history = history
         self.queries = Queries(running, link)
+        self.one_drain_at_a_time = asyncio.Lock()
+        """For `drain --unless-last`."""
         self._orders: tuple[DrainOrder, ...] = ()
+        self._in_effect: list[DrainOrder] = []
+        """The orders that the workers use already. Publishing an order confirms it."""
+        self._unless_last: set[Micros] = set()
+        """See `OrderList.unless_last`."""
         self._stored: JSON = None
         """The value in overrides.json from which `_orders` comes."""
         self._unread: dict[tuple[str, str], str] = {}
@@ -78,14 +93,20 @@ class SharedDrains(Part):
     def reports(self) -> dict[str, object]:
         if not self.is_on:
             return {}
-        return {"drain_orders": tuple(order for order in self._valid_orders() if order.drains)}
+        # A server that was removed for good would be listed forever.
+        orders = (order for order in self._valid_orders() if order.drains and order.refusal != NOT_CONFIGURED)
+        return {"drain_orders": tuple(orders)}
 
     def configure(self, config: Config) -> None:
-        """The workers use this configuration now, so publishing the orders confirms them."""
+        """The workers use this configuration now."""
         self._load()
-        orders = self._valid_orders() if self.is_on else []
-        self._link.publish(write_messages(orders, is_saved=self._running.overrides.unsaved is None))
+        self._in_effect = self._valid_orders() if self.is_on else []
+        self._publish()
         self.status_changed()
+
+    def _publish(self) -> None:
+        is_saved = self._running.overrides.unsaved is None
+        self._link.publish(write_messages(self._in_effect, is_saved=is_saved, unless_last=self._unless_last))
 
     def status_changed(self) -> None:
         """Another server may take new connections now, so that a refused drain is possible."""
@@ -121,36 +142,55 @@ class SharedDrains(Part):
     # Commands on this director
 
     @property
-    def servers_with_drain_orders(self) -> list[str]:
-        """An `undrain` must replace their orders too, even if the configuration lacks them."""
-        return [order.server for order in self._orders if order.drains]
+    def orders(self) -> tuple[DrainOrder, ...]:
+        return self._orders
 
-    def issue(self, servers: Iterable[str], virtual_server: str | None, *, drains: bool) -> list[DrainOrder]:
-        """Make the orders of a command. The caller must then save its drains."""
-        at = next_time(self._orders, time.time_ns() // 1000)
-        director = "".join(filter(str.isprintable, self._link.own_title))[:MAX_TEXT_LENGTH]
-        orders = []
-        for server in servers:
-            order = DrainOrder(server=server, virtual_server=virtual_server, drains=drains, time=at, director=director)
-            if is_valid(order):
-                orders.append(order)
+    @property
+    def own_name(self) -> str:
+        """The name of this director in its orders."""
+        return "".join(filter(str.isprintable, self._link.own_title))[:MAX_TEXT_LENGTH]
+
+    @asynccontextmanager
+    async def publishing(self, outcome: Outcome, *, unless_last: bool = False) -> AsyncIterator[Receipts]:
+        """Save the drains of a command, which publishes its orders. Collect the answers during the context."""
+        orders = list(filter(is_valid, outcome.orders))
         self._store(merge(self._orders, orders))
-        return orders
-
-    async def save_and_confirm(self, drained: Mapping[str, list[str]], orders: Sequence[DrainOrder]) -> JSON:
-        """Save the drains of a command, which publishes its orders. Returns a `Confirmation` for each director."""
         receipts = Receipts(orders)
+        times = {order.time for order in orders if unless_last}
         self._receipts.append(receipts)
+        self._unless_last |= times
         try:
-            await save(self._running, drained)
-            await receipts.wait_for(self._awaited)
+            await save(self._running, outcome.drained)
+            yield receipts
         finally:
             self._receipts.remove(receipts)
+            if times:
+                self._unless_last -= times
+                self._publish()
+
+    async def confirmations(self, receipts: Receipts) -> JSON:
+        """Wait for the other directors, and return a `Confirmation` for each. None: no order is shared."""
+        if receipts.is_empty:
+            return None
+        await receipts.wait_for(self.expected_directors, CONFIRM_SECONDS)
         problems = {address: why_silent(peer) for address, peer in self._link.peers.items()}
         problems.update(receipts.answers())
         return [to_json(Confirmation(address, problem)) for address, problem in sorted(problems.items())]
 
-    def _awaited(self) -> set[str]:
+    async def refusal_of(self, masters: set[str], receipts: Receipts) -> str | None:
+        """Wait for these directors. Returns why one of them has not applied the orders; None if all have."""
+        if receipts.is_empty:
+            return None
+        await receipts.wait_for(lambda: masters & self.expected_directors(), MASTER_SECONDS)
+        for master in sorted(masters):
+            if master in receipts.refusals:
+                return f"the master {master} has refused the order: {receipts.refusals[master]}"
+            if master not in receipts.answers():
+                return f"the master {master} has not confirmed the order"
+        return None
+
+    def expected_directors(self) -> set[str]:
+        """The directors that can confirm an order now."""
         peers = self._link.peers
         return {address for address, peer in peers.items() if peer.is_expected and not peer.ignores_orders}
 
@@ -176,19 +216,21 @@ class SharedDrains(Part):
         try:
             while self._has_work:
                 timer = CpuTimer()
-                received = await self._read_messages()
+                received, protections = await self._read_messages()
                 is_retry_due = self._must_retry and time.monotonic() >= self._retry_at
                 if is_retry_due or (received and merge(self._orders, received) != self._orders):
                     self._must_retry = False
-                    await self._apply(received)
+                    await self._apply(received, protections)
                     self._retry_at = time.monotonic() + _RETRY_THROTTLE.pause(timer.seconds())
                 await asyncio.sleep(_THROTTLE.pause(timer.seconds()))
         finally:
             self._task = None
 
-    async def _read_messages(self) -> list[DrainOrder]:
+    async def _read_messages(self) -> tuple[list[DrainOrder], dict[Micros, Protection]]:
+        """Return the orders, and the protection of those for which a `drain --unless-last` is waiting."""
         unread, self._unread = self._unread, {}
         received: list[DrainOrder] = []
+        protections: dict[Micros, Protection] = {}
         for (peer, _), text in unread.items():
             await asyncio.sleep(0)  # many long messages must not block the supervisor
             try:
@@ -199,15 +241,17 @@ class SharedDrains(Part):
             for receipts in self._receipts:
                 receipts.add(peer, message)
             received += [replace(order, is_pending=True, refusal=None) for order in message.orders]
-        return received
+            protections |= dict.fromkeys(message.unless_last, Protection.LAST_SERVING)
+        return received, protections
 
-    async def _apply(self, received: list[DrainOrder]) -> None:
-        pools = await self._read_pools()
+    async def _apply(self, received: list[DrainOrder], protections: dict[Micros, Protection]) -> None:
+        health = await read_health(self._running)
         if not self.is_on:  # a reload has removed the keyword meanwhile
             return
         self._load()
         known, drained = self._orders, saved(self._running)
-        outcome = apply_pending(merge(known, received), drained, pools)
+        pools = health.pools(self._running.config.virtual_servers)
+        outcome = apply_pending(merge(known, received), drained, pools, protections)
         if (outcome.orders, outcome.drained) == (known, drained):
             return
         unchanged = set(known)
@@ -217,16 +261,6 @@ class SharedDrains(Part):
             await save(self._running, outcome.drained)
         except BadRequestError as error:
             self._running.log(Level.ERROR, f"share_drains: the orders of other directors are {error}")
-
-    async def _read_pools(self) -> list[Pool]:
-        health = await read_health(self._running) if self._running.workers.runs_checks else {}
-        pools = []
-        for virtual in self._running.config.virtual_servers:
-            weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}
-            weighted = frozenset(server for server, weight in weights.items() if weight)
-            up = None if health is None else frozenset(health.get(health_name(virtual), ()))
-            pools.append(Pool(str(virtual.key), names_of(virtual), tuple(weights), weighted, up))
-        return pools
 
     def _report(self, orders: Iterable[DrainOrder]) -> None:
         """Write a log line and an event for each command whose orders are new, or have a new result."""
@@ -239,5 +273,6 @@ class SharedDrains(Part):
         for same in list(commands.values())[-_MAX_EVENTS:]:
             first, servers = same[0], [order.server for order in same]
             text = first.describe(listing(servers, short=True))
-            self._running.log(Level.WARNING if first.is_pending else Level.INFO, f"share_drains: {text}")
+            has_clients = first.is_pending and not all(map(is_for_unknown_server, same))
+            self._running.log(Level.WARNING if has_clients else Level.INFO, f"share_drains: {text}")
             self._history.add([Note(kind=Kind.COMMAND, subject="", text=text, names=tuple(servers[:_MAX_EVENTS]))])

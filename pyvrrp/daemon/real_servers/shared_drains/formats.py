@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -11,6 +11,7 @@ from pyvrrp.daemon.connections.messages import DRAIN_ORDERS, MAX_MESSAGE_LENGTH
 from pyvrrp.daemon.connections.this_director import pack, topic_for, unpack
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import JSON, from_json, parse_json, to_json_text
+from pyvrrp.units import Micros
 
 MAX_TEXT_LENGTH: Final = 300
 """For each name and each reason in an order."""
@@ -22,9 +23,13 @@ class OrderList:
     orders: tuple[DrainOrder, ...]
     is_saved: bool = True
     """False if the sender cannot write overrides.json."""
+    unless_last: tuple[Micros, ...] = ()
+    """The times of those orders for which a `drain --unless-last` is waiting on the sender."""
 
 
-def write_messages(orders: Iterable[DrainOrder], *, is_saved: bool) -> dict[str, str]:
+def write_messages(
+    orders: Iterable[DrainOrder], *, is_saved: bool, unless_last: Collection[Micros] = ()
+) -> dict[str, str]:
     """Spread the orders over the topics, so that a new one sends only a part of them again."""
     parts: dict[str, list[DrainOrder]] = {topic: [] for topic in DRAIN_ORDERS}
     for order in orders:
@@ -32,7 +37,9 @@ def write_messages(orders: Iterable[DrainOrder], *, is_saved: bool) -> dict[str,
         parts[topic].append(order)
     messages = {}
     for topic, part in parts.items():
-        messages[topic] = pack(to_json_text(OrderList(tuple(part), is_saved))) if part else ""
+        times = {order.time for order in part if order.time in unless_last}
+        message = OrderList(tuple(part), is_saved, tuple(sorted(times)))
+        messages[topic] = pack(to_json_text(message)) if part else ""
     return messages
 
 
@@ -51,7 +58,11 @@ def read_orders(value: JSON) -> OrderList:
     orders = tuple(from_json(DrainOrder, row, lenient=True) for row in rows)
     if not all(map(is_valid, orders)):
         raise ValueError("an order has an invalid server, time or name")
-    return OrderList(orders, value.get("is_saved") is not False)
+    times = value.get("unless_last", [])
+    if not isinstance(times, list):
+        raise ValueError("unless_last is no list")
+    unless_last = tuple(time for time in times if isinstance(time, int))
+    return OrderList(orders, value.get("is_saved") is not False, unless_last)
 
 
 def is_valid(order: DrainOrder) -> bool:

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.connections.messages import MAX_DIRECTORS, MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
 from pyvrrp.daemon.connections.this_director import pack, unpack
+from pyvrrp.daemon.real_servers.drains import NotNowError
+from pyvrrp.daemon.real_servers.pools import read_health, why_last
 from pyvrrp.daemon.real_servers.report import SILENT_WORKER, LocalServer
 from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
@@ -39,6 +41,8 @@ class _Query:
     token: str
     server: str
     virtual_server: str | None
+    unless_last: bool = False
+    """Whether it asks for `_Reply.why_last`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +55,8 @@ class _Reply:
     mastered: tuple[str, ...]
     """See `LocalServer.mastered`."""
     report: ServerReport
+    why_last: str | None = None
+    """Why a pool of this master needs the server; empty if none does. Release 0.10.0 does not say."""
 
 
 class Queries:
@@ -72,16 +78,33 @@ class Queries:
 
     async def read(self, server: LocalServer) -> Reading:
         """Report on each pool of the server as its master sees it."""
-        if server.is_loopback or (server.unknown_masters(()) and self._has_master_without_sharing()):
+        if not self._can_ask_masters(server):
             return await server.read()
-        replies = await self._ask(server) if server.unknown_masters(()) else {}
-        if missing := server.unknown_masters(_mastered(replies)):
-            return Reading(problem=f"the master of {listing(missing, short=True)} does not answer this director")
+        replies = await self._ask(server, unless_last=False)
+        if problem := _silent_masters(server, replies):
+            return Reading(problem=problem)
         own = await server.report_as_master()
         if own is None:
             return SILENT_WORKER
         theirs = [replace(reply.report, director=director) for director, reply in replies.items()]
         return Reading(reports=(own, *theirs), is_shared=True)
+
+    async def ask_before_drain(self, server: LocalServer) -> dict[str, str | None] | None:
+        """Return `_Reply.why_last` of each other master of the server's pools. None: they share no drains.
+
+        Raises NotNowError if one does not answer.
+        """
+        if not self._can_ask_masters(server):
+            return None
+        replies = await self._ask(server, unless_last=True)
+        if problem := _silent_masters(server, replies):
+            raise NotNowError(problem)
+        return {director: reply.why_last for director, reply in replies.items() if reply.report.pools}
+
+    def _can_ask_masters(self, server: LocalServer) -> bool:
+        if server.is_loopback:
+            return False
+        return not (server.unknown_masters(()) and self._has_master_without_sharing())
 
     def _has_master_without_sharing(self) -> bool:
         ignoring = {address for address, peer in self._link.peers.items() if peer.ignores_orders}
@@ -91,8 +114,10 @@ class Queries:
                 return True
         return False
 
-    async def _ask(self, server: LocalServer) -> dict[str, _Reply]:
-        query = _Query(token_hex(_TOKEN_BYTES), server.name, server.virtual_server)
+    async def _ask(self, server: LocalServer, *, unless_last: bool) -> dict[str, _Reply]:
+        if not server.unknown_masters(()):
+            return {}
+        query = _Query(token_hex(_TOKEN_BYTES), server.name, server.virtual_server, unless_last)
         replies = self._own[query] = {}
         try:
             self._publish_queries()
@@ -154,7 +179,13 @@ class Queries:
         except BadRequestError:
             return ""
         report = await server.report_as_master() if server.mastered else None
-        return "" if report is None else pack(to_json_text(_Reply(server.mastered, report)))
+        if report is None:
+            return ""
+        reason = None
+        if query.unless_last:
+            health = await read_health(self._running)
+            reason = why_last(self._running, health, server.name, server.virtual_server, server.served_keys) or ""
+        return pack(to_json_text(_Reply(server.mastered, report, reason)))
 
     def _publish_replies(self) -> None:
         """A reply that does not fit is sent when the queries before it have ended."""
@@ -170,6 +201,11 @@ class Queries:
 
 def _is_token(text: str) -> bool:
     return len(text) == 2 * _TOKEN_BYTES and text.isalnum()
+
+
+def _silent_masters(server: LocalServer, replies: dict[str, _Reply]) -> str | None:
+    missing = server.unknown_masters(_mastered(replies))
+    return f"the master of {listing(missing, short=True)} does not answer this director" if missing else None
 
 
 def _mastered(replies: dict[str, _Reply]) -> set[str]:

@@ -1,0 +1,65 @@
+"""Says which real servers of a pool take new connections, from their settings and the results of their checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from enum import StrEnum
+
+from pyvrrp.model.lvs import VirtualServer
+
+
+class ServerState(StrEnum):
+    USABLE = "usable"
+    DOWN = "down"
+    DRAINED = "drained"
+    WEIGHTLESS = "with weight 0"
+
+
+def health_name(virtual: VirtualServer) -> str:
+    """The name of a virtual server in a report on health: ``TCP 192.0.2.10:80``."""
+    key = virtual.key
+    return f"{'FWM' if key.protocol is None else key.protocol.name} {key.endpoint or key}"
+
+
+def parse_health(addresses: str, results: str) -> dict[str, bool]:
+    """Whether each real server is up. The texts are those of `VirtualServerState.health`, on any director."""
+    return {address: result != "0" for address, result in zip(addresses.split(), results.split(), strict=False)}
+
+
+class Members:
+    """The real servers of one pool. A drain costs the same in a pool of any size."""
+
+    def __init__(self, servers: Iterable[str], weighted: Iterable[str], up: Iterable[str], *, fail_open: bool) -> None:
+        """`weighted`: the servers whose weight is above 0. At first, none is drained."""
+        self.servers = tuple(servers)
+        self._weighted = frozenset(weighted)
+        self._up = frozenset(up)
+        self._fails_open = fail_open and not self._up  # a drained server that is up prevents it too
+        self._drained: set[str] = set()
+        self.available = set(self._weighted)
+        """The servers that take new connections whenever they are up."""
+        self._usable = self.available & self._up
+
+    @property
+    def serving(self) -> set[str]:
+        """The servers that take new connections now. Do not change the set."""
+        return self.available if self._fails_open else self._usable
+
+    def state_of(self, server: str) -> ServerState:
+        if server in self._drained:
+            return ServerState.DRAINED
+        if server not in self._weighted:
+            return ServerState.WEIGHTLESS
+        return ServerState.USABLE if server in self._up else ServerState.DOWN
+
+    def drain(self, server: str) -> None:
+        self._drained.add(server)
+        self.available.discard(server)
+        self._usable.discard(server)
+
+    def undrain(self, server: str) -> None:
+        self._drained.discard(server)
+        if server in self._weighted:
+            self.available.add(server)
+            if server in self._up:
+                self._usable.add(server)

@@ -1,0 +1,123 @@
+"""`pyvrrp drain --unless-last`: drains a real server only if each of its pools keeps another one.
+
+The master of a pool decides, because only it has clients. It decides and drains in one step, so two commands cannot
+both pass. For a command on another director, that step is the arrival of the order:
+
+1. The director asks the masters first, so that the usual refusal changes nothing at all.
+2. It publishes the order, and each master decides again when it applies the order.
+3. If a master refuses now, the director takes the order back. Another command was faster, or a server has failed.
+
+A master with release 0.10.0 has no answer in step 1, so the director uses its own view there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable
+from typing import TYPE_CHECKING
+
+from pyvrrp.core.lvs.drain_orders import Drains, Outcome, Protection, Subject, rank, subject_of
+from pyvrrp.core.notes import Level
+from pyvrrp.daemon.commands.overrides import has_name
+from pyvrrp.daemon.real_servers.drains import NotNowError, save, saved
+from pyvrrp.daemon.real_servers.lookup import check_server, find, pools_with
+from pyvrrp.daemon.real_servers.orders import decide, log_drains, save_and_share
+from pyvrrp.daemon.real_servers.pools import Health, read_health, why_last
+from pyvrrp.daemon.real_servers.report import LocalServer
+from pyvrrp.sentences import listing
+
+if TYPE_CHECKING:
+    from pyvrrp.daemon.real_servers.shared_drains.exchange import SharedDrains
+    from pyvrrp.daemon.reload.running_config import RunningConfig
+    from pyvrrp.model.lvs import ServiceKey
+    from pyvrrp.observe.codec import JSON
+
+
+async def drain(
+    running: RunningConfig, shared: SharedDrains | None, server: str, limit: str | None, begins: Callable[[], None]
+) -> JSON:
+    """Drain the server, and return the confirmations. Raises NotNowError.
+
+    It calls `begins` just before the first change.
+    """
+    if shared is None:
+        health = await read_health(running)
+        outcome = _decide_here(running, None, health, server, limit, None)
+        begins()
+        log_drains(running, outcome)
+        await save(running, outcome.drained)
+        return None
+    async with shared.one_drain_at_a_time:  # taking an order back must not end the drain of another command
+        masters, judged = await _ask_masters(running, shared, server, limit)
+        health = await read_health(running)
+        outcome = _decide_here(running, shared, health, server, limit, judged)
+        new_drains = _new_drains(running, outcome, limit)
+        begins()
+        log_drains(running, outcome)
+        async with shared.publishing(outcome, unless_last=True) as receipts:
+            refusal = await shared.refusal_of(masters, receipts)
+            if refusal is None:
+                return await shared.confirmations(receipts)
+        await _take_back(running, shared, outcome, new_drains, refusal)
+        raise NotNowError(refusal)
+
+
+async def _ask_masters(
+    running: RunningConfig, shared: SharedDrains, server: str, limit: str | None
+) -> tuple[set[str], set[ServiceKey] | None]:
+    """Return the directors that must accept the order, and the pools that this one must judge. None means all."""
+    local = await LocalServer.find(running, server, limit)
+    verdicts = await shared.queries.ask_before_drain(local)
+    if verdicts is None:
+        return set(), None
+    for master, verdict in verdicts.items():
+        if verdict:
+            raise NotNowError(f"on the master {master}, {verdict}")
+    directors = set(verdicts)
+    if any(virtual.announce for virtual, _ in find(running.config, server, limit)):  # each director has clients
+        directors |= shared.expected_directors()
+    return directors, None if None in verdicts.values() else local.served_keys
+
+
+def _decide_here(
+    running: RunningConfig,
+    shared: SharedDrains | None,
+    health: Health,
+    server: str,
+    limit: str | None,
+    judged: Collection[ServiceKey] | None,
+) -> Outcome:
+    """In a pool that is not `judged`, the order waits until this director can spare the server too."""
+    names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, limit))
+    if refusal := why_last(running, health, server, limit, judged):
+        raise NotNowError(refusal)
+    subjects = [Subject(name, limit) for name in names]
+    return decide(running, shared, subjects, drains=True, protection=Protection.LAST_SERVING, health=health)
+
+
+def _new_drains(running: RunningConfig, outcome: Outcome, limit: str | None) -> list[Subject]:
+    """Return what an `undrain` must name, so that it ends these orders, but no earlier drain."""
+    servers = {order.server for order in outcome.orders}
+    virtuals = [virtual for virtual in pools_with(running.config, servers) if limit is None or has_name(virtual, limit)]
+    before = Drains(saved(running), Health().pools(virtuals))
+    subjects = []
+    for order in outcome.orders:
+        pools = before.pools_of[order.server]
+        undrained = [pool for pool in pools if not before.is_drained(order.server, pool)]
+        if len(undrained) == len(pools):
+            subjects.append(subject_of(order))
+        else:
+            subjects += [Subject(order.server, pool.name) for pool in undrained]
+    return subjects
+
+
+async def _take_back(
+    running: RunningConfig, shared: SharedDrains, given: Outcome, new_drains: Iterable[Subject], refusal: str
+) -> None:
+    """Undrain on all directors. An order that a later command has replaced needs nothing."""
+    valid = {rank(order) for order in shared.orders}
+    servers = {order.server for order in given.orders if rank(order) in valid}
+    subjects = [subject for subject in new_drains if subject.server in servers]
+    if subjects:
+        names = listing(sorted(servers), short=True)
+        running.log(Level.INFO, f"pyvrrp drain --unless-last: the drain of {names} is taken back: {refusal}")
+        await save_and_share(running, shared, decide(running, shared, subjects, drains=False))
