@@ -17,6 +17,12 @@ def unblock_signals() -> None:
     signal.pthread_sigmask(signal.SIG_UNBLOCK, blocked_signals)
 
 
+def shown_command_line() -> tuple[str, ...]:
+    """What ps shows under the name keepalived. Monitoring looks for keepalived's path, not for that of our service."""
+    program = sys.argv[0].replace("/usr/local/libexec/pyvrrp/", "/usr/sbin/")
+    return (program, *sys.argv[1:])
+
+
 if _PROGRAM == "keepalived":
     # Scripts look for the name soon after the start (pidof keepalived). The other modules take most of the start.
     from contextlib import suppress
@@ -24,4 +30,4 @@ if _PROGRAM == "keepalived":
     from pyvrrp.kernel.process_title import set_command_line
 
     with suppress(OSError):  # /proc is missing
-        set_command_line(sys.argv)
+        set_command_line(shown_command_line())

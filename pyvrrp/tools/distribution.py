@@ -28,12 +28,6 @@ class Distribution(NamedTuple):
         """The command that installs a package; empty if it is unknown."""
         return self.installer and f"{self.installer} {package}"
 
-    def remove(self, package: str) -> str:
-        """The command that removes a package; empty if it is unknown."""
-        program = self.installer.partition(" ")[0]
-        verb = {"apk": "del", "pacman": "-R"}.get(program, "remove")
-        return program and f"{program} {verb} {package}"
-
     def advise(self, package: str) -> str:
         """``install the package chrony (dnf install chrony)``."""
         return f"install the package {package}" + (f" ({self.install(package)})" if self.installer else "")

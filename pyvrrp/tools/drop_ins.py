@@ -7,6 +7,7 @@ one of two files with the same name, such as override.conf.
 from __future__ import annotations
 
 import os
+import re
 from pathlib import Path
 from typing import Final
 
@@ -15,6 +16,8 @@ KEEPALIVED: Final = "/etc/systemd/system/keepalived.service.d"
 """What `systemctl edit keepalived` writes."""
 BESIDE_UNIT: Final = "/usr/local/lib/systemd/system/keepalived.service.d"
 """A link to OWN, through which systemd also finds the files that are written later."""
+PROGRAM_FILE: Final = f"{OWN}/zz-pyvrrp-program.conf"
+"""Overrides an ExecStart= that would start the real keepalived. systemd reads drop-ins in the order of their names."""
 _FORMER_NAME_FILE: Final = "keepalived-name.conf"
 """Versions before 0.3.0 wrote it, and an upgrade removes it."""
 
@@ -24,7 +27,7 @@ def links(root: str) -> dict[str, str]:
     own, other = Path(root, OWN[1:]), Path(root, KEEPALIVED[1:])
     target = os.path.relpath(own.parent.resolve() / own.name, Path(root, BESIDE_UNIT[1:]).parent.resolve())
     found = {BESIDE_UNIT: target}
-    files = [name for name in names(root, OWN) if name != _FORMER_NAME_FILE]
+    files = [name for name in names(root, OWN) if name not in (_FORMER_NAME_FILE, Path(PROGRAM_FILE).name)]
     if other.exists() and other.resolve() != own.resolve():
         for name in files:
             if (other / name).exists():
@@ -32,6 +35,28 @@ def links(root: str) -> dict[str, str]:
     elif files:  # otherwise a later `systemctl edit keepalived` could hide one of them
         found[KEEPALIVED] = own.name
     return found
+
+
+def start_command(root: str, unit: str) -> str:
+    """Return the last ExecStart= of a unit file and the drop-ins, without PROGRAM_FILE. Empty if there is none."""
+    drop_ins = {name: f"{directory}/{name}" for directory in (OWN, KEEPALIVED) for name in names(root, directory)}
+    drop_ins.pop(Path(PROGRAM_FILE).name, None)
+    command = ""
+    for path in (unit, *(drop_ins[name] for name in sorted(drop_ins))):
+        file = Path(root, path[1:])
+        if not file.is_file():
+            continue
+        for line in file.read_text(errors="replace").replace("\\\n", " ").splitlines():
+            key, _, value = line.partition("=")
+            if key.strip() == "ExecStart":
+                command = value.strip()
+    return command
+
+
+def program_in(command: str) -> str | None:
+    """Return the path of the program named keepalived in a command line, also after a program such as nice."""
+    found = re.search(r"/[\w./+-]*(bin|pyvrrp)/keepalived(?![\w./+-])", command)
+    return None if found is None else found[0]
 
 
 def is_link_path(path: str) -> bool:

@@ -5,7 +5,7 @@ The start at boot and a running daemon move to the new name.
 At a daemon-reload, systemd saves the state of each unit under its name, and restores it into the unit that has this
 name afterwards. So a unit keeps its processes if its old name becomes an alias. But if both names were separate units
 before, both states are restored in random order, and systemd can forget the daemon. Any unit that mentions
-keepalived.service keeps it loaded, even if it has no file. So that name first goes to a placeholder.
+a name keeps it loaded, even if it has no file. So the name under which no daemon runs first goes to a placeholder.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from __future__ import annotations
 import os
 import subprocess
 from collections.abc import Iterator
-from contextlib import contextmanager, nullcontext
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from pathlib import Path
 from typing import Final
 
@@ -37,11 +37,11 @@ class SystemdError(Exception):
     """systemctl has failed. The message has the command and its output."""
 
 
-def running_unit(root: str) -> str | None:
-    """Return the real name of the unit that pyvrrp.service stands for. None if it does not run."""
+def running_unit(root: str, name: str = OWN) -> str | None:
+    """Return the real name of the unit that this name stands for. None if it does not run."""
     if root != "/" or not Path("/run/systemd/system").is_dir():
         return None
-    shown = _show(OWN)
+    shown = _show(name)
     return None if shown.get("ActiveState", "inactive") in ("inactive", "failed") else shown["Id"]
 
 
@@ -54,7 +54,13 @@ def boot_links(root: str, name: str) -> list[Path]:
 @contextmanager
 def to_keepalived(root: str, unit: str) -> Iterator[None]:
     """The body writes keepalived.service to the file `unit`, and makes pyvrrp.service its alias."""
-    with _free_name() if running_unit(root) == OWN else nullcontext():
+    preparation: AbstractContextManager[None] = nullcontext()
+    running = running_unit(root)
+    if running == OWN:
+        preparation = _free_name(KEEPALIVED)
+    elif running is None and running_unit(root, KEEPALIVED) == KEEPALIVED:  # the real keepalived
+        preparation = _free_name(OWN)
+    with preparation:
         yield
         _move_boot_links(root, unit)
 
@@ -63,7 +69,7 @@ def from_keepalived(root: str, unit: str) -> None:
     """Go back to pyvrrp.service, which is in the file `unit` again."""
     _move_boot_links(root, unit)
     if running_unit(root) == KEEPALIVED:
-        with _alias_of(Path(unit)):
+        with _alias(KEEPALIVED, Path(unit)):
             pass
 
 
@@ -78,8 +84,8 @@ def _move_boot_links(root: str, unit: str) -> None:
 
 
 @contextmanager
-def _free_name() -> Iterator[None]:
-    """Let systemd have no unit named keepalived.service until it reads the files that the body writes."""
+def _free_name(name: str) -> Iterator[None]:
+    """Let systemd have no unit with this name until it reads the files that the body writes."""
     if _show(KEEPALIVED).get("Id") == OWN:  # an alias already, as in version 0.1.0
         yield
         _systemctl("daemon-reload")
@@ -88,7 +94,7 @@ def _free_name() -> Iterator[None]:
     _OVERRIDES.mkdir(exist_ok=True)
     placeholder.write_text(_PLACEHOLDER_TEXT)
     try:
-        with _alias_of(placeholder):
+        with _alias(name, placeholder):
             yield
     finally:
         _systemctl("stop", _PLACEHOLDER)
@@ -96,9 +102,9 @@ def _free_name() -> Iterator[None]:
 
 
 @contextmanager
-def _alias_of(unit: Path) -> Iterator[None]:
-    """Make keepalived.service an alias of another unit for the time of the body."""
-    link = _OVERRIDES / KEEPALIVED
+def _alias(name: str, unit: Path) -> Iterator[None]:
+    """Make a name an alias of another unit for the time of the body."""
+    link = _OVERRIDES / name
     _OVERRIDES.mkdir(exist_ok=True)
     link.unlink(missing_ok=True)
     link.symlink_to(unit)

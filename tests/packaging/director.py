@@ -74,6 +74,7 @@ def prepare_for_rpm(director: Director) -> None:
     director(f"""
         {WITHOUT_KEEPALIVED}
         rm -rf /etc/keepalived /etc/init.d/keepalived /usr/bin/deb-systemd-invoke /root/.rpmdb /var/lib/rpm
+        rm -f /usr/bin/dpkg-divert
         [ -e /usr/bin/python3.12 ] || ln -s {python} /usr/bin/python3.12
         mkdir -p /usr/lib/pyvrrp/lib
         version=$(/usr/bin/python3.12 -c 'import sysconfig; print(sysconfig.get_python_version())')

@@ -180,7 +180,9 @@ def test_needrestart_leaves_the_service_alone(tmp_path: Path) -> None:
         }
     """
     settings, link = tmp_path / "pyvrrp.conf", tmp_path / "keepalived"
-    settings.write_text((CONF / "needrestart/pyvrrp.conf").read_text().replace("/usr/sbin", str(tmp_path)))
+    settings.write_text(
+        (CONF / "needrestart/pyvrrp.conf").read_text().replace("/usr/local/libexec/pyvrrp", str(tmp_path))
+    )
     assert run("perl", "-we", program, settings).split() == ["pyvrrp.service", "pyvrrp"]
     link.symlink_to("/usr/lib/pyvrrp/bin/pyvrrpd")
     assert run("perl", "-we", program, settings).split() == ["pyvrrp.service", "pyvrrp", "keepalived.service"]

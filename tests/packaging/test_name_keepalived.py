@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import __version__
+from pyvrrp.tools.install import RECORD, RENAMED_PROGRAM, RENAMED_UNIT
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
 from tests.releases import unpack
 
@@ -210,21 +211,31 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
     assert director.show("LoadState", "keepalived") == director.show("LoadState") == "not-found"
 
 
-def test_doctor_names_the_package_keepalived_and_its_command_repairs_it(director: Director) -> None:
+def test_doctor_finds_a_service_that_would_not_start_pyvrrpd_and_repairs_it(director: Director) -> None:
     def findings() -> list[dict[str, str]]:
         found = json.loads(director("pyvrrp doctor --listen 0 --json", None))["findings"]
         return [finding for finding in found if finding["check"] in ("service", "other-program")]
 
-    director("cp /usr/sbin/keepalived /tmp; rm -f /var/lib/man-db/auto-update")
+    director("cp /usr/sbin/keepalived /tmp")
     take_name(director)
     director.start("keepalived")
     assert findings() == []
-    director("mv /tmp/keepalived /usr/sbin/keepalived")  # dpkg knows the package already
+    # The unit of version 0.10.0, after the package keepalived was installed over it.
+    director(f"""
+        dpkg-divert --no-rename --remove /usr/sbin/keepalived
+        mv /tmp/keepalived /usr/sbin/keepalived
+        former=$(sha256sum <{RENAMED_UNIT} | cut -c-64)
+        sed -i s,{RENAMED_PROGRAM},/usr/sbin/keepalived, {RENAMED_UNIT}
+        sed -i s/$former/$(sha256sum <{RENAMED_UNIT} | cut -c-64)/ {RECORD}
+        systemctl daemon-reload
+    """)
     (found,) = findings()
-    assert "the package keepalived was installed over pyvrrp" in found["message"]
-    director(f"yes | {found['command']}")
-    director.until(HAS_VIP)
+    assert "starts /usr/sbin/keepalived, which is not pyvrrpd" in found["message"]
+    with director.stays_master():
+        director(found["command"])
     assert findings() == []
-    director("service keepalived status; rm /usr/sbin/keepalived")
+    director(f"service keepalived status; rm {RENAMED_PROGRAM}")
     (found,) = findings()
     assert "is missing" in found["message"]
+    director(found["command"])
+    assert findings() == []

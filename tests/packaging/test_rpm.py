@@ -34,6 +34,8 @@ for file in etc/keepalived/keepalived.conf etc/sysconfig/keepalived usr/sbin/kee
     mkdir -p $(dirname $file)
     echo '# of keepalived' >$file
 done
+%post
+systemctl --no-reload preset keepalived.service
 %files
 %dir /etc/keepalived
 %config(noreplace) /etc/keepalived/keepalived.conf
@@ -147,6 +149,26 @@ def test_keepalived_is_installed_later_and_keeps_the_configuration(files: Path, 
         run_rpm(director, "--install keepalived.rpm")
         run_rpm(director, "--erase pyvrrp")
         assert director(f"cat {CONF} {OPTIONS}") == f"{INSTANCE}# of keepalived".strip()
+
+
+@pytest.mark.root
+def test_the_name_keepalived_survives_that_package(files: Path, tmp_path: Path) -> None:
+    with closing(Director(tmp_path / "copy", files=files)) as director:
+        prepare(director)
+        run_rpm(director, "--install system.rpm new.rpm")
+        director.write(CONF, INSTANCE)
+        director("pyvrrp install --as-keepalived --yes")
+        director.start("keepalived")
+        with director.stays_master():
+            run_rpm(director, "--install keepalived.rpm")
+            assert director("cat /usr/sbin/keepalived") == "# of keepalived"
+            assert director("systemctl is-enabled keepalived") == "enabled"
+            assert "pyvrrpd" in director("keepalived --version")
+            director("systemctl daemon-reload; systemctl reload keepalived; pyvrrp restart; pyvrrp install --yes")
+        director("systemctl restart keepalived")
+        director.until(f"pyvrrp show web | grep -q MASTER && {HAS_VIP}")
+        run_rpm(director, "--erase pyvrrp")
+        assert director("rpm --verify --noconfig keepalived; type -p keepalived") == "/usr/sbin/keepalived"
 
 
 def test_rpm_of_rhel_8_can_read_it(rpm: Path) -> None:

@@ -69,7 +69,7 @@ from pyvrrp.tools.diagnosis.own_rules import own_rules
 from pyvrrp.tools.diagnosis.pool_marks import missing_marks
 from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
-from pyvrrp.tools.diagnosis.programs import clock, confinement, network_services, others, service, units
+from pyvrrp.tools.diagnosis.programs import automation, clock, confinement, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
 from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
@@ -433,6 +433,7 @@ def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool)
 MACHINE: Final[tuple[Examination, ...]] = (
     service,
     others,
+    automation,
     missing_interfaces,
     interfaces,
     addresses,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import TYPE_CHECKING, Final, Literal
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
@@ -180,6 +180,14 @@ class Module(Enum):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class LostProgram:
+    """The program that the service starts under the name keepalived, if that is not pyvrrpd."""
+
+    path: str
+    exists: bool
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class Host:
     """The facts about one host. None: the fact could not be read, and `unread` has the reason."""
 
@@ -246,8 +254,11 @@ class Host:
     """Devices that NetworkManager shuts down after a few seconds without link, and configures again with it."""
     heard: Heard = field(default_factory=Heard)
     unread: tuple[Unread, ...] = ()
-    lost_program: Literal["replaced", "missing"] | None = None
-    """Under the name keepalived: what has happened to the link that the service starts."""
+    has_name_keepalived: bool = False
+    """keepalived.service is the service of pyvrrpd."""
+    lost_program: LostProgram | None = None
+    first_comments: Callable[[str], str] = lambda path: ""
+    """Returns the comments at the top of a file."""
     route_from: Callable[[Address, Address], Route | None] = lambda source, address: None
     """Returns the route of a packet from an address of this machine."""
     saved_sysctls: Callable[[], Iterable[SavedSysctl]] | None = None

@@ -13,9 +13,10 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import cache
 from importlib.util import find_spec
+from itertools import takewhile
 from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
-from typing import Final, Literal, TypeVar
+from typing import Final, TypeVar
 
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel import selinux
@@ -46,6 +47,7 @@ from pyvrrp.tools.diagnosis.facts import (
     Daemon,
     DhcpClient,
     Host,
+    LostProgram,
     Module,
     UnitOrder,
     Unread,
@@ -57,8 +59,8 @@ from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import LazyMapping, read_network
 from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.drop_ins import program_in
 from pyvrrp.tools.install import (
-    KEEPALIVED,
     InstallError,
     confined_programs,
     has_name_keepalived,
@@ -135,7 +137,9 @@ def gather() -> Host:
         was_killed=any(map(os.path.exists, _PID_FILES)),
         is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
+        has_name_keepalived=first and has_name_keepalived(),
         lost_program=_lost_program() if first else None,
+        first_comments=_first_comments,
         confined_programs=_confined_programs() if selinux.is_enforcing() else {},
         former_configurations=former_configurations() if first else frozenset(),
         enabled_units=frozenset(_enabled_units() if first else ()),
@@ -431,10 +435,21 @@ def _starts_at_boot() -> bool:
     return _boot_state("keepalived.service" if has_name_keepalived() else "pyvrrp.service") == "enabled"
 
 
-def _lost_program() -> Literal["replaced", "missing"] | None:
-    if not has_name_keepalived() or leads_to_pyvrrp(KEEPALIVED):
+def _lost_program() -> LostProgram | None:
+    if not has_name_keepalived():
         return None
-    return "replaced" if os.path.exists(KEEPALIVED) else "missing"
+    program = program_in(_systemctl("show", "--property=ExecStart", "keepalived.service"))
+    if program is None or leads_to_pyvrrp(program):
+        return None
+    return LostProgram(path=program, exists=os.path.exists(program))
+
+
+def _first_comments(path: str) -> str:
+    if not os.path.isfile(path):  # a pipe cannot be read again
+        return ""
+    with suppress(OSError), open(path, errors="replace") as file:
+        return "".join(takewhile(lambda line: line.lstrip()[:1] in ("#", "!", ""), file))
+    return ""
 
 
 def _confined_programs() -> dict[str, str]:

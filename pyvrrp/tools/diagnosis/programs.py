@@ -6,15 +6,17 @@ import os
 import re
 from collections.abc import Iterator
 from shlex import join, quote
+from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.selinux import PROGRAM_TYPE
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.director import rivals
-from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS
+from pyvrrp.tools.diagnosis.facts import CONNTRACKD, DAEMONS, LostProgram
 from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.distribution import install_python_package, this_distribution
-from pyvrrp.tools.install import KEEPALIVED
+
+_TOOLS: Final = re.compile(r"(?<![a-z])(ansible|puppet|salt|chef)(stack)?(?![a-z])", re.IGNORECASE)
 
 
 def others(case: Case) -> Iterator[ConfigProblem]:
@@ -25,6 +27,9 @@ def others(case: Case) -> Iterator[ConfigProblem]:
             continue  # `service` has the cause, and the right command
         command = f"systemctl disable --now {quote(process.unit)}" if process.unit else f"kill {process.pid}"
         hint = "stop it just before you start pyvrrpd, so that the addresses stay reachable"
+        if process.unit == "keepalived.service" and case.host.has_name_keepalived:
+            command = "systemctl daemon-reload && systemctl restart keepalived"
+            hint = "the service then runs pyvrrpd, and the other director takes over meanwhile"
         message = f"{process.name} is running (pid {process.pid})"
         yield finding("other-program", message, effect, command, _rival_severity(case, process.unit), hint)
     for unit in sorted(case.host.enabled_units - {f"{CONNTRACKD}.service"}):
@@ -50,7 +55,7 @@ def service(case: Case) -> Iterator[ConfigProblem]:
     """The daemon should run, now and after a reboot, because its service is enabled or it has run before."""
     host = case.host
     if host.lost_program:
-        yield _lost_program(is_replaced=host.lost_program == "replaced")
+        yield _lost_program(host.lost_program)
         return
     if case.before_start:
         return
@@ -72,19 +77,28 @@ def service(case: Case) -> Iterator[ConfigProblem]:
         yield finding("service", "pyvrrpd does not run", "this machine never takes over", command, hint=hint)
 
 
-def _lost_program(*, is_replaced: bool) -> ConfigProblem:
-    """Under the name keepalived, the service starts a link that the package keepalived replaces or removes."""
-    repair = "pyvrrp install --yes && systemctl daemon-reload && systemctl enable --now keepalived"
-    if not is_replaced:
-        return finding("service", f"{KEEPALIVED}, the link to pyvrrpd, is missing", "the service cannot start", repair)
-    message = f"the package keepalived was installed over pyvrrp, and has replaced the link {KEEPALIVED}"
-    effect = "the service runs keepalived instead of pyvrrpd from its next start on"
-    hint = (
-        "this stops the service for a moment, and the other director takes over; if Ansible or a similar program"
-        " installs the package, remove that task"
-    )
-    removal = this_distribution().remove("keepalived") or f"rm {KEEPALIVED}"
-    return finding("service", message, effect, f"{removal} && {repair}", hint=hint)
+def _lost_program(program: LostProgram) -> ConfigProblem:
+    """Under the name keepalived, the service does not start pyvrrpd. A role may have written another ExecStart=."""
+    repair = "pyvrrp install --yes && systemctl daemon-reload"
+    if not program.exists:
+        message = f"{program.path}, which keepalived.service starts, is missing"
+        return finding("service", message, "the service cannot start", f"{repair} && systemctl enable --now keepalived")
+    message = f"keepalived.service starts {program.path}, which is not pyvrrpd"
+    return finding("service", message, "the service runs keepalived from its next start on", repair)
+
+
+def automation(case: Case) -> Iterator[ConfigProblem]:
+    """A role for keepalived starts keepalived.service. It is a notice, because the role may be one for pyvrrp."""
+    if case.host.has_name_keepalived:
+        return
+    for file in dict.fromkeys((case.file, *(place.file for place in case.source.places))):
+        if found := _TOOLS.search(case.host.first_comments(file)):
+            message = f"{found[1].capitalize()} manages {file}, and pyvrrp does not have the name keepalived"
+            effect = "if its next run starts the service keepalived, that stops pyvrrpd"
+            command = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
+            hint = "then restart the service, on the backup first. Ignore this if the tool starts the service pyvrrp"
+            yield finding("automation", message, effect, command, Severity.NOTICE, hint)
+            return
 
 
 def confinement(case: Case) -> Iterator[ConfigProblem]:

@@ -17,6 +17,7 @@ from pyvrrp.tools.install import (
     NAME_FILE,
     RECORD,
     REFUSED,
+    RENAMED_PROGRAM,
     RENAMED_UNIT,
     InstallError,
     install,
@@ -27,6 +28,8 @@ from pyvrrp.tools.install import (
 CONF = Path(__file__).parents[3] / "conf"
 UNIT = "etc/systemd/system/pyvrrp.service"
 ALIAS = "usr/local/lib/systemd/system/pyvrrp.service"
+GENHASH = "/usr/bin/genhash"
+IN_PATH = ("/usr/local/sbin/keepalived", "/usr/local/bin/genhash")
 Run = Callable[..., str]
 
 
@@ -104,6 +107,17 @@ def test_an_upgrade_moves_the_policy_for_d_bus_away_from_the_path_of_keepalived(
     assert '<allow own="org.keepalived.Vrrp1"/>' in policy.read_text()
 
 
+def test_the_sample_is_not_the_configuration(root: Path) -> None:
+    """keepalived.service starts if the file is not empty, and waits for ever if it has only comments."""
+    installed = command.Installed(str(root))
+    former = command.SystemFile("/etc/keepalived/keepalived.conf", "# the sample of version 0.10.0\n")
+    installed.carry_out(installed.additions([former]))
+    assert write(root) == 0
+    configuration = root / former.path[1:]
+    assert (configuration.read_text(), configuration.stat().st_mode & 0o777) == ("", 0o640)
+    assert "#vrrp_instance" in (root / "usr/local/share/pyvrrp/keepalived.conf").read_text()
+
+
 def test_keeps_what_an_operator_changed(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     configuration = root / "etc/keepalived/keepalived.conf"
     configuration.parent.mkdir(parents=True)
@@ -173,13 +187,13 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
     write(root)
     before, entries = files(root), set(root.rglob("*"))
     assert write(root, as_keepalived=True) == 0
-    added = (KEEPALIVED, RENAMED_UNIT, f"/{ALIAS}", command.KEEPALIVED_INIT, "/usr/bin/genhash")
+    added = (RENAMED_PROGRAM, KEEPALIVED, GENHASH, *IN_PATH, RENAMED_UNIT, f"/{ALIAS}", *command.NAME_FILES.values())
     assert files(root) ^ before == {UNIT, f"{RENAMED_UNIT[1:]}.d", *(path[1:] for path in added)}
     assert os.readlink(root / ALIAS) == "keepalived.service"
     settings = [line for line in (root / ALIAS).read_text().splitlines() if not line.startswith("#")]
     assert not [line for line in settings if "keepalived.service" in line]
     assert "After=network-online.target systemd-modules-load.service" in settings
-    assert "ExecStart=/usr/sbin/keepalived --dont-fork $KEEPALIVED_OPTIONS $DAEMON_ARGS" in settings
+    assert f"ExecStart={RENAMED_PROGRAM} --dont-fork $KEEPALIVED_OPTIONS $DAEMON_ARGS" in settings
     assert all(command.leads_to_pyvrrp(f"{root}{path}") for path in added)
     assert os.readlink(root / KEEPALIVED[1:]) == "/opt/pyvrrp/bin/pyvrrpd"
     assert remove(as_keepalived=True, root=str(root)) == 0
@@ -314,31 +328,6 @@ def test_rhel_without_chkconfig_gets_no_init_script(root: Path) -> None:
     (root / "etc/rc.d").mkdir(parents=True)
     assert write(root, as_keepalived=True) == 0
     assert not (root / "etc/init.d").exists()
-
-
-@pytest.mark.parametrize(
-    ("system", "advice"),
-    [("debian", " (apt-get remove keepalived)"), ("rhel", " (dnf remove keepalived)"), ("other", "")],
-)
-def test_names_the_package_manager_of_the_system(
-    root: Path, system: str, advice: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr("platform.freedesktop_os_release", lambda: {"ID": system})
-    (root / KEEPALIVED[1:]).parent.mkdir(parents=True)
-    (root / KEEPALIVED[1:]).touch()
-    assert write(root, as_keepalived=True) == REFUSED
-    assert f"package first{advice}. " in capsys.readouterr().err
-
-
-@pytest.mark.parametrize("path", [KEEPALIVED, KEEPALIVED_UNIT])
-def test_does_not_take_the_name_of_an_installed_keepalived(
-    root: Path, path: str, capsys: pytest.CaptureFixture[str]
-) -> None:
-    (root / path[1:]).parent.mkdir(parents=True)
-    (root / path[1:]).write_text("the real one")
-    assert write(root, as_keepalived=True) == REFUSED
-    assert f"{path} exists already. Remove the keepalived package first" in capsys.readouterr().err
-    assert files(root) == {path[1:]}
 
 
 def test_does_not_remove_the_unit_of_an_enabled_service(root: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -1,0 +1,218 @@
+"""`pyvrrp install --as-keepalived` where the package keepalived, or a role for it, has files too."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.cli import shown_command_line
+from pyvrrp.tools import drop_ins, install
+from pyvrrp.tools.install import KEEPALIVED, KEEPALIVED_INIT, KEEPALIVED_UNIT, REFUSED, RENAMED_PROGRAM, RENAMED_UNIT
+
+DAEMON = "/opt/pyvrrp/bin/pyvrrpd"
+GENHASH = "/usr/bin/genhash"
+
+
+class System:
+    """A root directory without dpkg."""
+
+    def __init__(self, root: Path) -> None:
+        self.root = root
+
+    def __truediv__(self, path: str) -> Path:
+        return self.root / path[1:]
+
+    def put(self, path: str, text: str) -> None:
+        """Replace a file, as a package manager does."""
+        file = self / path
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.unlink(missing_ok=True)
+        file.write_text(text)
+        file.chmod(0o755)
+
+    def add_package(self) -> None:
+        self.put(KEEPALIVED, "the real program")
+        self.put(KEEPALIVED_INIT, "the real script")
+        (self / GENHASH).parent.mkdir(exist_ok=True)
+        (self / GENHASH).unlink(missing_ok=True)
+        (self / GENHASH).symlink_to("../sbin/keepalived")
+
+    def take_name(self) -> int:
+        return install.install(write=True, as_keepalived=True, root=str(self.root))
+
+    def upgrade(self) -> int:
+        return install.install(write=True, as_keepalived=False, root=str(self.root))
+
+    def remove(self, *, only_name: bool = False) -> int:
+        return install.remove(as_keepalived=only_name, root=str(self.root))
+
+    def contents(self) -> dict[Path, object]:
+        """All files and links, except those of dpkg."""
+        paths = [path for path in self.root.rglob("*") if path.parent.name != "dpkg"]
+        files = {path: (path.read_text(), path.stat().st_mode) for path in paths if path.is_file()}
+        return files | {path: os.readlink(path) for path in paths if path.is_symlink()}
+
+    def dpkg_divert(self, *arguments: str) -> str:
+        return subprocess.check_output(["dpkg-divert", "--admindir", self / "/var/lib/dpkg", *arguments], text=True)
+
+
+@pytest.fixture
+def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> System:
+    monkeypatch.setattr(install, "program_directory", lambda: Path(DAEMON).parent)
+    return System(tmp_path)
+
+
+@pytest.fixture
+def debian(system: System) -> System:
+    if shutil.which("dpkg-divert") is None:
+        pytest.skip("needs dpkg-divert")
+    system.put("/etc/debian_version", "12")
+    system.put("/var/lib/dpkg/status", "")
+    return system
+
+
+@pytest.mark.parametrize("has_package", [False, True])
+def test_the_files_of_the_debian_package_are_diverted_and_return(debian: System, has_package: bool) -> None:
+    if has_package:
+        debian.add_package()
+    before = debian.contents()
+    for _ in range(2):
+        assert debian.take_name() == 0
+        assert os.readlink(debian / KEEPALIVED) == os.readlink(debian / GENHASH) == DAEMON
+        assert len(debian.dpkg_divert("--list").splitlines()) == 3
+    assert (debian / f"{KEEPALIVED}.distrib").exists() == has_package
+    assert debian.remove() == 0
+    assert debian.contents() == before
+    assert debian.dpkg_divert("--list") == ""
+
+
+def test_the_list_changes_nothing(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
+    debian.add_package()
+    before = debian.contents()
+    assert install.install(write=False, as_keepalived=True, root=str(debian.root)) == 0
+    assert f"replace   {KEEPALIVED} -> {DAEMON}\n" in capsys.readouterr().out
+    assert debian.contents() == before
+    assert debian.dpkg_divert("--list") == ""
+
+
+def take_name_as_version_0_10(debian: System) -> None:
+    """It had no diversions. The package keepalived was removed, which leaves its init script without permissions."""
+    debian.put(f"{KEEPALIVED_INIT}.orig", "the real script")
+    (debian / f"{KEEPALIVED_INIT}.orig").chmod(0o644)
+    files = [install.SystemFile(path, link=DAEMON) for path in (KEEPALIVED, GENHASH)]
+    files += [install.SystemFile(path, "former") for path in (RENAMED_UNIT, KEEPALIVED_INIT)]
+    installed = install.Installed(str(debian.root))
+    installed.carry_out(installed.additions(files))
+    for path in (KEEPALIVED, GENHASH, KEEPALIVED_INIT):
+        debian.dpkg_divert("--local", "--no-rename", "--remove", path)
+
+
+def test_an_upgrade_adds_the_diversions(debian: System) -> None:
+    take_name_as_version_0_10(debian)
+    assert debian.upgrade() == 0
+    assert len(debian.dpkg_divert("--list").splitlines()) == 3
+    assert f"ExecStart={RENAMED_PROGRAM} " in (debian / RENAMED_UNIT).read_text()
+
+
+def test_an_upgrade_repairs_a_link_that_the_package_has_replaced(debian: System) -> None:
+    take_name_as_version_0_10(debian)
+    debian.put(KEEPALIVED, "the real program")
+    assert debian.upgrade() == 0
+    assert os.readlink(debian / KEEPALIVED) == DAEMON
+    assert debian.remove(only_name=True) == 0
+    assert (debian / KEEPALIVED).read_text() == "the real program"
+    assert (debian / KEEPALIVED_INIT).read_text() == "the real script"
+    assert (debian / KEEPALIVED_INIT).stat().st_mode & 0o777 == 0o755
+
+
+def test_a_diversion_of_the_operator_is_used(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
+    debian.dpkg_divert("--local", "--no-rename", "--divert", f"{KEEPALIVED}.real", "--add", KEEPALIVED)
+    debian.put(f"{KEEPALIVED}.real", "the real program")
+    debian.put(KEEPALIVED, "a wrapper")
+    before = debian.contents()
+    assert debian.take_name() == REFUSED
+    assert f"{KEEPALIVED} exists already" in capsys.readouterr().err
+    assert debian.contents() == before
+    (debian / KEEPALIVED).unlink()
+    assert debian.take_name() == 0
+    assert debian.remove() == 0
+    assert (debian / KEEPALIVED).read_text() == "the real program"
+
+
+@pytest.mark.parametrize("package_comes_later", [False, True])
+def test_without_dpkg_the_programs_of_the_package_stay(
+    system: System, package_comes_later: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    (system / "/etc/rc.d").mkdir(parents=True)
+    if package_comes_later:
+        assert system.take_name() == 0
+    system.add_package()
+    assert system.take_name() == 0
+    assert f"CAUTION: {KEEPALIVED} is still the real keepalived" in capsys.readouterr().out
+    for link in (RENAMED_PROGRAM, "/usr/local/sbin/keepalived", "/usr/local/bin/genhash"):
+        assert os.readlink(system / link) == DAEMON
+    assert (system / KEEPALIVED).read_text() == (system / GENHASH).read_text() == "the real program"
+    assert system.remove() == 0
+    assert set(system.contents()) == {system / path for path in (KEEPALIVED, GENHASH, KEEPALIVED_INIT)}
+
+
+def test_the_unit_of_a_role_is_accepted(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
+    debian.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED} -D\n")
+    assert debian.take_name() == 0
+    assert f"CAUTION: pyvrrpd runs with the settings of {KEEPALIVED_UNIT}" in capsys.readouterr().out
+    assert not (debian / drop_ins.PROGRAM_FILE).exists(), "the diversion is enough, and the role can change options"
+
+
+@pytest.mark.parametrize(
+    ("path", "lines", "expected"),
+    [
+        (KEEPALIVED_UNIT, "ExecStart=/usr/sbin/keepalived $OPTIONS", "{} $OPTIONS"),
+        (KEEPALIVED_UNIT, "ExecStart = /usr/local/sbin/keepalived \\\n-D\n#ExecStart=/sbin/keepalived", "{}  -D"),
+        (f"{drop_ins.KEEPALIVED}/a.conf", "ExecStart=\nExecStart=-/bin/nice /sbin/keepalived -n", "-/bin/nice {} -n"),
+    ],
+)
+def test_a_line_that_would_start_keepalived_is_overridden(system: System, path: str, lines: str, expected: str) -> None:
+    system.put(path, f"[Service]\n{lines}\n")
+    before = system.contents()
+    assert system.take_name() == 0
+    first = system.contents()
+    assert system.upgrade() == 0
+    assert system.contents() == first
+    command = expected.format(RENAMED_PROGRAM)
+    assert (system / drop_ins.PROGRAM_FILE).read_text().endswith(f"\nExecStart=\nExecStart={command}\n")
+    assert system.remove(only_name=True) == 0
+    assert not (system / drop_ins.PROGRAM_FILE).exists()
+    assert system.remove() == 0
+    assert system.contents() == before
+
+
+def test_the_override_goes_when_its_cause_is_gone(system: System) -> None:
+    system.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED}\n")
+    system.take_name()
+    (system / KEEPALIVED_UNIT).unlink()
+    assert system.upgrade() == 0
+    assert not (system / drop_ins.PROGRAM_FILE).exists()
+
+
+def test_a_masked_service_is_refused(system: System, capsys: pytest.CaptureFixture[str]) -> None:
+    (system / KEEPALIVED_UNIT).parent.mkdir(parents=True)
+    (system / KEEPALIVED_UNIT).symlink_to("/dev/null")
+    assert system.take_name() == REFUSED
+    assert "Run this first: systemctl unmask keepalived\n" in capsys.readouterr().err
+    assert list(system.contents()) == [system / KEEPALIVED_UNIT]
+
+
+def test_the_unit_of_a_build_from_source_is_not_overwritten(system: System, capsys: pytest.CaptureFixture[str]) -> None:
+    system.put(RENAMED_UNIT, "of make install")
+    assert system.take_name() == REFUSED
+    assert f"{RENAMED_UNIT} exists already" in capsys.readouterr().err
+    assert list(system.contents()) == [system / RENAMED_UNIT]
+
+
+def test_ps_shows_the_path_of_keepalived(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sys.argv", [RENAMED_PROGRAM, "--dont-fork"])
+    assert shown_command_line() == (KEEPALIVED, "--dont-fork")
