@@ -64,7 +64,7 @@ def pieces(
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
     if part == HEALTH:
-        health = ((json.dumps(virtual.health),) for virtual in balancer.virtual_servers())
+        health = ((json.dumps([*virtual.health, *_weightless(virtual)]),) for virtual in balancer.virtual_servers())
         yield from to_json_chunks(summary, virtual_servers=health)
         return
     name = name_in(part)
@@ -113,6 +113,11 @@ def _virtual_servers(
                 yield ("",)
         for virtual in batch:
             yield _virtual(virtual, kernel, wanted, part)
+
+
+def _weightless(virtual: VirtualServerState) -> list[str]:
+    """The real servers whose weight is 0, perhaps because of a check. Other directors do not get them."""
+    return [str(endpoint) for endpoint, server in virtual.servers.items() if not server.weight]
 
 
 def _size(balancer: Balancer) -> int:
