@@ -14,6 +14,7 @@ from pyvrrp.cli.new_program import check_version, present_daemon
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.cli.server_reader import ServerReader, StatusReader, pause_before
 from pyvrrp.cli.server_waits import wait_for_checks, wait_for_clients
+from pyvrrp.cli.slow_start_wait import wait_for_slow_start
 from pyvrrp.cli.unless_last import UNLESS_LAST, explain_old_daemon, refused_drain
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.codec import from_json
@@ -178,6 +179,8 @@ def undrain(
     elif _has_instances(socket, netns):
         master = f". The master is {listing(reading.unasked_masters)}" if reading.unasked_masters else ""
         say(f"Other directors are not affected. If it is drained there, run the same command there{master}")
+    if wait is not None and reader.has_slow_start:
+        return wait_for_slow_start(reader, wait)
     return 0
 
 

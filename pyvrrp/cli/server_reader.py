@@ -22,6 +22,8 @@ class ServerReader:
         self.path = path
         self.server = server
         self.virtual_server = virtual_server
+        self.has_slow_start = False
+        """A reading has shown that one of its pools has `slow_start`."""
         self._masters: list[str] = []
         self._warned: set[str] = set()
 
@@ -34,6 +36,7 @@ class ServerReader:
                 if not pause_before(deadline):
                     raise
             else:
+                self.has_slow_start |= any(report.slow_start for report in reading.reports)
                 if not reading.problem or not pause_before(deadline):
                     return reading
 

@@ -53,6 +53,17 @@ class DownServer:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SlowStartReport:
+    """The server in its pools with `slow_start`."""
+
+    rest: Micros | None = None
+    """The time until it has its whole weight in all of them; None if it is in no slow start."""
+    is_drained: bool = False
+    down: str = ""
+    """Says that it is down in one of them, and why."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServerReport:
     director: str = ""
     """The address of the director that has made it; empty for this one."""
@@ -77,6 +88,8 @@ class ServerReport:
     oldest_age: Micros = 0
     unverified: tuple[str, ...] = ()
     """Why no new result can come for some checks."""
+    slow_start: SlowStartReport | None = None
+    """None if none of the pools has `slow_start`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -144,6 +157,7 @@ def report_on(lvs: LvsSnapshot, server: str, pools: Collection[str] | None, now:
         counts_closed=any(real.forwarding != "NAT" for _, real in members),
         udp=tuple(_udp_counter(member) for member in members if member.may_have_udp_clients),
         down=tuple(dict.fromkeys(down))[:_MAX_DETAILS],
+        slow_start=_slow_start(members, set(lvs.suspended), now),
     )
     return _with_checks(report, members, set(lvs.suspended), now)
 
@@ -164,6 +178,18 @@ def _down_server(member: _Member) -> DownServer:
         has_connections=member.active > 0,
         has_udp_clients=member.may_have_udp_clients,
         failing_open=member.real.failing_open,
+    )
+
+
+def _slow_start(members: Sequence[_Member], suspended: set[str], now: Instant) -> SlowStartReport | None:
+    slow = [member for member in members if member.pool.slow_start and member.pool.name not in suspended]
+    if not slow:
+        return None
+    ends = [real.warm_at for _, real in slow if real.warm_at is not None and real.slow_start_percent is not None]
+    return SlowStartReport(
+        rest=max(0, max(ends) - now) if ends else None,
+        is_drained=any(real.drained for _, real in slow),
+        down=next((str(_down_server(member)) for member in slow if not member.real.alive), ""),
     )
 
 

@@ -63,15 +63,19 @@ class Site:
                 self.machines.run(name, f"ip addr add {self.vip}/32 dev lo")
             self.serve(name)
 
-    def start(self) -> None:
-        """Start all programs. director1 becomes master, and the client holds a connection to web2."""
-        self.start_servers()
+    def start_directors(self) -> None:
+        """director1 becomes master."""
         sysctls = f"net.ipv4.vs.expire_nodest_conn=1 net.ipv4.ip_forward={int(self._is_nat)}"
         for name in self.directors:
             self.machines.run(name, f"modprobe ip_vs; sysctl {sysctls} && {URGENT} systemctl start pyvrrp")
             self.until(lambda: self.masters() == ["director1"], "director1 is master")
         self.until_in_use(*SERVERS)
         self._until_takeover_is_possible("director1")
+
+    def start(self) -> None:
+        """Start all programs. The client holds a connection to web2."""
+        self.start_servers()
+        self.start_directors()
         self._start_traffic("held", "client", f"hold {self.vip} web2")
 
         def is_copied() -> bool:

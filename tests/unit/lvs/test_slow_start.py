@@ -10,31 +10,22 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.lvs.messages import (
-    Action,
     AddressesChanged,
     ApplyTable,
-    CheckFinished,
-    Event,
     Reconfigured,
-    StartCheck,
-    Started,
     TableRead,
     TimePassed,
     TrackedValueChanged,
 )
-from pyvrrp.core.lvs.snapshot import LvsSnapshot
-from pyvrrp.daemon.checkers.notes import notes_of
 from pyvrrp.daemon.checkers.status import pieces
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
+from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import WEIGHT_MAX, Forwarding, RealServer
-from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.view_lvs import servers as table
 from pyvrrp.units import SECOND
-from tests.fakes.ipvs import FakeIpvs
 from tests.unit.config.files import loaded
 from tests.unit.lvs.announcing import announced
 from tests.unit.lvs.groups import addresses, group, served
@@ -49,87 +40,11 @@ from tests.unit.lvs.samples import (
     config,
     endpoint,
     real_server,
-    target_of,
     virtual_server,
 )
+from tests.unit.lvs.slow_pools import DURATION, RS4, A, B, C, Director, drained, pool, server, slow
 from tests.unit.observe.example_status import EXAMPLE_STATUS
 from tests.unit.record.restored import check as check_recording
-
-RS4 = endpoint("10.0.0.4:80")
-DURATION = 90
-"""Seconds. A step takes ten of them."""
-
-
-def server(at: Endpoint, *, alpha: bool = False, **options: Any) -> RealServer:
-    return real_server(at, timing={"delay_loop": SECOND, "retry": 0, "warmup": 0, "alpha": alpha}, **options)
-
-
-A, B, C = server(RS1), server(RS2), server(RS3)
-
-
-def slow(virtual: VirtualServer, seconds: int = DURATION) -> VirtualServer:
-    return replace(virtual, scheduler="wrr", slow_start=seconds * SECOND)
-
-
-def pool(*servers: RealServer, seconds: int = DURATION, **options: Any) -> Config:
-    return config(slow(virtual_server(*(servers or (A, B, C)), **options), seconds))
-
-
-def drained(real: RealServer) -> RealServer:
-    return replace(real, drained=True)
-
-
-class Director(Driver):
-    """A balancer with a kernel. After each event, the kernel must have the wanted table."""
-
-    def __init__(self, configuration: Config) -> None:
-        self.kernel = FakeIpvs()
-        self.history: list[Action] = []
-        super().__init__(configuration)
-        self.handle(TableRead(self.at, {}))
-
-    def handle(self, event: Event) -> list[Action]:
-        self.history += super().handle(event)
-        assert self.kernel.apply(self.operations) == []
-        assert not self.balancer.ready or self.kernel.table() == self.balancer.wanted()
-        return self.actions
-
-    def wait(self, seconds: int) -> list[int]:
-        """Returns the weights at the end."""
-        end = self.at + seconds * SECOND
-        while (due := self.balancer.deadline()) is not None and due <= end:
-            self.at = max(self.at, due)
-            for action in self.handle(TimePassed(self.at)):
-                if isinstance(action, StartCheck):
-                    self.handle(
-                        CheckFinished(self.at, action.id, "refused" if target_of(action) in self.dead else None)
-                    )
-        self.at = end
-        return self.in_kernel()
-
-    def only_down(self, *dead: Endpoint) -> list[int]:
-        self.dead = set(dead)
-        return self.wait(3)
-
-    def restart(self, configuration: Config, previous: LvsSnapshot | None = None) -> list[int]:
-        previous = previous or from_json(LvsSnapshot, to_json(self.balancer.snapshot(None)))
-        self.balancer = type(self.balancer)(seed=2)
-        self.handle(Started(self.at, configuration, previous))
-        self.handle(TableRead(self.at, self.kernel.table()))
-        return self.in_kernel()
-
-    def load(self, configuration: Config) -> list[int]:
-        self.reload(configuration)
-        return self.in_kernel()
-
-    def in_kernel(self) -> list[int]:
-        """The weights in the first service, in the order of the addresses."""
-        _, entries = next(iter(self.kernel.table().values()))
-        return [entries[place].weight for place in sorted(entries, key=str)]
-
-    @property
-    def events(self) -> list[tuple[str, str, str]]:
-        return [(note.subject, note.text, note.why) for note in notes_of(self.history) if "slow start" in note.text]
 
 
 def with_c_returning(configuration: Config | None = None) -> Director:
@@ -368,7 +283,7 @@ def test_show_and_the_log_tell_a_slow_start() -> None:
     lvs = director.balancer.snapshot(None)
     lines = table(lvs, lvs, director.at).lines(None)
     text = "\n".join("".join(piece.text for piece in line) for line in lines)
-    assert "slow_start 90 s: the weights in IPVS are ten times as high, to allow ten steps" in text
+    assert "slow_start 90 s: IPVS has ten times these weights, to allow ten steps" in text
     assert text.endswith("slow start: 30 % of its weight, ends in 1m10s")
     assert f"{RS3} is in a slow start." in [sentence.text for sentence in summarize(replace(EXAMPLE_STATUS, lvs=lvs))]
 
