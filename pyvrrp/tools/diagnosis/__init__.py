@@ -36,7 +36,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
 | IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports`, `arp_rules` |
-| the size of the hash table of IPVS | `ipvs_buckets` |
+| the hash table of IPVS, and its limit for connections | `ipvs_buckets` |
 | missing firewall marks; stateful firewalls and source NAT; FTP | `pool_marks`, `pool_nat`, `pool_ftp` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |

@@ -81,6 +81,7 @@ CHECKS: Final = {
         "ipvs": "The kernel lacks IPVS or one of its modules.",
         "expire-nodest-conn": "This sysctl is off although it would help TCP clients, or on although it harms them.",
         "ipvs-buckets": "IPVS has more than 32 connections for each bucket of its hash table.",
+        "ipvs-conn-max": "The connection table of IPVS is at or near the limit `net.ipv4.vs.conn_max`.",
         "ipvs-conntrack": "A stateful firewall or source NAT needs `net.ipv4.vs.conntrack=1`.",
         "source-nat": "Source NAT uses the address of another machine, or changes the requests of a DR pool.",
         "firewall-mark": "No rule sets the firewall mark of a virtual server, or a persistent mark ignores a port.",

@@ -463,6 +463,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     judge_return_path,
     judge_answers,
     ipvs_buckets.hash_table,
+    ipvs_buckets.connection_limit,
     load_balancing.announcements,
     network_services,
     confinement,

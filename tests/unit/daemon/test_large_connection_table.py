@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import subprocess
 from collections.abc import Iterable
+from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
@@ -97,6 +98,28 @@ def test_too_few_buckets(
     for notice in found:
         subprocess.run(["sh", "-c", notice.command.replace("/etc/modprobe.d", str(tmp_path))], check=True)
         assert (tmp_path / "pyvrrp-ip_vs.conf").read_text() == f"options ip_vs conn_tab_bits={bits}\n"
+
+
+@pytest.mark.parametrize(
+    ("limit", "entries", "severities"),
+    [
+        (None, 100_000, []),
+        (1 << 30, 100_000, []),
+        (100_000, 79_999, []),
+        (100_000, 80_000, [Severity.NOTICE]),
+        (100_000, 100_000, [Severity.WARNING]),
+        (0, 0, [Severity.WARNING]),
+    ],
+)
+def test_the_limit_for_connections(
+    limit: int | None, entries: int, severities: list[Severity], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(pool_traffic, "_read_counters", lambda: counters(80, entries))
+    host = replace(HOST, sysctls={} if limit is None else {"net/ipv4/vs/conn_max": limit})
+    found = list(ipvs_buckets.connection_limit(case_of(POOL, host)))
+    assert [one.severity for one in found] == severities
+    for one in found:
+        assert one.command.startswith(f"sysctl -w net.ipv4.vs.conn_max={200_000 if limit else 65_536} ")
 
 
 @pytest.mark.parametrize(
