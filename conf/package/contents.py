@@ -269,6 +269,7 @@ def add_manual(stage: Path) -> None:
         "vagrant/*.md",
         "examples/lvs-nat/*/*",
         "examples/ecmp/*/*",
+        "examples/ansible/*",
         "conf/container/*",
         "conf/dbus-1/*.conf",
         "conf/prometheus/*.yml",
