@@ -89,13 +89,13 @@ def run_in_copy(script: str, directory: Path, *, system: Path = Path("/"), files
 
 
 class BootedCopy:
-    """A copy of this machine with systemd as process 1, in a control group of its own. See `run_in_copy`."""
+    """A copy of a system with systemd as process 1, in a control group of its own. See `run_in_copy`."""
 
-    def __init__(self, directory: Path, *, files: Path | None = None) -> None:
+    def __init__(self, directory: Path, *, system: Path = Path("/"), files: Path | None = None) -> None:
         directory.mkdir(exist_ok=True)
         self._group = _new_control_group()
         self._join = ["sh", "-c", 'echo 0 >"$0/cgroup.procs" && exec "$@"']
-        boot = [*_UNSHARE, "--cgroup", "bash", "-c", _BOOT, "boot", directory, "/", files or "", "", ROOT]
+        boot = [*_UNSHARE, "--cgroup", "bash", "-c", _BOOT, "boot", directory, system, files or "", "", ROOT]
         self._process = subprocess.Popen([*self._join, self._group, *boot], stdin=subprocess.DEVNULL)
         try:
             until(self._has_booted, "the start of systemd", within=60)
@@ -106,7 +106,7 @@ class BootedCopy:
 
     def _has_booted(self) -> bool:
         if self._process.poll() == 125:
-            pytest.skip("no overlay of /")
+            pytest.skip("no overlay of the system")
         assert self._process.returncode is None, "systemd has ended"
         first = self._first_process()
         if not first or Path(f"/proc/{first}/comm").read_text() != "systemd\n":
