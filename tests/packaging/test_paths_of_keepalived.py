@@ -37,9 +37,12 @@ OF_RHEL = {
     "/usr/share/snmp/mibs/VRRP-MIB.txt",
     "/usr/share/snmp/mibs/VRRPv3-MIB.txt",
 }
-"""The files of RHEL 8 and 9, without /usr/share/doc/keepalived. Source: %files in the public keepalived.spec of OpenELA."""
-WITH_DBUS = {f"{folder}/dbus-1/system.d/org.keepalived.Vrrp1.conf" for folder in ("/etc", "/usr/share")} | {
-    f"/usr/share/dbus-1/interfaces/org.keepalived.Vrrp1.{name}.xml" for name in ("Instance", "Vrrp")
+"""The files of RHEL 8 and 9, except documentation. Source: %files in the public keepalived.spec of OpenELA."""
+WITH_DBUS = {
+    "/etc/dbus-1/system.d/org.keepalived.Vrrp1.conf",
+    "/usr/share/dbus-1/interfaces/org.keepalived.Vrrp1.Instance.xml",
+    "/usr/share/dbus-1/interfaces/org.keepalived.Vrrp1.Vrrp.xml",
+    "/usr/share/dbus-1/system.d/org.keepalived.Vrrp1.conf",
 }
 """RHEL builds keepalived without D-Bus. Other builds add these files."""
 
