@@ -10,6 +10,8 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.tools import install as command
+from pyvrrp.tools.installed import RECORD
+from pyvrrp.tools.system_files import PACKAGE, InstallError, program_directory
 from tests.packaging.system_copy import run_in_copy
 from tests.releases import ROOT
 from tests.topology.daemons import BIN
@@ -135,13 +137,13 @@ def root(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def test_removal_leaves_the_files_of_the_debian_package(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """If pip installed pyvrrp first, both have the same file. dpkg would not write it again."""
     command.install(write=True, as_keepalived=False, root=str(root))
-    (root / command.PACKAGE[1:]).mkdir(parents=True)
+    (root / PACKAGE[1:]).mkdir(parents=True)
     assert command.remove(as_keepalived=False, root=str(root)) == 0
     assert [path.name for path in (root / "etc").rglob("*") if path.is_file()] == ["pyvrrp.conf"] * 2
     said = capsys.readouterr().out
     assert "left      /etc/modules-load.d/pyvrrp.conf\n" in said
     assert "left      /etc/needrestart/conf.d/pyvrrp.conf\n" in said
-    assert not (root / command.RECORD[1:]).exists()
+    assert not (root / RECORD[1:]).exists()
 
 
 def test_a_link_that_cannot_be_written_is_named(
@@ -187,5 +189,5 @@ def test_an_unsuitable_place_of_the_program_has_a_cure(
     for program in ("pyvrrp", "pyvrrpd"):
         (directory / program).touch()
     monkeypatch.setattr("sys.argv", [str(directory / "pyvrrp")])
-    with pytest.raises(command.InstallError, match=cure):
-        command.program_directory()
+    with pytest.raises(InstallError, match=cure):
+        program_directory()

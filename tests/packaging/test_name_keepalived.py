@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import __version__
-from pyvrrp.tools.install import RECORD, RENAMED_PROGRAM, RENAMED_UNIT
+from pyvrrp.tools.installed import RECORD
+from pyvrrp.tools.system_files import RENAMED_PROGRAM, RENAMED_UNIT
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
 from tests.releases import unpack
 

@@ -11,18 +11,20 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.tools import install as command
-from pyvrrp.tools.install import (
+from pyvrrp.tools import system_files
+from pyvrrp.tools.install import REFUSED, install, remove
+from pyvrrp.tools.installed import RECORD, Installed
+from pyvrrp.tools.system_files import (
     KEEPALIVED,
     KEEPALIVED_UNIT,
+    LOCAL,
     NAME_FILE,
-    RECORD,
-    REFUSED,
+    NAME_FILES,
     RENAMED_PROGRAM,
     RENAMED_UNIT,
     InstallError,
-    install,
+    SystemFile,
     program_directory,
-    remove,
 )
 
 CONF = Path(__file__).parents[3] / "conf"
@@ -82,7 +84,7 @@ def test_every_file_in_conf_is_installed() -> None:
         and source not in ("constraints.txt", "make.py", "hatch_build.py")
         and not source.startswith(("container/", "deb/", "rpm/", "release/", "package/", "pages/"))
     }
-    assert ours == {*command.FILES, *command.NAME_FILES}
+    assert ours == {*system_files.FILES, *NAME_FILES}
     project = tomllib.loads((CONF.parent / "pyproject.toml").read_text())
     included = project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
     assert {f"conf/{source.partition('/')[0]}" for source in ours} == included.keys()
@@ -98,8 +100,8 @@ def test_updates_its_own_files(root: Path, monkeypatch: pytest.MonkeyPatch) -> N
 
 
 def test_an_upgrade_moves_the_policy_for_d_bus_away_from_the_path_of_keepalived(root: Path) -> None:
-    installed = command.Installed(str(root))
-    former = command.SystemFile("/etc/dbus-1/system.d/org.keepalived.Vrrp1.conf", "of version 0.10.0")
+    installed = Installed(str(root))
+    former = SystemFile("/etc/dbus-1/system.d/org.keepalived.Vrrp1.conf", "of version 0.10.0")
     installed.carry_out(installed.additions([former]))
     assert write(root) == 0
     (policy,) = (root / "etc/dbus-1/system.d").iterdir()
@@ -109,8 +111,8 @@ def test_an_upgrade_moves_the_policy_for_d_bus_away_from_the_path_of_keepalived(
 
 def test_the_sample_is_not_the_configuration(root: Path) -> None:
     """keepalived.service starts if the file is not empty, and waits for ever if it has only comments."""
-    installed = command.Installed(str(root))
-    former = command.SystemFile("/etc/keepalived/keepalived.conf", "# the sample of version 0.10.0\n")
+    installed = Installed(str(root))
+    former = SystemFile("/etc/keepalived/keepalived.conf", "# the sample of version 0.10.0\n")
     installed.carry_out(installed.additions([former]))
     assert write(root) == 0
     configuration = root / former.path[1:]
@@ -144,7 +146,7 @@ def test_the_init_script_of_the_keepalived_package_is_replaced_and_restored(root
     script.parent.mkdir(parents=True)
     script.write_text("of the package")
     write(root)
-    assert not command.leads_to_pyvrrp(str(script))
+    assert not system_files.leads_to_pyvrrp(str(script))
     for _ in range(2):
         write(root, as_keepalived=True)
         assert "/opt/pyvrrp/bin/pyvrrp reload" in script.read_text()
@@ -187,14 +189,22 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
     write(root)
     before, entries = files(root), set(root.rglob("*"))
     assert write(root, as_keepalived=True) == 0
-    added = (RENAMED_PROGRAM, KEEPALIVED, GENHASH, *IN_PATH, RENAMED_UNIT, f"/{ALIAS}", *command.NAME_FILES.values())
+    added = (
+        RENAMED_PROGRAM,
+        KEEPALIVED,
+        GENHASH,
+        *IN_PATH,
+        RENAMED_UNIT,
+        f"/{ALIAS}",
+        *NAME_FILES.values(),
+    )
     assert files(root) ^ before == {UNIT, f"{RENAMED_UNIT[1:]}.d", *(path[1:] for path in added)}
     assert os.readlink(root / ALIAS) == "keepalived.service"
     settings = [line for line in (root / ALIAS).read_text().splitlines() if not line.startswith("#")]
     assert not [line for line in settings if "keepalived.service" in line]
     assert "After=network-online.target systemd-modules-load.service" in settings
     assert f"ExecStart={RENAMED_PROGRAM} --dont-fork $KEEPALIVED_OPTIONS $DAEMON_ARGS" in settings
-    assert all(command.leads_to_pyvrrp(f"{root}{path}") for path in added)
+    assert all(system_files.leads_to_pyvrrp(f"{root}{path}") for path in added)
     assert os.readlink(root / KEEPALIVED[1:]) == "/opt/pyvrrp/bin/pyvrrpd"
     assert remove(as_keepalived=True, root=str(root)) == 0
     assert set(root.rglob("*")) == entries
@@ -203,9 +213,9 @@ def test_takes_the_name_keepalived_and_gives_it_back(root: Path) -> None:
 
 def write_as_version_0_2(root: Path) -> None:
     write(root)
-    installed = command.Installed(str(root))
-    shell, link = command.SystemFile(KEEPALIVED_UNIT, "shell"), command.SystemFile(KEEPALIVED, link="/opt/old/pyvrrpd")
-    installed.carry_out(installed.additions([link, shell, command.SystemFile(NAME_FILE, "drop-in")]))
+    installed = Installed(str(root))
+    shell, link = SystemFile(KEEPALIVED_UNIT, "shell"), SystemFile(KEEPALIVED, link="/opt/old/pyvrrpd")
+    installed.carry_out(installed.additions([link, shell, SystemFile(NAME_FILE, "drop-in")]))
 
 
 @pytest.mark.parametrize("kind", ["multi-user.target.wants", "web.service.requires"])
@@ -284,9 +294,9 @@ def test_systemd_239_reads_earlier_and_later_drop_ins(root: Path, before: tuple[
 def test_an_upgrade_replaces_the_former_directory_of_links(root: Path, has_foreign_file: bool) -> None:
     for unit in ("pyvrrp", "keepalived"):
         write_drop_in(root, unit, "override")
-    installed = command.Installed(str(root))
-    link = command.SystemFile(f"{RENAMED_UNIT}.d/override.pyvrrp.conf", link=f"/{UNIT}.d/override.conf")
-    installed.carry_out(installed.additions([*command.name_files(command.LOCAL, "/opt/pyvrrp/bin/pyvrrpd"), link]))
+    installed = Installed(str(root))
+    link = SystemFile(f"{RENAMED_UNIT}.d/override.pyvrrp.conf", link=f"/{UNIT}.d/override.conf")
+    installed.carry_out(installed.additions([*system_files.name_files(LOCAL, "/opt/pyvrrp/bin/pyvrrpd"), link]))
     if has_foreign_file:
         Path(f"{root}{RENAMED_UNIT}.d/mine.conf").write_text("mine")
     assert write(root) == 0

@@ -11,7 +11,16 @@ import pytest
 
 from pyvrrp.cli import shown_command_line
 from pyvrrp.tools import drop_ins, install
-from pyvrrp.tools.install import KEEPALIVED, KEEPALIVED_INIT, KEEPALIVED_UNIT, REFUSED, RENAMED_PROGRAM, RENAMED_UNIT
+from pyvrrp.tools.install import REFUSED
+from pyvrrp.tools.installed import Installed
+from pyvrrp.tools.system_files import (
+    KEEPALIVED,
+    KEEPALIVED_INIT,
+    KEEPALIVED_UNIT,
+    RENAMED_PROGRAM,
+    RENAMED_UNIT,
+    SystemFile,
+)
 
 DAEMON = "/opt/pyvrrp/bin/pyvrrpd"
 GENHASH = "/usr/bin/genhash"
@@ -103,9 +112,9 @@ def take_name_as_version_0_10(debian: System) -> None:
     """It had no diversions. The package keepalived was removed, which leaves its init script without permissions."""
     debian.put(f"{KEEPALIVED_INIT}.orig", "the real script")
     (debian / f"{KEEPALIVED_INIT}.orig").chmod(0o644)
-    files = [install.SystemFile(path, link=DAEMON) for path in (KEEPALIVED, GENHASH)]
-    files += [install.SystemFile(path, "former") for path in (RENAMED_UNIT, KEEPALIVED_INIT)]
-    installed = install.Installed(str(debian.root))
+    files = [SystemFile(path, link=DAEMON) for path in (KEEPALIVED, GENHASH)]
+    files += [SystemFile(path, "former") for path in (RENAMED_UNIT, KEEPALIVED_INIT)]
+    installed = Installed(str(debian.root))
     installed.carry_out(installed.additions(files))
     for path in (KEEPALIVED, GENHASH, KEEPALIVED_INIT):
         debian.dpkg_divert("--local", "--no-rename", "--remove", path)
