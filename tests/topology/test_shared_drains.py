@@ -6,7 +6,9 @@ import os
 import signal
 import socket
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 
@@ -15,8 +17,9 @@ from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.views import notes
 from pyvrrp.units import SECOND
+from tests.releases import unpack
 from tests.topology.commands import restart
-from tests.topology.daemons import OURS
+from tests.topology.daemons import BIN, OURS, PROGRAMS
 from tests.topology.lab import VIP, Lab
 from tests.topology.net import inside
 
@@ -27,6 +30,8 @@ KEY = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n}}\n"
 SHARED = f"keep_connections\nshare_drains\n{KEY}"
 CHECK = "TCP_CHECK {\nconnect_ip 127.0.0.1\nconnect_port 8080\ndelay_loop 0.3\nretry 0\n}\n"
 """It passes only on a director that listens on this port, so the directors can disagree."""
+
+drain_unless_last = partial(drain, unless_last=True)
 
 
 def configuration(name: str, lines: str = SHARED, check: str = "") -> str:
@@ -129,6 +134,54 @@ def test_a_backup_judges_by_the_master(site: Site) -> None:
         with inside(site.lab.hosts["d1"].namespace):
             stack.enter_context(socket.create_server(("127.0.0.1", 8080), backlog=1000))
         site.until_drained("d1", SECOND_SERVER)
+
+
+def test_unless_last_lets_one_of_two_jobs_pass(site: Site) -> None:
+    def passes(name: str, server: str) -> bool:
+        try:
+            api.drain(server, unless_last=True, socket=site.socket(name))
+        except api.RefusedError as error:
+            if "is the last server" not in str(error):
+                raise
+            return False
+        return True
+
+    site.start(configuration("d1"), configuration("d2"))
+    with ThreadPoolExecutor() as threads:
+        results = list(threads.map(passes, ("d1", "d2"), (FIRST, SECOND_SERVER)))
+    assert sorted(results) == [False, True]
+    winner, loser = (FIRST, SECOND_SERVER) if results[0] else (SECOND_SERVER, FIRST)
+    for name in ("d1", "d2"):
+        site.until_drained(name, winner)
+        output = site.run(name, drain_unless_last, loser, wait=1, status=1)
+        assert f"takes new connections: {winner} is drained. Nothing was changed" in output
+        assert api.drain(winner, unless_last=True, socket=site.socket(name)).was_drained
+    assert site.drained("d1") == site.drained("d2") == [winner]
+
+
+@pytest.mark.parametrize("old", ["d1", pytest.param("d2", marks=pytest.mark.release)], ids=["master", "backup"])
+def test_unless_last_beside_a_director_with_0_10_0(site: Site, monkeypatch: pytest.MonkeyPatch, old: str) -> None:
+    lab, new = site.lab, "d2" if old == "d1" else "d1"
+    program = lab.directory / "old-pyvrrpd"
+    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("cedd08d5", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
+    program.chmod(0o755)
+    monkeypatch.setitem(PROGRAMS, "0.10.0", str(program))
+    lab.start("d1", "0.10.0" if old == "d1" else OURS, configuration("d1", check=CHECK))
+    lab.until_master("d1")
+    lab.start("d2", "0.10.0" if old == "d2" else OURS, configuration("d2"))
+    site.until_connected(2)
+    lab.until_logged("d1", "Removing service")
+
+    assert "earlier release, which has no --unless-last" in site.run(old, drain_unless_last, FIRST, status=1)
+    with pytest.raises(api.RefusedError, match="earlier release"):
+        api.drain(FIRST, unless_last=True, socket=site.socket(old))
+    assert "is the last server" in site.run(new, drain_unless_last, SECOND_SERVER, status=1)
+    for name in ("d1", "d2"):
+        site.until_drained(name)
+        lab.until(lambda name=name: "has drained" not in site.shown(name), what=f"no order waits on {name}")
+
+    site.run(new, drain_unless_last, FIRST, wait=30)
+    site.until_drained(old, FIRST)
 
 
 @pytest.mark.parametrize("is_last", [True, False])

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 import pytest
 
+from pyvrrp.core.lvs.messages import CheckFinished
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.real_servers.drains import saved
 from pyvrrp.observe.control import RefusedError
@@ -121,6 +122,18 @@ def test_a_server_with_weight_0_is_no_replacement(play) -> None:
     async def _(site, master, backup):
         assert f"{B}:80 has weight 0" in (await site.drain(master, A))[1]
         assert_drained(site)
+
+
+def test_a_weight_of_0_from_a_check_counts_too(play) -> None:
+    script = 'MISC_CHECK {\nmisc_path "/bin/true"\nmisc_dynamic\n}\n'
+
+    @play(pool(A, B, check="").replace(f"{B} 80 {{\n", f"{B} 80 {{\n{script}"), directors=1)
+    async def _(site, director):
+        driver = director.driver
+        check = driver.next_check()
+        driver.handle(CheckFinished(driver.at, check.id, None, status=2))
+        assert director.serving() == {f"{VIP}:80": {A}}
+        assert f"{B}:80 has weight 0" in (await site.drain(director, A))[1]
 
 
 def test_only_the_pools_of_from_count(play) -> None:
