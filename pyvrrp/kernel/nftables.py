@@ -12,7 +12,7 @@ import os
 import re
 import signal
 from collections.abc import Container
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import Final
 
 from pyvrrp.errors import KernelError
@@ -23,6 +23,7 @@ _LIBRARY: Final = "libnftables.so.1"
 _NETLINK_NETFILTER: Final = 12
 _GROUP_NFTABLES: Final = 1 << 6
 _SUBSYSTEM: Final = 10
+_GET_TABLE: Final = 1
 _DELETIONS: Final = frozenset({2, 5, 8, 11, 14})
 """NFT_MSG_DELTABLE, DELCHAIN, DELRULE, DELSET, DELSETELEM. The first attribute of each is the name of the table."""
 _NFGENMSG: Final = 4
@@ -111,6 +112,12 @@ class LinuxFirewall:
             return False
         messages, lost = self._monitor.read()
         return lost or any(_deletes(kind, body, table) for kind, body in messages)
+
+
+def has_tables() -> bool:
+    """Whether nftables has a table of any family. It needs no library. Raises KernelError."""
+    with closing(Netlink(_NETLINK_NETFILTER)) as netlink:
+        return bool(netlink.dump(_SUBSYSTEM << 8 | _GET_TABLE, 0, bytes(_NFGENMSG), "list the tables of nftables"))
 
 
 def _sockets() -> frozenset[str]:

@@ -18,8 +18,8 @@ from pathlib import Path
 from socket import AF_INET, AF_INET6, if_nameindex
 from typing import Final, TypeVar
 
-from pyvrrp.errors import reason_of
-from pyvrrp.kernel import selinux
+from pyvrrp.errors import KernelError, reason_of
+from pyvrrp.kernel import nftables, selinux
 from pyvrrp.kernel.ipvs_clients import read_client_table
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
 from pyvrrp.kernel.processlist import process_ids, read_stat
@@ -206,7 +206,7 @@ def _firewall() -> Firewall:
                 if suffix == ("-nft" if is_legacy else ""):  # nft lists these, too
                     listed |= {(chain.family, chain.table, chain.name) for chain in found}
     rules = _run("nft", "-j", "list", "ruleset")
-    if rules is None and not texts:
+    if rules is None and not texts and _may_have_rules():
         raise UnreadableError("neither nft nor iptables is installed", this_distribution().install("nftables"))
     if rules is not None:
         try:
@@ -219,6 +219,14 @@ def _firewall() -> Firewall:
         sets_marks=re.search(_SETS_MARKS, every) is not None,
         assigns_helpers=re.search(_HELPERS, every) is not None,
     )
+
+
+def _may_have_rules() -> bool:
+    """Ask the kernel whether one of its firewalls has a table."""
+    try:
+        return nftables.has_tables() or _has_legacy_tables("iptables") or _has_legacy_tables("ip6tables")
+    except KernelError:  # without root, or without nftables in the kernel
+        return True
 
 
 def _arp_rules() -> str:
