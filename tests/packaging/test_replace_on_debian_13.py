@@ -86,10 +86,10 @@ def until_master(master: Director, backup: Director) -> None:
 
 
 def replace(master: Director, backup: Director, block: str, unit: str) -> None:
-    backup(block, status=None)  # `pyvrrp show` has its own statuses
+    backup(block)
     assert runs_pyvrrp(backup, unit)
     backup.until(f"pyvrrp show | grep -F '192.0.2.1 has {VIP}; this machine can take over.'")
-    master(block, status=None)
+    master(block)
     assert runs_pyvrrp(master, unit)
     until_master(master, backup)
 
