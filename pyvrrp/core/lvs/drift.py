@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
+from operator import is_
 from typing import Final
 
-from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
+from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Dump, Service, ServiceState, Table
 from pyvrrp.core.lvs.snapshot import Difference
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
+from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey, VirtualServerGroup
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.net import AF_INET, AF_INET6
+from pyvrrp.net import AF_INET, AF_INET6, family
 
 _METHODS: Final[Mapping[int, str]] = {**{method: method.name for method in Forwarding}, 1: "LOCAL", 4: "BYPASS"}
 _FLAGS: Final[Mapping[ServiceFlag, str]] = {
@@ -46,6 +47,29 @@ def differences(wanted: Table, present: Table) -> Iterator[Difference]:
                 )
 
 
+def drift_of(services: Iterable[ServiceKey], states: Dump, wanted: Table) -> Iterable[Difference]:
+    """The differences in these services. `states` has those of them that are in the kernel."""
+    wanted = {key: wanted[key] for key in services if key in wanted}  # a reload may just have added others
+    if len(states) == len(wanted) and all(_is_in_sync(states[key], entry) for key, entry in wanted.items()):
+        return ()
+    present: Table = {
+        key: (state.service, {endpoint: entry.destination for endpoint, entry in held.items()})
+        for key, (state, held) in states.items()
+    }
+    return differences(wanted, present)
+
+
+def _is_in_sync(
+    present: tuple[ServiceState, Mapping[Endpoint, DestinationState]],
+    wanted: tuple[Service, Mapping[Endpoint, Destination]],
+) -> bool:
+    """Whether a service has the wanted destinations, in the same order. `Ipvs.dump` returns these as the same objects,
+    so this takes much less time than comparing them."""
+    (state, held), (service, pool) = present, wanted
+    same = map(is_, [entry.destination for entry in held.values()], pool.values())
+    return len(held) == len(pool) and all(same) and state.service == service
+
+
 def service_name(key: ServiceKey) -> str:
     """``TCP 192.0.2.10:80``, ``FWM 7``, ``FWM 7 inet6``."""
     if key.endpoint is None or key.protocol is None:
@@ -53,11 +77,24 @@ def service_name(key: ServiceKey) -> str:
     return f"{key.protocol.name} {key.endpoint}"
 
 
+def group_service_names(group: VirtualServerGroup | None, services: Iterable[ServiceKey]) -> tuple[str, ...]:
+    """The services of a group, for `show`."""
+    if group is None:
+        return ()
+    if not group.mark:
+        return tuple(service_name(key) for key in services)
+    many = {
+        key: sum(len(vip_range) for vip_range in group.ranges if family(vip_range.first) == key.family)
+        for key in services
+    }
+    return tuple(f"{service_name(key)} for {number} addresses" for key, number in many.items())
+
+
 def service_key(name: str) -> ServiceKey:
     """The service with this `service_name`."""
-    kind, place, *family = name.split()
+    kind, place, *inet6 = name.split()
     if kind == "FWM":
-        return ServiceKey(AF_INET6 if family else AF_INET, None, None, int(place))
+        return ServiceKey(AF_INET6 if inet6 else AF_INET, None, None, int(place))
     return ServiceKey.of(Endpoint.parse(place), Protocol[kind])
 
 
