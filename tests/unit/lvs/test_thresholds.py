@@ -16,6 +16,8 @@ from pyvrrp.model.lvs import ServiceKey, SorryServer
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.layout import Style
+from pyvrrp.observe.reload_changes import compare
+from pyvrrp.observe.reload_plan import with_effects
 from pyvrrp.observe.summary import Sentence, summarize
 from pyvrrp.observe.view_lvs import servers as table
 from tests.unit.lvs.groups import addresses, group, served
@@ -97,3 +99,14 @@ def test_the_connections_of_a_standby_count_once() -> None:
     driver.take_down(RS1)
     row = next(line for line in lines_of(snapshot(driver, {(VIP, RS3): (3, 20)})) if line.startswith("TCP"))
     assert row.split()[5:7] == ["3", "20"]
+
+
+def test_the_plan_of_a_reload_counts_them_once_too() -> None:
+    before = config(
+        virtual_server(real_server(RS1), real_server(RS3, weight=0), sorry_server=SorryServer(endpoint=RS3))
+    )
+    driver = Driver(before)
+    driver.take_down(RS1)
+    status = replace(EXAMPLE_STATUS, lvs=snapshot(driver, {(VIP, RS3): (3, 20)}))
+    (change,) = with_effects(compare(before, config())[0], status)
+    assert change.effect == "3 active connections are interrupted"
