@@ -272,6 +272,7 @@ def add_manual(stage: Path) -> None:
         "examples/ansible/*",
         "conf/container/*",
         "conf/dbus-1/*.conf",
+        "conf/pyvrrp.service.d/*.conf",
         "conf/prometheus/*.yml",
         "conf/grafana/*.json",
     ):
