@@ -33,8 +33,9 @@ class Recipe:
     lasting_client: str
     """It keeps one connection or UDP flow, and prints the name of its server."""
     setup: str = "One network"
+    earlier_step: str = ""
     further_step: str = ""
-    """The heading of commands that this server also needs."""
+    """The headings of commands that this server also needs, before and after the start of the daemons."""
     upstream: str = ""
     has_answers: bool = True
     is_persistent: bool = False
@@ -121,7 +122,7 @@ MORE_RECIPES = {
         lasting_client="cat </dev/tcp/192.0.2.10/25",
     ),
     "vsftpd-dr": replace(FTP, is_persistent=True),
-    "vsftpd-nat": replace(FTP, setup="Two networks", further_step="FTP with NAT"),
+    "vsftpd-nat": replace(FTP, setup="Two networks", earlier_step="FTP with NAT"),
     "mariadb": Recipe(
         heading="Databases and other long connections",
         program="mariadbd",
@@ -157,6 +158,8 @@ def set_up(site: Site, recipe: Recipe) -> None:
         site.start("client", recipe.upstream, "upstream")
     for name in SERVERS:
         site.start(name, recipe.server)
+    if recipe.earlier_step:
+        site.play(recipe.earlier_step)
     for where, block in later_steps:
         if recipe.is_persistent and "expire_nodest_conn" in block:  # the page says to skip this step
             continue
