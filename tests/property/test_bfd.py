@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -55,6 +56,7 @@ def test_any_bytes(data) -> None:
     assert packet.my_discriminator
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(150))
 @given(st.lists(steps, max_size=30))
 def test_any_packets_in_any_order(plan) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -46,6 +47,7 @@ def test_keywords_in_any_order(lines: list[str]) -> None:
 REFERENCE = TEXT.splitlines(keepends=True)
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(300))
 @given(st.data())
 def test_the_reference_configuration_with_random_changes(data: st.DataObject) -> None:

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import replace
 from ipaddress import IPv4Address
 
+import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -263,6 +264,7 @@ steps = st.lists(
 )
 
 
+@pytest.mark.slow
 @given(config=configs, steps=steps)
 def test_the_kernel_always_gets_the_wanted_table(config: Config, steps: list[tuple[str, object]]) -> None:
     world = World(config)
@@ -293,6 +295,7 @@ def test_the_kernel_always_gets_the_wanted_table(config: Config, steps: list[tup
     assert world.running == {}
 
 
+@pytest.mark.slow
 @given(config=configs)
 def test_a_stop_keeps_services_of_other_programs(config: Config) -> None:
     world = World(config)

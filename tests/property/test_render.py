@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -55,12 +56,14 @@ def server(draw: st.DrawFn) -> str:
     return f"{head} {{\n{inner}\n{check} {{\n{probe}\n}}\n}}\n"
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(150))
 @given(body("global_defs"), body("vrrp_instance"))
 def test_instances(definitions: str, instance: str) -> None:
     same_again(f"global_defs {{\n{definitions}\n}}\n" + AROUND["V"] % instance)
 
 
+@pytest.mark.slow
 @settings(max_examples=examples(150))
 @given(
     st.sampled_from(["10.0.0.1 80", "10.0.0.1", "fwmark 7"]),

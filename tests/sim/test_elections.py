@@ -13,6 +13,7 @@ from tests.sim.worlds import Scene, masters, report, scenes
 EXAMPLES = int(os.environ.get("PYVRRP_SIM_EXAMPLES", "200"))
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(0)
 @given(scenes())
 @settings(

@@ -31,6 +31,7 @@ def alarms(folder: Path, directors: str, delay: str, steps: list[str]) -> list[s
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("directors", ["ab", "abc", "abcde"])
 @pytest.mark.parametrize("delay", ["200us", "12ms"])
 @pytest.mark.parametrize(

@@ -150,6 +150,7 @@ def edits(path: str, word: str) -> Iterator[tuple[str, str]]:
                 yield new, old
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "word"), list(KEYWORDS))
 def test_the_plan_warns_of_each_keyword_that_causes_a_split_brain(path: str, word: str) -> None:
     has_split = False
@@ -210,6 +211,7 @@ def test_a_safe_change_gets_no_warning(name: str) -> None:
         assert play(*SAFE[name], changed) == (False, "")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("steps", [MODES, KEYS], ids=["modes", "keys"])
 def test_a_gradual_change_of_signatures(steps: list[str]) -> None:
     """The other director may be at any step."""

@@ -7,6 +7,7 @@ import pytest
 from tests.faults.years import SETUPS, Tally, live
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(len(SETUPS)))
 def test_each_year_ends_with_one_master(seed: int) -> None:
     tally = Tally()

@@ -66,6 +66,7 @@ def test_a_machine_without_git(checkout, monkeypatch):
     assert find_commit(checkout.path / "pyvrrp") is None
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("dpkg"), reason="needs dpkg")
 def test_a_later_commit_makes_a_higher_package_whenever_it_is_built(checkout, tmp_path):
     build_times = iter(range(NOON + 10**6, NOON, -1000))  # each package is built before the last one

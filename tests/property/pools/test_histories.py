@@ -213,6 +213,7 @@ def test_histories_with_the_timers_of_init(seed: int) -> None:
     assert History(seed, TIMERS_OF_INIT).play()["changes"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "seed",
     [216, 5214, 8262],

@@ -39,6 +39,7 @@ def recover(director: Director) -> None:
     director.cluster.run(4)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [1, 3])
 @pytest.mark.parametrize("instance", ["nopreempt", "", "preempt_delay 300"])
 def test_it_reclaims_the_vip_after_each_failure_in_a_split_brain(instance: str, members: int) -> None:
@@ -75,6 +76,7 @@ def test_nopreempt_holds_if_the_split_brain_ended_before_it_yielded() -> None:
     assert cluster.master is b
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("members", [1, 3])
 def test_it_displaces_a_third_director_once_and_without_an_outage(members: int) -> None:
     cluster = Cluster(replace(PLAIN, members=members), (150, 125, 100))
@@ -162,6 +164,7 @@ def test_the_backoff_limits_an_overload_of_only_the_preferred_director() -> None
     assert minutes_between_takeovers(b) == [2, 4]
 
 
+@pytest.mark.slow
 def test_the_backoff_limits_an_overload_after_a_split_brain() -> None:
     cluster, a, b = split_brain()
     lose_servers_and_yield(a)

@@ -23,6 +23,7 @@ def check(*words: str, timeout: int = 20 * SECOND, dynamic: bool = False) -> Mis
     return MiscCheck(timing=CheckTiming(), command=Command(words), timeout=timeout, dynamic=dynamic)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("script", "dynamic", "end"),
     [

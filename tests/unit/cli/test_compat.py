@@ -197,6 +197,7 @@ def test_config_test_has_the_exit_status_of_keepalived(tmp_path: Path, conf: str
     assert bool(done.stderr) is bool(said)
 
 
+@pytest.mark.slow
 def test_config_test_can_write_to_a_file(tmp_path: Path) -> None:
     (tmp_path / "k.conf").write_text("no_such_word\n")
     (tmp_path / "log").write_text("before\n")
@@ -207,6 +208,7 @@ def test_config_test_can_write_to_a_file(tmp_path: Path) -> None:
     assert "no_such_word" in log
 
 
+@pytest.mark.slow
 def test_config_test_reports_a_file_that_cannot_be_written(tmp_path: Path) -> None:
     (tmp_path / "k.conf").write_text("no_such_word\n")
     done = config_test("-t/no/such/folder/log", "-f", f"{tmp_path}/k.conf")

@@ -7,6 +7,8 @@ from collections.abc import Iterator
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 import pyvrrp
 from pyvrrp.tools.diagnosis import causes
 from pyvrrp.tools.diagnosis.check_names import CHECKS
@@ -41,6 +43,7 @@ def checks_in(path: Path) -> Iterator[tuple[str, bool]]:
                 yield from ((name, False) for name in texts(*others))
 
 
+@pytest.mark.slow
 def test_the_table_and_the_source_have_the_same_names() -> None:
     found = {pair for path in SOURCES for pair in checks_in(path)}
     created = {name for name, is_created in found if is_created}

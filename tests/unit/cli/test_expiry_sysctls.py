@@ -135,6 +135,7 @@ def test_advice_names_its_side_effects(pools: str, ending: str) -> None:
     assert problem.effect.endswith(ending)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("server", "scheduler", "inhibits", "advises"),
     [

@@ -49,6 +49,7 @@ def summary(pool: VirtualServer) -> str:
     return " ".join(words)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "expected"),
     [
@@ -78,6 +79,7 @@ def test_virtual_servers(tmp_path: Path, arguments: str, expected: list[str]) ->
     assert [summary(pool) for pool in pools(text)] == expected
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("arguments", "hint", "is_printed"),
     [
@@ -110,6 +112,7 @@ def test_both_blocks_for_dns_show_the_same_query(tmp_path: Path) -> None:
     assert " ".join(text.split()).count("type SOA name . #") == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("port", "timeout"), [(25, 10), (587, 2)])
 def test_a_mail_exchanger_may_delay_its_greeting(tmp_path: Path, port: int, timeout: int) -> None:
     text, _ = write(tmp_path, f"192.0.2.21:{port}")

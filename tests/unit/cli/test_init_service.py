@@ -78,6 +78,7 @@ def test_the_tracker_of_a_service(tmp_path: Path, name: str, tracks: str, enable
     assert f"\n     systemctl enable {enables}\n" in done.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("more", ["--service haproxy", "--server 192.0.2.21:80"])
 def test_a_pair_has_a_key_of_its_own(tmp_path: Path, more: str) -> None:
     """So neither check nor doctor has a notice about keep_connections."""
@@ -107,6 +108,7 @@ def test_several_services(tmp_path: Path) -> None:
     assert tracked(tmp_path / "a.conf") == ["named", "nginx", "shop.service"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "name",
     ["", "a b", "a\n}", "$(id)", "a;b", "a#b", 'a"', "-x", "@a", "a@", "/usr/sbin/nginx", "ngïnx", "\x1b[2J", "a" * 200,
@@ -120,6 +122,7 @@ def test_names_that_are_refused(tmp_path: Path, name: str) -> None:
     assert not (tmp_path / "a.conf").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "words"),
     [
@@ -141,6 +144,7 @@ def test_without_systemd_the_process_is_tracked(tmp_path: Path) -> None:
     assert tracked(tmp_path / "a.conf") == ["shop"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("answers", "names"), [("a b\nnginx\n", ["nginx"]), ("\n", []), ("no\n", []), ("", [])])
 def test_the_question(tmp_path: Path, answers: str, names: list[str]) -> None:
     done = init(tmp_path / "a.conf", answers=f"192.0.2.10/24\neth0\n\n\n{answers}")

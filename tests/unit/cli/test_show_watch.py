@@ -116,6 +116,7 @@ def watching(*arguments: str, terminal: bool = False, kind: str = "xterm-256colo
         os.close(ours)
 
 
+@pytest.mark.slow
 def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path) as daemon, watching("--watch", "0.1", "--socket", str(path)) as watch:
@@ -134,6 +135,7 @@ def test_without_a_terminal_each_update_is_printed(tmp_path: Path) -> None:
         assert "Traceback" not in watch.text
 
 
+@pytest.mark.slow
 def test_a_terminal_that_cannot_move_the_cursor(tmp_path: Path) -> None:
     path = tmp_path / "1.sock"
     with serving(path), watching("-w", "0.1", "--socket", str(path), terminal=True, kind="dumb") as watch:

@@ -110,6 +110,7 @@ def test_an_empty_scenario_has_no_steps(files: list[str], capsys: pytest.Capture
     assert "*" not in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_chaos_for_an_hour(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert simulate(Options(files=files, chaos=5, length="1h", loss="1%", clocks=("a=100ppm",))) == 0
     assert "rows left out" in capsys.readouterr().out

@@ -50,6 +50,7 @@ def test_the_blocks_of_the_manual() -> None:
         assert_doctor_decides(block)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "options", ["", "--service nginx", "--server 192.0.2.21:80 --method DR", "--server 10.0.0.21:80 --method NAT"]
 )

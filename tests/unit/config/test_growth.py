@@ -84,6 +84,7 @@ def work(text: str) -> int:
     return calls
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", KINDS)
 def test_four_times_the_lines_need_four_times_the_work(kind: str) -> None:
     make = KINDS[kind]

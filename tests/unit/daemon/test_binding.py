@@ -149,6 +149,7 @@ def test_servers_and_vips_reach_the_worker_as_arrays(prefix: str) -> None:
     assert received.servers[0].port == 80
 
 
+@pytest.mark.slow
 def test_many_pools_with_the_same_server_do_not_stall_the_backup(prefix: str) -> None:
     (marked,) = pools_of(pool("fwmark 7", 0), prefix)
     flow = record(1, "UDP", prefix=prefix)

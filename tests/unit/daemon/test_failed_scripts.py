@@ -65,6 +65,7 @@ async def test_a_failure_stays_while_the_script_is_configured() -> None:
         assert bool(second.failed_scripts) is stays
 
 
+@pytest.mark.slow
 async def test_scripts_of_servers() -> None:
     text = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nquorum_down /bin/false\n%s}\n"
     config = load(source(text % "real_server 10.0.0.1 80 {\nnotify_down /nonexistent\n}\n")).config

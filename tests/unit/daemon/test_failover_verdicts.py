@@ -270,6 +270,7 @@ def test_other_servers_make_room_for_the_connections(service: str, limits: tuple
     assert bool(port.why_partial) == (connections < 6)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("down", "differing", "connections"), [((), (), 6), ((1, 2), (), 0), ((), (Mock(),), 0)])
 async def test_only_servers_that_work_on_all_directors_make_room(
     monkeypatch: pytest.MonkeyPatch, down: tuple[int, ...], differing: tuple[Mock, ...], connections: int

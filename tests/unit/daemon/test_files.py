@@ -76,6 +76,7 @@ def test_a_pid_file_has_the_process_id_and_is_removed(tmp_path: Path) -> None:
     assert not path.exists()
 
 
+@pytest.mark.slow
 def test_a_second_daemon_is_refused_with_the_process_id(tmp_path: Path) -> None:
     path = str(tmp_path / "a.pid")
     file = PidFile(path)
@@ -87,6 +88,7 @@ def test_a_second_daemon_is_refused_with_the_process_id(tmp_path: Path) -> None:
     PidFile(path).remove()
 
 
+@pytest.mark.slow
 def test_the_lock_continues_after_a_fork(tmp_path: Path) -> None:
     """As when the daemon goes into the background: the parent ends, and its child has the file."""
     path = str(tmp_path / "a.pid")

@@ -164,6 +164,7 @@ def test_a_new_master_starts_with_its_copies(kernel: Kernel) -> None:
     assert record(1) in kernel.tracker.connections
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("cause", ["taken", "silent", "mixed", "forged"])
 def test_polls_continue_without_the_stream(busy: Kernel, cause: str) -> None:
     if cause == "taken":
@@ -182,6 +183,7 @@ def test_polls_continue_without_the_stream(busy: Kernel, cause: str) -> None:
     assert busy.longest_step < 0.2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("state", "timeout"), [("SYN_RECV", 60), ("UDP", 8), ("ESTABLISHED", 8)])
 def test_connections_that_are_never_reported_are_no_failure(busy: Kernel, state: str, timeout: int) -> None:
     busy.set(2, is_reported=False, timeout=500)  # it has been idle since before the start of the stream

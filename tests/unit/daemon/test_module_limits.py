@@ -39,6 +39,7 @@ LIMITS = {
 The number of others depends on the version of Python, so its limit has more slack."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("process", LIMITS)
 def test_a_process_imports_no_more_modules_than_its_limit(process, tmp_path) -> None:
     code, own_limit, other_limit = LIMITS[process]

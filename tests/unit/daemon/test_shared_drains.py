@@ -108,6 +108,7 @@ DAMAGED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", DAMAGED)
 async def test_a_damaged_message_changes_nothing_and_is_logged_once(tmp_path: Path, kind: str) -> None:
     director = Director(tmp_path)
@@ -158,6 +159,7 @@ async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> No
     assert saved(director) == {**LOCAL, ORDER.server: []}
 
 
+@pytest.mark.slow
 async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
     director = Director(tmp_path)
     director.workers.read_snapshot.return_value = None
@@ -170,6 +172,7 @@ async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
     assert saved(director) == {**LOCAL, ORDER.server: []}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("run_checkers", [True, False], ids=["during a stop", "with --vrrp"])
 async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
     tmp_path: Path, monkeypatch, run_checkers: bool
@@ -183,6 +186,7 @@ async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
     assert saved(director) == (LOCAL if run_checkers else {**LOCAL, ORDER.server: []})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("drains", [True, False])
 async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, drains: bool) -> None:
     director = Director(tmp_path)
@@ -200,6 +204,7 @@ async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: P
     assert not any(director.published.values())
 
 
+@pytest.mark.slow
 async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(tmp_path: Path) -> None:
     values = {"drain": {"10.0.0.1:8080": []}, "drain_orders": json.loads(message())}
     reloaded, other = Director(tmp_path / "a", pool(real_port=8080), **values), Director(tmp_path / "b")

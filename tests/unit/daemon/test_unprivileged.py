@@ -32,6 +32,7 @@ async def test_a_long_answer() -> None:
     assert await in_unprivileged_child(lambda: Answer("x" * 1_000_000), Answer, 60) == Answer("x" * 1_000_000)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("function", "limit", "error"),
     [

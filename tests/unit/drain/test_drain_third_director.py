@@ -83,6 +83,7 @@ async def test_each_command_waits_for_a_director_that_restarts(
     assert daemon.second == 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("change", "ends_at", "reason", "drains"),
     [

@@ -4,6 +4,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
+
 LAB = Path(__file__).resolve().parents[3] / "examples/lab"
 PROGRAM = """
 import asyncio, remote, types
@@ -46,14 +48,17 @@ asyncio.run(main())
 """
 
 
+@pytest.mark.slow
 def test_an_unreachable_director_counts_neither_as_keepalived_nor_as_killed() -> None:
     said = subprocess.check_output([sys.executable, "-c", PROGRAM], cwd=LAB, text=True, timeout=120)
     assert said.startswith("None (255, '')\ncannot reach a machine: ")
 
 
+@pytest.mark.slow
 def test_the_time_of_a_dead_server_begins_after_the_login() -> None:
     assert float(subprocess.check_output([sys.executable, "-c", SLOW_LOGIN], cwd=LAB, timeout=120)) >= 0.2
 
 
+@pytest.mark.slow
 def test_the_event_loop_reads_the_client_while_vagrant_describes_the_machines() -> None:
     assert subprocess.check_output([sys.executable, "-c", SLOW_VAGRANT], cwd=LAB, timeout=120) == b"running\n"

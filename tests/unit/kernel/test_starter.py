@@ -111,6 +111,7 @@ async def test_a_burst_of_notifications_leaves_the_cpu_to_a_busy_client(client: 
     await eventually(lambda: all(process.has_ended for process in notifications))
 
 
+@pytest.mark.slow
 async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither by the limit of running scripts, nor by a socket that is full."""
     monkeypatch.setattr(scripts, "RUNNING_MAX", 2)
@@ -160,6 +161,7 @@ async def test_a_script_whose_disk_hangs_delays_no_other_one(client: Client, tmp
             await misc.check(check, client.programs.start)
 
 
+@pytest.mark.slow
 async def test_a_user_database_that_hangs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     client.programs.prepare([Command(("/bin/true",))])
     await eventually(lambda: client.programs._users)
@@ -204,12 +206,14 @@ async def test_many_short_checks(client: Client) -> None:
     assert client.warnings == []
 
 
+@pytest.mark.slow
 async def test_an_error_of_the_starter_is_logged(client: Client) -> None:
     client.starter.connect().send(b"\xff")
     await eventually(lambda: client.warnings)
     assert client.warnings[0].startswith("The script starter has failed with ")
 
 
+@pytest.mark.slow
 async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", "/bin/false")
@@ -225,6 +229,7 @@ async def test_scripts_start_after_the_installation_was_removed(
     assert client.warnings == []
 
 
+@pytest.mark.slow
 async def test_a_cancelled_script_does_not_start_in_the_next_starter(client: Client, tmp_path: Path) -> None:
     pid = await client.starter_pid()
     await suspend(pid)
@@ -270,6 +275,7 @@ async def test_a_script_that_handles_sigterm_can_leave_a_child(client: Client, t
     os.kill(child, signal.SIGKILL)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("who_ends", ["client", "starter"])
 async def test_a_pipeline_ends_with_its_client_or_starter(client: Client, tmp_path: Path, who_ends: str) -> None:
     """Otherwise the old reader of a FIFO would take events from the new one."""
@@ -356,6 +362,7 @@ print(process.status(), process.last_error_line)
     assert said == f"0 65534 CapPrm: {0:016} CapEff: {0:016} CapAmb: {0:016}\n"
 
 
+@pytest.mark.slow
 async def test_the_end_of_a_client(tmp_path: Path) -> None:
     """Its checks end and its last notifications start, even after SIGTERM to all processes. Other clients continue."""
     with launch() as listener:
@@ -383,6 +390,7 @@ async def test_a_running_notify_script_outlives_its_client(client: Client, tmp_p
     assert (tmp_path / "done").exists()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("script_ends", [True, False])
 async def test_a_background_program_can_write_to_stderr(client: Client, tmp_path: Path, script_ends: bool) -> None:
     """Also after the end of the daemon, and more than a pipe holds."""

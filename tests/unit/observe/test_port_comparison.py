@@ -149,6 +149,7 @@ def test_invalid_messages_are_ignored_and_names_are_printable() -> None:
     assert not found
 
 
+@pytest.mark.slow
 def test_ten_times_the_sockets_cost_ten_times_as_much() -> None:
     def life(count: int) -> Life:
         vips = [f"10.1.{number // 200}.{number % 200 + 1}" for number in range(count)]

@@ -308,6 +308,7 @@ def test_the_order_does_not_change_the_privileges():
 # ---- Command lines
 
 
+@pytest.mark.slow
 def test_a_command_with_the_classes_for_options():
     from pyvrrp.cli.options import Argument, Option
 

@@ -50,6 +50,7 @@ an address was removed, routes with no_track are added again too, because the ke
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", RECORDINGS, ids=lambda path: path.stem)
 def test_a_recording_replays_with_the_same_decisions(path):
     with lzma.open(path) as lines:

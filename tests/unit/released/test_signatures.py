@@ -61,6 +61,7 @@ def test_each_release_is_compared():
     assert sorted(ORDER) == RELEASES
 
 
+@pytest.mark.slow
 def test_the_list_of_early_breaks_only_shrinks():
     repaired = [name for commit, name in KNOWN if name not in breaks(commit)]
     assert repaired == [], "remove these from early_breaks.txt"

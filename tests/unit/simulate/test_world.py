@@ -138,6 +138,7 @@ def test_slow_clocks_take_longer() -> None:
     assert holders(story)[1] == (3.61, "b")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_the_same_seed_has_the_same_result(seed: int) -> None:
     lossy = Path(loss=300_000, jitter=20 * MILLISECOND, duplicate=100_000, reorder=100_000)

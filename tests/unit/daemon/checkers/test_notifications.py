@@ -117,6 +117,7 @@ async def test_scripts_and_fifo_lines_of_a_failure_and_of_the_quorum(world: Worl
     await world.notifications.settle()
 
 
+@pytest.mark.slow
 async def test_notify_down_after_the_first_failure_of_an_alpha_server(world: World) -> None:
     """It runs once and without a mail, although the server was down before."""
     service = pool(world)

@@ -62,6 +62,7 @@ async def test_scripts_of_a_state_and_for_every_change(world: World) -> None:
     assert await world.noted() == ["all INSTANCE V MASTER 150", "grp GROUP G FAULT 0", "up "]
 
 
+@pytest.mark.slow
 async def test_scripts_have_the_reason_in_their_environment(world: World) -> None:
     said = Command(("/bin/sh", "-c", f'echo "$VRRP_OLD_STATE, $VRRP_CAUSE" >> {world.directory}/notes'))
     world.configure(replace(V, notify=Notify(notify_fault=said)))
@@ -69,6 +70,7 @@ async def test_scripts_have_the_reason_in_their_environment(world: World) -> Non
     assert await world.noted() == ["MASTER, interface down: eth0"]
 
 
+@pytest.mark.slow
 async def test_scripts_in_order(world: World) -> None:
     """The script for a state does not run if the state has changed before it could start."""
     go = world.directory / "go"
@@ -108,6 +110,7 @@ async def test_a_removed_instance_does_not_notify_fault_again(world: World) -> N
     assert world.lines() == ['INSTANCE "W" DELETED 100']
 
 
+@pytest.mark.slow
 async def test_lower_priority(world: World) -> None:
     world.configure(replace(V, notify=Notify(notify_master_rx_lower_pri=world.command("lower"))), fifos=world.fifos())
     world.notifications.lower_priority_received("V", 120)
@@ -115,6 +118,7 @@ async def test_lower_priority(world: World) -> None:
     assert await world.noted() == ["lower "]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("instance", "group", "default", "reported"),
     [
