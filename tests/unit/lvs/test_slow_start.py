@@ -191,6 +191,7 @@ def test_a_worker_continues_from_the_old_snapshot_of_a_crashed_one() -> None:
 def test_the_keyword_is_removed_and_added(how: str) -> None:
     director = with_c_returning()
     assert getattr(director, how)(pool(seconds=0)) == [1, 1, 1]
+    assert not [line for line in director.logs if "pyvrrp server weight" in line]
     assert director.wait(5) == [1, 1, 1]
     assert getattr(director, how)(pool(A, B, C, server(RS4))) == [10, 10, 10, 1]
 
