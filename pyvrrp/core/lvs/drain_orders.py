@@ -123,14 +123,18 @@ def apply_pending(
     drains = Drains(drained, pools)
     decided = _decided_pools(orders, drains)
     commands: defaultdict[tuple[Micros, str], dict[DrainOrder, list[Pool]]] = defaultdict(dict)
+    applied: defaultdict[tuple[Micros, str], set[str]] = defaultdict(set)
     for order in orders:
         if order.is_pending and order.drains:
             commands[order.time, order.director][order] = decided[order]
         elif order.is_pending:  # these come first, because they can make room for a drain
             drains.undrain(order, decided[order])
+        elif order.drains:
+            applied[order.time, order.director].add(order.server)
     refusals: dict[DrainOrder, str] = {}
-    for (time, _), command in commands.items():
-        refusals |= drains.drain(command, (protections or {}).get(time, Protection.LAST_AVAILABLE))
+    for (time, director), command in commands.items():
+        protection = (protections or {}).get(time, Protection.LAST_AVAILABLE)
+        refusals |= drains.drain(command, protection, applied[time, director])
     results = []
     for order in orders:
         refusal = refusals.get(order)
@@ -209,8 +213,13 @@ class Drains:
             return f"it is the last server of {pool.name} that takes new connections"
         return None
 
-    def drain(self, command: Mapping[DrainOrder, list[Pool]], protection: Protection) -> dict[DrainOrder, str]:
-        """Apply each order of one command in those of its pools that can spare the server. Returns the refusals."""
+    def drain(
+        self, command: Mapping[DrainOrder, list[Pool]], protection: Protection, applied: set[str]
+    ) -> dict[DrainOrder, str]:
+        """Apply each order of one command in those of its pools that can spare the server. Returns the refusals.
+
+        The orders of a command can arrive apart. `applied` has the servers of those that have arrived earlier.
+        """
         refusals: dict[DrainOrder, str] = {}
         orders_in: defaultdict[Pool, list[DrainOrder]] = defaultdict(list)
         for order, pools in command.items():
@@ -222,7 +231,8 @@ class Drains:
             for pool in pools:
                 orders_in[pool].append(order)
         for pool, orders in orders_in.items():
-            refusal = self._refusal({order.server for order in orders}, pool, protection)
+            leaving = {order.server for order in orders} | (applied & self._members[pool].drained)
+            refusal = self._refusal(leaving, pool, protection)
             for order in orders:
                 if refusal is None:
                     self._members[pool].drain(order.server)

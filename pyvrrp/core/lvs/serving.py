@@ -35,7 +35,7 @@ class Members:
         self._weighted = frozenset(weighted)
         self._up = frozenset(up)
         self._fails_open = fail_open and not self._up  # a drained server that is up prevents it too
-        self._drained: set[str] = set()
+        self.drained: set[str] = set()
         self.available = set(self._weighted)
         """The servers that take new connections whenever they are up."""
         self._usable = self.available & self._up
@@ -46,19 +46,19 @@ class Members:
         return self.available if self._fails_open else self._usable
 
     def state_of(self, server: str) -> ServerState:
-        if server in self._drained:
+        if server in self.drained:
             return ServerState.DRAINED
         if server not in self._weighted:
             return ServerState.WEIGHTLESS
         return ServerState.USABLE if server in self._up else ServerState.DOWN
 
     def drain(self, server: str) -> None:
-        self._drained.add(server)
+        self.drained.add(server)
         self.available.discard(server)
         self._usable.discard(server)
 
     def undrain(self, server: str) -> None:
-        self._drained.discard(server)
+        self.drained.discard(server)
         if server in self._weighted:
             self.available.add(server)
             if server in self._up:

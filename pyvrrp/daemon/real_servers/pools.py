@@ -13,6 +13,7 @@ from pyvrrp.core.lvs.serving import health_name, parse_health
 from pyvrrp.daemon.commands.overrides import names_of
 from pyvrrp.daemon.real_servers.drains import saved
 from pyvrrp.daemon.real_servers.lookup import find
+from pyvrrp.model.checkers import FileCheck, MiscCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.schedulers import WITHOUT_FALLBACK
 from pyvrrp.observe.control import HEALTH
@@ -20,6 +21,7 @@ from pyvrrp.observe.control import HEALTH
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
     from pyvrrp.model.lvs import ServiceKey, VirtualServer
+    from pyvrrp.model.real_server import RealServer
     from pyvrrp.observe.codec import JSON
 
 
@@ -37,17 +39,23 @@ class Health:
 
     def pool(self, virtual: VirtualServer) -> Pool:
         name = health_name(virtual)
-        weights = {str(endpoint): real.weight for endpoint, real in virtual.real_servers.places()}
-        weighted = {server for server, weight in weights.items() if weight}.difference(self.weightless.get(name, ()))
-        up = self.up.get(name) if self.runs_checks else weights
+        servers = {str(endpoint): real for endpoint, real in virtual.real_servers.places()}
+        weighted = {server for server, real in servers.items() if real.weight or self._checks_set_weight(real)}
+        up = self.up.get(name) if self.runs_checks else servers
         return Pool(
             name=str(virtual.key),
             aliases=names_of(virtual),
-            servers=tuple(weights),
-            weighted=frozenset(weighted),
-            up=None if up is None else frozenset(up).intersection(weights),
+            servers=tuple(servers),
+            weighted=frozenset(weighted).difference(self.weightless.get(name, ())),
+            up=None if up is None else frozenset(up).intersection(servers),
             fail_open=virtual.fail_open,
         )
+
+    def _checks_set_weight(self, real: RealServer) -> bool:
+        """Whether the server can have a weight although the configuration gives it none."""
+        has_script = any(isinstance(checker, MiscCheck) and checker.dynamic for checker in real.checkers)
+        has_file = any(isinstance(check, FileCheck) for check in real.tracked_checks)
+        return self.runs_checks and (has_script or has_file)
 
 
 async def read_health(running: RunningConfig) -> Health:

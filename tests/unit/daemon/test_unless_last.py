@@ -136,6 +136,36 @@ def test_a_weight_of_0_from_a_check_counts_too(play) -> None:
         assert f"{B}:80 has weight 0" in (await site.drain(director, A))[1]
 
 
+def test_a_server_that_has_its_weight_only_from_a_check_counts(play) -> None:
+    script = 'weight 0\nMISC_CHECK {\nmisc_path "/bin/true"\nmisc_dynamic\n}\n'
+
+    @play(pool(A, B, check="").replace(f"{B} 80 {{\n", f"{B} 80 {{\n{script}"), directors=1)
+    async def _(site, director):
+        driver = director.driver
+        assert f"{B}:80 has weight 0" in (await site.drain(director, A))[1]
+        check = driver.next_check()
+        driver.handle(CheckFinished(driver.at, check.id, None, status=7))
+        await site.drain(director, A, unless_last=False)
+        assert director.serving() == {f"{VIP}:80": {B}}
+        assert f"{A}:80 is drained" in (await site.drain(director, B))[1]
+        await site.undrain(director, A)
+        assert (await site.drain(director, A))[0] == 0
+
+
+def test_the_orders_for_the_ports_of_the_only_machine_can_arrive_apart(play) -> None:
+    @play(pool(A).replace("real_server", f"real_server {A} 81 {{\n}}\nreal_server"))
+    async def _(site, master, backup):
+        backup.is_connected = False
+        await site.drain(master, A)
+        messages = {topic: text for topic, text in master.published.items() if text}
+        assert len(messages) == 2
+        for topic, text in messages.items():
+            backup.listeners[topic](master.address, text)
+            await site.settle()
+        assert backup.serving() == {f"{VIP}:80": set()}
+        assert backup.waiting_orders() == set()
+
+
 def test_only_the_pools_of_from_count(play) -> None:
     @play(WEB + pool(A, C, port=443))
     async def _(site, master, backup):
