@@ -16,6 +16,7 @@ from typing import Final
 from pyvrrp.tools import diversions
 from pyvrrp.tools.system_files import (
     DEBIAN,
+    EMPTY_CONFIGURATION,
     FILES,
     KEEPALIVED,
     KEEPALIVED_INIT,
@@ -93,6 +94,8 @@ class Installed:
             # The removal of the package keepalived makes our init script non-executable.
             is_disabled = file.mode & 0o100 and not self._rooted(file.path).stat().st_mode & 0o100
             return Action.UPDATE if is_disabled else Action.UNCHANGED
+        if file.path == EMPTY_CONFIGURATION:  # units of versions before 0.11.0 start only if it has content
+            return Action.KEEP
         if found == self._digests.get(file.path):
             return Action.UPDATE
         return Action.REPLACE if self._belongs_to_keepalived(file.path) else Action.KEEP

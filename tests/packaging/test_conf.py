@@ -56,6 +56,15 @@ def test_the_unit_is_sound(unit: Path) -> None:
     assert "Type=notify" in unit.read_text()
 
 
+def test_the_unit_starts_with_the_empty_file_of_an_installation(unit: Path, tmp_path: Path) -> None:
+    """A site that names another file with -f in /etc/default/pyvrrp never fills that one."""
+    empty = tmp_path / "keepalived.conf"
+    empty.touch()
+    text = unit.read_text().replace("/etc/keepalived/keepalived.conf", str(empty))
+    (condition,) = re.findall(r"(?m)^Condition.*", text)
+    assert "Conditions succeeded" in run("systemd-analyze", "condition", condition)
+
+
 def test_a_failed_start_that_a_restart_does_not_cure_is_not_repeated(unit: Path) -> None:
     (line,) = (line for line in unit.read_text().splitlines() if line.startswith("RestartPreventExitStatus="))
     statuses = {ExitStatus(int(word)) for word in line.partition("=")[2].split()}

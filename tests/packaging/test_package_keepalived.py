@@ -160,7 +160,7 @@ def test_upgrade_from_the_last_release_without_diversions(director: Director, tm
     subprocess.run([sys.executable, build, tmp_path / "files/old"], check=True, capture_output=True)
     old, new = f"{DPKG} --install /tmp/files/old/*.deb", f"{DPKG} --install /tmp/files/pyvrrp.deb"
     director(f"{DPKG} --remove keepalived; rm -f {CONF} /etc/dbus-1/system.d/org.keepalived.*; {old}; [ -s {CONF} ]")
-    director(f"/bin/sh {ROOT}/conf/package/steps prepare; [ ! -s {CONF} ]")
+    director(f"/bin/sh {ROOT}/conf/package/steps prepare; [ -s {CONF} ]")  # a copy of its unit needs that
 
     director.write(CONF, "global_defs {\n enable_dbus\n}" + INSTANCE)
     director("systemctl start dbus.socket dbus; pyvrrp install --as-keepalived --yes")

@@ -111,13 +111,21 @@ def test_an_upgrade_moves_the_policy_for_d_bus_away_from_the_path_of_keepalived(
 
 def test_the_sample_is_not_the_configuration(root: Path) -> None:
     """keepalived.service starts if the file is not empty, and waits for ever if it has only comments."""
+    assert write(root) == 0
+    configuration = root / "etc/keepalived/keepalived.conf"
+    assert (configuration.read_text(), configuration.stat().st_mode & 0o777) == ("", 0o640)
+    assert "#vrrp_instance" in (root / "usr/local/share/pyvrrp/keepalived.conf").read_text()
+
+
+def test_an_upgrade_keeps_the_former_sample(root: Path) -> None:
+    """A site that starts the daemon with -f has never changed it. Its copy of the unit needs a file with content."""
     installed = Installed(str(root))
     former = SystemFile("/etc/keepalived/keepalived.conf", "# the sample of version 0.10.0\n")
     installed.carry_out(installed.additions([former]))
     assert write(root) == 0
-    configuration = root / former.path[1:]
-    assert (configuration.read_text(), configuration.stat().st_mode & 0o777) == ("", 0o640)
-    assert "#vrrp_instance" in (root / "usr/local/share/pyvrrp/keepalived.conf").read_text()
+    assert (root / former.path[1:]).read_text() == former.text
+    assert remove(as_keepalived=False, root=str(root)) == 0
+    assert files(root) == set()
 
 
 def test_keeps_what_an_operator_changed(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
