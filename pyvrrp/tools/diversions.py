@@ -24,6 +24,11 @@ def find(root: str, path: str) -> str | None:
     return None if other_name == path else other_name
 
 
+def is_of_a_package(root: str, path: str) -> bool:
+    """Return whether a package has diverted a file. Only that package can remove the diversion."""
+    return are_available(root) and _dpkg_divert(root, "--listpackage", path) not in ("", "LOCAL")
+
+
 def add(root: str, path: str, other_name: str) -> None:
     """Add a diversion, unless the file has one. It moves no file, and the package need not be installed."""
     if find(root, path) is None:

@@ -102,10 +102,15 @@ class Installed:
 
     def _belongs_to_keepalived(self, path: str) -> bool:
         """Return whether the file at this path, which is not the one that was written, can be saved and replaced."""
+        if path not in SAVED_AS:
+            return False
+        is_saved = os.path.lexists(self._rooted(self.saved_as(path)))
+        if is_saved and diversions.find(str(self._root), path):  # so this file is somebody else's
+            return False
         if path == KEEPALIVED_INIT:
             return path not in self._digests  # otherwise the operator has changed ours
         # Versions before 0.11.0 had no diversions, so the package may have replaced their links.
-        return self._has_diversions and path in SAVED_AS and not os.path.lexists(self._rooted(self.saved_as(path)))
+        return self._has_diversions and not is_saved
 
     def _is_own_directory(self, path: str) -> bool:
         """Return whether an earlier version has created this directory, and all in it can be removed."""
@@ -165,6 +170,8 @@ class Installed:
 
     def _give_back(self, path: str) -> None:
         """Let the package keepalived have this path again."""
+        if diversions.is_of_a_package(str(self._root), path):
+            return
         file, saved = self._rooted(path), self._rooted(self.saved_as(path))
         if os.path.lexists(saved) and not os.path.lexists(file):
             saved.replace(file)

@@ -152,6 +152,27 @@ def test_a_diversion_of_the_operator_is_used(debian: System, capsys: pytest.Capt
     assert (debian / KEEPALIVED).read_text() == "the real program"
 
 
+@pytest.mark.parametrize("path", [KEEPALIVED, KEEPALIVED_INIT])
+def test_a_diversion_of_another_package_stays(debian: System, path: str) -> None:
+    """dpkg-divert refuses to remove it, which must not stop the way back."""
+    debian.dpkg_divert("--package", "site", "--no-rename", "--divert", f"{path}.site", "--add", path)
+    debian.put(f"{path}.site", "the real file")
+    before = debian.contents(), debian.dpkg_divert("--list")
+    assert debian.take_name() == 0
+    assert debian.remove() == 0
+    assert (debian.contents(), debian.dpkg_divert("--list")) == before
+
+
+def test_a_diverted_init_script_is_not_overwritten(debian: System) -> None:
+    debian.dpkg_divert("--local", "--no-rename", "--divert", f"{KEEPALIVED_INIT}.real", "--add", KEEPALIVED_INIT)
+    debian.put(f"{KEEPALIVED_INIT}.real", "the real script")
+    debian.put(KEEPALIVED_INIT, "the script of the operator")
+    before = debian.contents(), debian.dpkg_divert("--list")
+    assert debian.take_name() == 0
+    assert debian.remove() == 0
+    assert (debian.contents(), debian.dpkg_divert("--list")) == before
+
+
 @pytest.mark.parametrize("package_comes_later", [False, True])
 def test_without_dpkg_the_programs_of_the_package_stay(
     system: System, package_comes_later: bool, capsys: pytest.CaptureFixture[str]
