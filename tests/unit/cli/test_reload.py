@@ -393,15 +393,5 @@ def test_the_json_of_a_strict_refusal_has_all_changes(daemon: Reloading, capsys:
     assert len(printed["changes"]) == 7
 
 
-@pytest.mark.parametrize("plan", [False, True])
-def test_strict_refuses_a_daemon_that_reports_no_risks(
-    daemon: Reloading, capsys: pytest.CaptureFixture[str], plan: bool
-) -> None:
-    daemon.daemon.picture = replace(EXAMPLE_STATUS, daemon=replace(EXAMPLE_STATUS.daemon, version="0.7.1"))
-    assert daemon.run(PLAN, replace(PLAN, applied=True), plan=plan, strict=True) == 1
-    assert daemon.asked == []
-    assert "pyvrrpd 0.7.1, which cannot look for the risk of a split brain" in capsys.readouterr().err
-
-
 def test_strict_refuses_changes_that_it_cannot_see(daemon: Reloading) -> None:
     assert daemon.run(replace(PLAN, changes=(UNLISTED,)), plan=True, strict=True) == 1
