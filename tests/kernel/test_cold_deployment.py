@@ -15,7 +15,7 @@ import pytest
 
 from tests.kernel import cold_traffic
 from tests.kernel.deployment_bed import SERVERS, URGENT, Site
-from tests.kernel.test_deployment_page import Loop
+from tests.kernel.deployment_loop import Loop
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
