@@ -39,7 +39,7 @@ from pyvrrp.core.drain.messages import (
     describe_totals,
     one_line,
 )
-from pyvrrp.core.drain.successor import Backups, choose_successor
+from pyvrrp.core.drain.successor import Backups, choose_successor, has_substitute
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.units import MINUTE, SECOND, Micros, format_age
@@ -271,8 +271,12 @@ class OldMaster(Drain):
         return self.phase is Phase.OFFERED
 
     def is_progressing(self, at: Micros) -> bool:
-        """Before the offer, this director reads its connections, and the other one has nothing to answer."""
-        return super().is_progressing(at) if self._services else self.is_preparing
+        if not self.is_preparing:
+            return False
+        if not self._services:  # this director still reads its connections, so the other one has nothing to answer
+            return True
+        # If the successor stays silent, the drain continues with the substitute after ANSWER_TIMEOUT.
+        return super().is_progressing(at) or has_substitute(self._backups, self.peer, at)
 
     @property
     def knows_losses(self) -> bool:

@@ -53,6 +53,11 @@ def choose_successor(backups: Backups, expected: str, at: Micros, *, is_checked:
     return expected
 
 
+def has_substitute(backups: Backups, expected: str, at: Micros) -> bool:
+    """Whether the expected successor has not answered, and another backup has accepted the offer."""
+    return _has_not_answered(backups, expected) and bool(_willing(backups, at))
+
+
 def _awaited(backups: Backups, expected: str, at: Micros) -> set[str]:
     """Return the backups for which the old master waits, until the time for answers is over."""
     if _has_not_answered(backups, expected):

@@ -395,9 +395,27 @@ def test_a_backup_that_becomes_silent_ends_the_preparation() -> None:
     assert pair.run(ANSWER_TIMEOUT - 3 * SECOND).old.reason == f"{NEW} no longer answers"
 
 
-def test_the_answers_of_another_backup_are_no_progress() -> None:
-    pair = Pair().offer((NEW, STRANGER), STRANGER).accept(time=3 * SECOND)
+def test_the_answers_of_another_backup_are_no_progress_after_the_successor_has_answered() -> None:
+    pair = Pair().offer((NEW, STRANGER), STRANGER)
+    pair.old.receive(pair.now, STRANGER, replace(IS_READY, phase=Phase.OFFERED, probes=(PROBE,)))
+    pair.accept(time=3 * SECOND)
     assert not pair.old.is_progressing(pair.now)
+
+
+@pytest.mark.parametrize("backups", [(FORMER,), (FORMER, NEW)])
+def test_the_wait_for_a_silent_successor_is_progress_while_a_substitute_answers(backups: tuple[str, ...]) -> None:
+    """A busy master makes its offer late. A stop must not give up just before the substitute is chosen."""
+    pair = Pair().run(5 * SECOND).offer(backups, FORMER).accept(time=SECOND)
+    while pair.old.is_preparing:
+        assert pair.old.is_progressing(pair.now), pair.now
+        pair.run(SECOND)
+    assert pair.old.phase is Phase.READY
+
+
+def test_the_wait_for_a_silent_successor_is_no_progress_without_a_substitute() -> None:
+    pair = Pair().offer((FORMER, NEW), FORMER).accept(time=SECOND)
+    pair.is_connected = False
+    assert not pair.run(4 * SECOND).old.is_progressing(pair.now)
 
 
 @pytest.mark.parametrize(("duration", "limit"), [(SECOND, 1), (10 * MINUTE, 5), (MAX_DURATION, 20)])
