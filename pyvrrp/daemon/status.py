@@ -22,8 +22,7 @@ from pyvrrp.observe.control import (
     DAEMON,
     status_line,
 )
-from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
-from pyvrrp.observe.status import DaemonSnapshot, Status, WorkerSnapshot
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.version import own_commit
 
 _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
@@ -110,6 +109,10 @@ class StatusReader:
     def _encode(
         self, reading: Loaded, answers: Mapping[str, tuple[WorkerSnapshot, bytes | None]], reports: Mapping[str, Any]
     ) -> bytes:
+        # These import the classes of pools, drains and other directors, which would slow down each start.
+        from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
+        from pyvrrp.observe.status import Status
+
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
         status = Status(
             taken=monotonic(),

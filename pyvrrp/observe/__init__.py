@@ -3,7 +3,8 @@
 | topic | modules |
 |---|---|
 | **The status** | |
-| its classes; those for other directors, and whether one would take over | `status`, `others` |
+| its classes; those for the daemon itself | `status`, `daemon_snapshot` |
+| the classes for other directors, and whether one would take over | `others` |
 | dataclasses to JSON and back; times of day in that JSON | `codec`, `json_times` |
 | the protocol and client of the control socket; finding the daemon | `control`, `selection` |
 | **pyvrrp show** | |

@@ -22,8 +22,8 @@ from typing import Any, Final
 
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import SOCKET_DIRECTORY, NoDaemonError, NotAllowedError, VersionError, socket_path
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.selection import NAMESPACES, AmbiguousError, describe_daemon, namespace_inode, own_namespace
-from pyvrrp.observe.status import DaemonSnapshot
 from pyvrrp.units import SECOND, Micros
 
 FORMAT: Final = 1

@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import re
 
-from pyvrrp.observe.status import DaemonSnapshot
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 
 
 def python_problem(daemon: DaemonSnapshot) -> str:

@@ -22,6 +22,7 @@ from pyvrrp.daemon.files import make_directories, write_file
 from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import to_json, to_json_text
 from pyvrrp.observe.control import ControlError
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.events import (
     FORMAT,
     MERGED,
@@ -32,7 +33,6 @@ from pyvrrp.observe.events import (
     segment_path,
     segments,
 )
-from pyvrrp.observe.status import DaemonSnapshot
 from pyvrrp.url_passwords import hide_url_passwords
 
 SEGMENT: Final = 5001

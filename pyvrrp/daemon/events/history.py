@@ -23,12 +23,12 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.control import ControlError
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.observe.events import (
     Event,
     last_lines,
     read_event,
 )
-from pyvrrp.observe.status import DaemonSnapshot, FailoverTestSnapshot
 from pyvrrp.units import MINUTE, Micros
 
 if TYPE_CHECKING:

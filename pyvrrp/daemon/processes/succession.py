@@ -61,7 +61,7 @@ from pyvrrp.kernel.child import given_up, is_runnable
 from pyvrrp.kernel.system import SpareDescriptors
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
-from pyvrrp.observe.status import WorkerSnapshot
+from pyvrrp.observe.daemon_snapshot import WorkerSnapshot
 from pyvrrp.units import SECOND, Micros, format_seconds, seconds
 
 if TYPE_CHECKING:

@@ -17,9 +17,10 @@ from pyvrrp.cli.output import STATUS, print_control_error
 from pyvrrp.cli.show import needed_part, show
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import OVERVIEW, ControlError, NoDaemonError, named
+from pyvrrp.observe.daemon_snapshot import WorkerSnapshot
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.selection import AmbiguousError, find_daemon
-from pyvrrp.observe.status import Status, WorkerSnapshot
+from pyvrrp.observe.status import Status
 from tests.unit.cli.commands import PYVRRP, run
 from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, PAIR, WORST, envelope, serving
 

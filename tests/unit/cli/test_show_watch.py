@@ -19,8 +19,8 @@ import pytest
 from pyvrrp.cli.main import complete_watch
 from pyvrrp.cli.show import statuses
 from pyvrrp.observe.control import ControlError, NoDaemonError, SilentError
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
-from pyvrrp.observe.status import DaemonSnapshot
 from pyvrrp.units import SECOND
 from tests.unit.cli.commands import PYVRRP
 from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, NOW, serving

@@ -5,6 +5,7 @@ If a test fails, first try to import less. Raise a limit only if the process rea
 
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -21,8 +22,8 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 194, 166),
-    "vrrp": (WORKER.format("vrrp"), 119, 152),
+    "supervisor": (SUPERVISOR, 186, 166),
+    "vrrp": (WORKER.format("vrrp"), 118, 152),
     "checkers": (WORKER.format("checkers"), 101, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
@@ -37,17 +38,42 @@ LIMITS = {
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
 
 The number of others depends on the version of Python, so its limit has more slack."""
+NOT_FOR_A_PLAIN_FILE = (
+    "pyvrrp.core.bfd",
+    "pyvrrp.core.drain",
+    "pyvrrp.core.lvs",
+    "pyvrrp.core.vrrp.pool_tracker",
+    "pyvrrp.daemon.connections",
+    "pyvrrp.daemon.real_servers",
+    "pyvrrp.model.lvs",
+    "pyvrrp.observe.others",
+    "pyvrrp.observe.pool_tracker",
+)
+"""The packages and modules of pools, drains, BFD and other directors."""
+
+
+def imported_by(code: str, directory: Path) -> set[str]:
+    (file := directory / "keepalived.conf").write_text(PLAIN)
+    # The name of the program tells the import hook to leave out the names of earlier releases.
+    program = f"import sys; sys.argv[0] = 'pyvrrp.daemon'; before = set(sys.modules)\n{code}\n"
+    program += "print(*sys.modules.keys() - before)"
+    return set(subprocess.check_output([sys.executable, "-c", program, file], text=True).split())
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("process", LIMITS)
 def test_a_process_imports_no_more_modules_than_its_limit(process, tmp_path) -> None:
     code, own_limit, other_limit = LIMITS[process]
-    (file := tmp_path / "keepalived.conf").write_text(PLAIN)
-    # The name of the program tells the import hook to leave out the names of earlier releases.
-    program = f"import sys; sys.argv[0] = 'pyvrrp.daemon'; before = set(sys.modules)\n{code}\n"
-    program += "print(*sys.modules.keys() - before)"
-    loaded = set(subprocess.check_output([sys.executable, "-c", program, file], text=True).split())
+    loaded = imported_by(code, tmp_path)
     own = {name for name in loaded if name.startswith("pyvrrp")}
     assert len(own) <= own_limit, " ".join(sorted(own))
     assert len(loaded - own) <= other_limit, " ".join(sorted(loaded - own))
+    if process in ("supervisor", "vrrp"):
+        assert own.intersection(NOT_FOR_A_PLAIN_FILE) == set()
+
+
+@pytest.mark.slow
+def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
+    """The supervisor imports it late. It has our modules in memory, but must not wait for those of Python."""
+    code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.observe.disabled_ipv6"
+    assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()

@@ -34,17 +34,9 @@ from pyvrrp.core.vrrp.snapshot import (
     VrrpSnapshot,
 )
 from pyvrrp.observe.control import REQUEST_LIMIT, status_line
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.observe.others import OtherDirector, OtherInstance, OtherServer
-from pyvrrp.observe.status import (
-    CloudSnapshot,
-    CloudState,
-    ConnectionsSnapshot,
-    DaemonSnapshot,
-    InternetSnapshot,
-    Status,
-    UnitSnapshot,
-    WorkerSnapshot,
-)
+from pyvrrp.observe.status import CloudSnapshot, CloudState, ConnectionsSnapshot, InternetSnapshot, Status, UnitSnapshot
 from pyvrrp.units import MINUTE, SECOND
 
 NOW = 1_000_000 * SECOND

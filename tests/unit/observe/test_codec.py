@@ -13,7 +13,8 @@ from pyvrrp.core.bfd.snapshot import BfdSnapshot
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.codec import MismatchError, from_json, to_json, to_json_chunks
-from pyvrrp.observe.status import DaemonSnapshot, Status
+from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
+from pyvrrp.observe.status import Status
 from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST
 
 
