@@ -69,7 +69,9 @@ class Director:
         addresses = self._stack.enter_context(closing(LinuxAddresses()))
         ignore: Any = lambda *_: None  # noqa: E731
         packets: Any = SimpleNamespace(send=ignore, announce=ignore)
-        reports: Any = SimpleNamespace(is_deadline_due=lambda: False, gave_up=ignore, put=self._log)
+        reports: Any = SimpleNamespace(
+            is_deadline_due=lambda: False, gave_up=ignore, note_resumed=ignore, put=self._log
+        )
         worker: Any = FakeWorker()
         lifetimes = Lifetimes(addresses, ignore, ignore, ignore)
         self.performer = Performer(

@@ -13,9 +13,13 @@ from pyvrrp.model.config import Config
 from pyvrrp.units import Micros, seconds
 
 _AT_ONCE: Final = 64
-"""Packets that are sent before other events are handled: half a millisecond."""
+"""Packets that are sent before other events are handled. Each takes 0.01 to 0.1 ms."""
 _PACKETS_PER_CHECK: Final = 8
 """Packets between two checks whether a deadline is due."""
+_MASS_TAKEOVER: Final = 16
+"""If this many instances take over at once, others probably follow, and need the CPU more than the repeats do."""
+_REPEAT_DELAY_SECONDS: Final = 0.03
+"""How long the repeats then wait. Instances take over 20 ms apart if their master has advertised in slots."""
 
 Send = Callable[[str, VirtualAddress], None]
 """Sends one packet; the arguments are the instance and the address."""
@@ -44,6 +48,12 @@ class Announcer:
         self._first: deque[tuple[str, VirtualAddress]] = deque()
         self._repeats: deque[tuple[str, VirtualAddress]] = deque()
         """What is sent without an interval: each address once, then the repeats."""
+        self._is_sending = False
+        """Whether a call of `_send_some` is scheduled."""
+        self._repeat_at = 0.0
+        """The repeats wait until this time of the event loop."""
+        self._pause: asyncio.TimerHandle | None = None
+        """The timer for that time, while only repeats are left."""
 
     def configure(self, config: Config) -> None:
         self._intervals = {4: config.global_defs.garp_interval, 6: config.global_defs.gna_interval}
@@ -56,26 +66,45 @@ class Announcer:
             i.name: max(i.garp.repeat, i.garp.refresh_repeat, i.garp.lower_prio_repeat) for i in config.vrrp_instances
         }
 
-    def announce(self, bursts: Iterable[SendGratuitousArps]) -> None:
-        """Send `repeat` rounds over the addresses of each burst, in keepalived's order."""
-        is_idle = not (self._first or self._repeats)
+    def announce(self, bursts: Iterable[SendGratuitousArps], takeovers: int = 0) -> None:
+        """Send `repeat` rounds over the addresses of each burst, in keepalived's order.
+
+        `takeovers`: how many instances have just added addresses. Their clients wait for the first round.
+        """
         for burst in bursts:
             items = [(burst.instance, address) for address in burst.addresses]
             self._first += items
             self._repeats += items * (burst.repeat - 1)
-        if is_idle:
+        # In a mass takeover, a deadline is nearly always due. So each instance sends some packets without a check.
+        for _ in range(min(takeovers * _PACKETS_PER_CHECK, len(self._first))):
+            self._announce(*self._first.popleft())
+        if takeovers >= _MASS_TAKEOVER:
+            self._repeat_at = asyncio.get_running_loop().time() + _REPEAT_DELAY_SECONDS
+        if self._first and self._pause is not None:
+            self._pause.cancel()
+            self._send_some()
+        elif not self._is_sending:
             self._send_some()
 
     def _send_some(self) -> None:
         """Send a part now and the rest after other events: thousands take longer than an advertisement interval."""
+        self._pause = None
+        self._is_sending = bool(self._first or self._repeats)
+        if not self._is_sending:
+            return
+        loop = asyncio.get_running_loop()
         for number in range(1, _AT_ONCE + 1):
+            if not self._first and loop.time() < self._repeat_at:
+                self._pause = loop.call_at(self._repeat_at, self._send_some)
+                return
             queue = self._first or self._repeats
             if not queue:
+                self._is_sending = False
                 return
             self._announce(*queue.popleft())
             if number % _PACKETS_PER_CHECK == 0 and self._is_deadline_due():
                 break
-        asyncio.get_running_loop().call_soon(self._send_some)
+        loop.call_soon(self._send_some)
 
     def cancel(self, instances: Collection[str]) -> None:
         """Send nothing more for these instances, because they have removed their addresses."""
@@ -103,7 +132,7 @@ class Announcer:
 
     def _queue_key(self, address: VirtualAddress) -> QueueKey:
         device = self._parents.get(address.dev, address.dev)
-        return self._group_of.get(device, device), address.address.version
+        return self._group_of.get(device, device), address.interface.version
 
     def _interval(self, key: QueueKey) -> Micros:
         return self._group_intervals.get(key, self._intervals[key[1]])

@@ -30,7 +30,7 @@ def make_performer(answer: Sequence[KernelError] = (), handle_event=lambda _: No
         return [(address, error) for address in wanted for error in answer]
 
     kernel: Any = SimpleNamespace(add=apply, remove=apply, announce=lambda *_: None)
-    reports: Any = SimpleNamespace(is_deadline_due=lambda: False, gave_up=lambda _: None)
+    reports: Any = SimpleNamespace(is_deadline_due=lambda: False, gave_up=lambda _: None, note_resumed=lambda _: None)
     worker: Any = FakeWorker()
     ignore: Any = lambda *_: None  # noqa: E731
     performer = Performer(

@@ -1,0 +1,190 @@
+"""How long clients wait when many instances take over at the same time, also beside a busy process.
+
+The instances have version 3 at 0.1 s, and one address each. Both directors run the same program with -D, and each has
+one CPU. The master is killed. The main figure is the largest delay of an address's first gratuitous ARP, counted from
+the end of the master down interval of its instance. Times are those of the packets on the bridges.
+
+In the rows `burst`, the master is keepalived for both programs. It sends all its advertisements at once, so all
+instances of the backup are due within a few milliseconds. pyvrrpd spreads its advertisements over the interval.
+
+The results vary much: use `--runs 10`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import itertools
+import os
+import socket
+import struct
+import subprocess
+import tempfile
+import time
+from collections import defaultdict
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.bench.instances import BACKUP, ETH_P_ARP, ETH_P_IP, FAST, MASTER, PER_SEGMENT, Case, configuration
+from tests.bench.results import Row, main
+from tests.topology.daemons import KEEPALIVED
+from tests.topology.lab import Lab, master_down
+from tests.topology.net import Host, inside
+from tests.topology.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
+from tests.waiting import until
+
+ETH_P_ALL = 3
+VERSION, INTERVAL = FAST
+SETTLE_SECONDS = 2.0
+"""The time for the work that a daemon does after its start."""
+WATCHED_SECONDS = 2.0
+"""How long packets are captured after the kill."""
+
+
+@dataclass(frozen=True, slots=True)
+class Site:
+    count: int
+    is_busy: bool = False
+    """Whether a process that never sleeps shares the CPU of the backup."""
+    master: str | None = None
+    """The program of the master, if it differs from that of the backup."""
+
+    @property
+    def title(self) -> str:
+        master = f", master {self.master}" if self.master else ""
+        return f"{self.count:,} instances take over{master}{', busy CPU' if self.is_busy else ''}"
+
+
+SITES = {
+    "mass-255": Site(255),
+    "mass-1000": Site(1000),
+    "busy-255": Site(255, is_busy=True),
+    "busy-1000": Site(1000, is_busy=True),
+    "burst-255": Site(255, master=KEEPALIVED),
+    "burst-1000": Site(1000, master=KEEPALIVED),
+}
+ROWS = tuple(
+    row
+    for name, site in SITES.items()
+    for row in (
+        Row(name=f"{name}-garp", what=f"{site.title}: last gratuitous ARP late by", unit="ms", ratio=0.5),
+        Row(name=f"{name}-first", what="… latest first advertisement", unit="ms"),
+        Row(name=f"{name}-later", what="… latest of the later advertisements", unit="ms"),
+    )
+)
+
+
+class Capture:
+    """The packets on one bridge. They wait in the kernel until `read`, so that the capture needs no CPU time before."""
+
+    def __init__(self, switch: Host, bridge: str) -> None:
+        self.adverts: defaultdict[tuple[int, int], list[float]] = defaultdict(list)
+        """The times of the advertisements, by the number of the director and the virtual router ID."""
+        self.first_garps: dict[int, float] = {}
+        """When the backup first announced the address, by virtual router ID."""
+        with inside(switch.namespace):
+            self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, 0)
+        self._socket.setsockopt(socket.SOL_SOCKET, SO_RCVBUFFORCE, 64 << 20)
+        self._socket.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+        self._socket.bind((bridge, ETH_P_ALL))
+
+    def read(self) -> None:
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                frame, ancillary, _, _ = self._socket.recvmsg(128, 64)
+                seconds, nanoseconds = struct.unpack("@ll", ancillary[0][2])
+                self._note(frame, seconds + nanoseconds / 1e9)
+
+    def _note(self, frame: bytes, at: float) -> None:
+        director = frame[11]  # the last byte of its MAC address
+        protocol = int.from_bytes(frame[12:14])
+        if protocol == ETH_P_IP and frame[23] == 112:
+            self.adverts[director, frame[35]].append(at)
+        elif protocol == ETH_P_ARP and director == 2:
+            self.first_garps.setdefault(frame[30] + 1, at)  # `configuration` puts the ID into the address
+
+    def close(self) -> None:
+        self._socket.close()
+
+
+def share_cpu(pid: int, cpu: int) -> None:
+    """Bind a process to one CPU. It gets the usual policy: real-time processes take turns of 0.1 s."""
+    os.sched_setaffinity(pid, {cpu})
+    os.sched_setscheduler(pid, os.SCHED_OTHER, os.sched_param(0))  # noqa: TID251
+
+
+@contextlib.contextmanager
+def busy_process(cpu: int) -> Iterator[None]:
+    """It has its own session, as the daemon has, because the kernel divides a CPU among sessions first."""
+    with subprocess.Popen(["sh", "-c", "while :; do :; done"], start_new_session=True) as process:
+        try:
+            share_cpu(process.pid, cpu)
+            yield
+        finally:
+            process.kill()
+
+
+def start(lab: Lab, name: str, program: str, site: Site, cpu: int) -> None:
+    priority, state = (MASTER, "MASTER") if name == "d1" else (BACKUP, "BACKUP")
+    lab.start(name, program, configuration(Case(site.count, *FAST), priority), wait=False)
+
+    def has_started() -> bool:
+        return list(lab.daemons[name].states().values()).count(state) == site.count
+
+    until(has_started, f"all instances of {name} are {state}", within=60)
+    for pid in lab.hosts[name].processes():
+        share_cpu(pid, cpu)
+    time.sleep(SETTLE_SECONDS)
+
+
+def capture_takeover(program: str, site: Site) -> list[Capture]:
+    cpus = sorted(os.sched_getaffinity(0))
+    segments = -(-site.count // PER_SEGMENT)
+    with contextlib.ExitStack() as stack:
+        directory = stack.enter_context(tempfile.TemporaryDirectory())
+        lab = stack.enter_context(contextlib.closing(Lab(Path(directory), segments=segments)))
+        for tap in lab.taps:
+            tap.close()
+        start(lab, "d1", site.master or program, site, cpus[0])
+        start(lab, "d2", program, site, cpus[-1])
+        if site.is_busy:
+            stack.enter_context(busy_process(cpus[-1]))
+        captures = [Capture(lab.net.switch, f"br{number}") for number in range(segments)]
+        for capture in captures:
+            stack.callback(capture.close)
+        time.sleep(3 * INTERVAL)
+        lab.kill("d1")
+        time.sleep(WATCHED_SECONDS)
+        lab.kill("d2")
+        for capture in captures:
+            capture.read()
+        return captures
+
+
+def delays(captures: list[Capture], count: int) -> Mapping[str, float]:
+    """The largest delays in milliseconds."""
+    wait = master_down(BACKUP, version=VERSION, interval=INTERVAL)
+    late: dict[str, list[float]] = {"garp": [], "first": [], "later": []}
+    for capture in captures:
+        for vrid, announced_at in capture.first_garps.items():
+            due = capture.adverts[1, vrid][-1] + wait
+            adverts = capture.adverts[2, vrid]
+            assert adverts[0] > due - INTERVAL, "the backup has taken over while the master was running"
+            late["garp"].append(announced_at - due)
+            late["first"].append(adverts[0] - due)
+            late["later"] += [after - before - INTERVAL for before, after in itertools.pairwise(adverts)]
+    assert len(late["garp"]) == count, f"only {len(late['garp'])} of {count} addresses were announced"
+    return {name: 1000 * max(values) for name, values in late.items()}
+
+
+def measure(program: str, names: Collection[str]) -> Mapping[str, float]:
+    found: dict[str, float] = {}
+    for begin, site in SITES.items():
+        if any(name.startswith(f"{begin}-") for name in names):
+            captures = capture_takeover(program, site)
+            found |= {f"{begin}-{name}": value for name, value in delays(captures, site.count).items()}
+    return found
+
+
+if __name__ == "__main__":
+    main(__doc__, ROWS, measure)
