@@ -1,4 +1,4 @@
-"""The Debian package and the RPM, built once for all tests, and the tests for which CI has time."""
+"""The Debian package and the RPM, built once for all tests."""
 
 from __future__ import annotations
 
@@ -9,26 +9,6 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-ONLY_BEFORE_A_RELEASE = {
-    "test_api_page",
-    "test_container",
-    "test_distribution_upgrade",
-    "test_lowest_versions",
-    "test_name_keepalived",
-    "test_older_python",
-    "test_reboot",
-    "test_release",
-    "test_reproducible",
-    "test_rhel",
-    "test_rolling_reboot",
-    "test_rpm",
-}
-"""These files build packages or boot copies of this machine. CI installs the Debian package once (test_deb)."""
-
-
-def pytest_itemcollected(item: pytest.Item) -> None:
-    if item.path.stem in ONLY_BEFORE_A_RELEASE:
-        item.add_marker(pytest.mark.release)
 
 
 def build(kind: str, directory: Path) -> Path:

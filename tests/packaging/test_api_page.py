@@ -11,6 +11,8 @@ import pytest
 from tests.packaging.system_copy import run_in_copy
 from tests.releases import ROOT
 
+pytestmark = pytest.mark.release
+
 PAGE = (ROOT / "docs/api.md").read_text()
 START_A_PAIR = """
 exec >/tmp/results

@@ -27,6 +27,8 @@ from tests.topology.lab import Lab
 from tests.topology.servers import NAMES, certificates
 from tests.waiting import until
 
+pytestmark = pytest.mark.release
+
 ROOT = Path(__file__).resolve().parents[2]
 FILES = ROOT / "conf/container"
 POD: dict[str, Any] = yaml.safe_load((FILES / "control-plane.yaml").read_text())

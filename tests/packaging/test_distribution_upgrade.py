@@ -17,7 +17,11 @@ from tests.packaging.director import CONF, HAS_VIP, VIP, Director
 from tests.releases import ROOT
 from tests.topology.net import Net
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy")]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.root,
+    pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy"),
+]
 
 SECTION = (ROOT / "docs/install.md").read_text().partition("\n## Upgrade the distribution\n")[2]
 STEPS = "".join(re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[:2]).splitlines()

@@ -12,6 +12,8 @@ import pytest
 
 from tests.pins import pins
 
+pytestmark = pytest.mark.release
+
 ROOT = Path(__file__).resolve().parents[2]
 TESTS = [
     f"tests/unit/{name}"

@@ -16,7 +16,7 @@ from pyvrrp.tools.system_files import RENAMED_PROGRAM, RENAMED_UNIT
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
 from tests.releases import unpack
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
 
 UNITS = "/etc/systemd/system"
 ALIAS_RELEASE, SHELL_RELEASE = "3e632a49", "949b8bc4"

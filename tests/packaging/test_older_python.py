@@ -16,6 +16,8 @@ import pytest
 from tests.packaging.system_copy import run_in_copy
 from tests.releases import ROOT
 
+pytestmark = pytest.mark.release
+
 CONF = """
 global_defs {
     metrics_address 127.0.0.1:9650

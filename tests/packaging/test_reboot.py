@@ -18,7 +18,11 @@ from tests.releases import ROOT
 from tests.topology.net import Net, inside
 from tests.waiting import until
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy")]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.root,
+    pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy"),
+]
 
 PAGE = (ROOT / "docs/drain.md").read_text().partition("## Drain at each reboot")[2]
 STEPS = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)[0]

@@ -16,6 +16,8 @@ from pyvrrp import __version__
 from tests.packaging import smoke_test
 from tests.packaging.checkout import ROOT, run
 
+pytestmark = pytest.mark.release
+
 
 def commit(checkout: Path, name: str, text: str) -> None:
     (checkout / name).write_text(text)

@@ -17,6 +17,8 @@ import pytest
 from conf.package.contents import SITE_PACKAGES
 from tests.packaging.checkout import ROOT, run
 
+pytestmark = pytest.mark.release
+
 WITHOUT_PIP = """
 import sys
 from conf.package import contents, start

@@ -11,7 +11,7 @@ import pytest
 
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director, install_as_pip
 
-pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
 
 SERVER = "sleep 4321"
 CHECK = f"#!/bin/sh\n[ -e /run/started ] || setsid --fork {SERVER} >/dev/null 2>&1\ntouch /run/started\n"

@@ -21,7 +21,11 @@ from tests.packaging.director import CONF, VIP, Director
 from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
-pytestmark = [pytest.mark.root, pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy")]
+pytestmark = [
+    pytest.mark.release,
+    pytest.mark.root,
+    pytest.mark.skipif(not shutil.which("/usr/sbin/haproxy"), reason="needs haproxy"),
+]
 
 VIP6 = "2001:db8::10"
 IS_COMPLETE = bool(os.environ.get("PYVRRP_ALL_ORDERS"))

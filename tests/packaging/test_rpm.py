@@ -14,7 +14,7 @@ from conf.package.rpm import specification
 from tests.packaging.director import CONF, HAS_VIP, INSTANCE, Director, prepare_for_rpm
 from tests.releases import ROOT
 
-pytestmark = pytest.mark.timeout(1200)
+pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]
 
 HEAD = "Version: 1\nRelease: 1\nSummary: s\nLicense: none\nBuildArch: noarch\nAutoReqProv: no\n"
 SYSTEM = f"""Name: system
