@@ -1,4 +1,4 @@
-"""The profiles of hypothesis. Plain `tests/run` uses the short one, with a tenth of the examples."""
+"""The profiles of hypothesis. Plain `tests/run` tries a tenth of the examples, and CI a third."""
 
 import os
 
@@ -19,6 +19,7 @@ def register() -> None:
         derandomize="PYVRRP_SIM_EXAMPLES" not in os.environ,
     )
     settings.register_profile("short", settings.get_profile("pyvrrp"), max_examples=USUAL // 10)
+    settings.register_profile("third", settings.get_profile("pyvrrp"), max_examples=USUAL // 3)
     settings.load_profile("pyvrrp")
 
 

@@ -9,7 +9,7 @@ import pytest
 from tests.chaos.sequences import explore, replay, shorten
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 110
+COST = 120
 SECONDS = 30
 """For each random sequence."""
 SHORTEN = 120

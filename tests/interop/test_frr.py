@@ -28,6 +28,7 @@ from tests.waiting import until
 
 FRR = Path("/usr/lib/frr")
 pytestmark = [
+    pytest.mark.release,
     pytest.mark.root,
     pytest.mark.skipif(not (FRR / "vrrpd").exists(), reason="needs FRR's vrrpd (Debian package frr)"),
 ]

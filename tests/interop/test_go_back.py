@@ -116,10 +116,10 @@ def directors(tmp_path: Path) -> Iterator[Directors]:
     ("vip", "options"),
     [
         pytest.param(IPV4, "", id="plain"),
-        pytest.param(IPV4, "--password word", id="password"),
+        pytest.param(IPV4, "--password word", id="password", marks=pytest.mark.release),
         pytest.param(IPV6, "--service haproxy", id="service"),
-        pytest.param(IPV4, "--server 10.0.0.11:80 --gateway 10.0.0.10/24", id="server"),
-        pytest.param(IPV4, "--uplink eth1", id="uplink"),
+        pytest.param(IPV4, "--server 10.0.0.11:80 --gateway 10.0.0.10/24", id="server", marks=pytest.mark.release),
+        pytest.param(IPV4, "--uplink eth1", id="uplink", marks=pytest.mark.release),
     ],
 )
 def test_keepalived_takes_over_without_a_split_brain(directors: Directors, vip: str, options: str) -> None:

@@ -15,7 +15,7 @@ from tests.kernel.traffic_bed import NAMES, VIP, VIP6, TrafficBed, pool, virtual
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 40
+COST = 30
 
 CHECK = "TCP_CHECK {\n connect_timeout 10\n }"
 ANNOUNCE = "announce dev lo\n announce_linger 2"

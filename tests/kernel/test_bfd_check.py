@@ -12,7 +12,7 @@ from tests.topology.net import Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 20
+COST = 15
 
 INTERVAL, MULTIPLIER = 300, 5
 SERVICE = """virtual_server 10.77.0.1 80 {

@@ -21,7 +21,7 @@ from tests.topology.servers import BODY, Server, Servers
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml
-COST = 150
+COST = 45
 
 WITHIN = 100.0
 """Seconds until all servers have the right state. A check takes one or two seconds, and HTTP needs two successes. On a

@@ -15,7 +15,7 @@ from tests.topology.lab import instance
 from tests.topology.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 20
+COST = 25
 
 INSIDE6 = "fd71::1"
 

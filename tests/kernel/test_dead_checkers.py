@@ -17,7 +17,7 @@ from tests.topology.process_limit import ProcessLimit
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 30
+COST = 15
 
 TIMEOUTS = "global_defs {\n lvs_timeouts tcp 901\n}\n"
 

@@ -13,7 +13,7 @@ from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, vir
 from tests.topology.lab import instance
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 40
+COST = 25
 
 POOL = {
     "inet": "".join(f"real_server 10.77.0.{number} {PORT} {{\n}}\n" for number in DIRECTORS.values()),

@@ -12,7 +12,7 @@ from pyvrrp.units import SECOND
 from tests.kernel.traffic_bed import TrafficBed, pool, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 25
+COST = 15
 
 RS1, RS2 = "10.71.12.11:80", "10.71.12.12:80"
 Run = Callable[..., tuple[int, str, str]]

@@ -15,7 +15,7 @@ from pyvrrp.config.lvs.virtual_servers import SCHEDULERS
 from tests.kernel.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, public, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 45
+COST = 60
 
 CLIENTS = {
     "inet": [f"10.77.0.{number}" for number in range(101, 121)],

@@ -15,7 +15,7 @@ from tests.topology.net import inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 80
+COST = 130
 SERVERS = ("rs1", "rs2")
 
 

@@ -23,7 +23,7 @@ from tests.topology.net import inside
 from tests.unit.config.files import source
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 30
+COST = 55
 
 GATEWAY = "10.71.12.1"
 

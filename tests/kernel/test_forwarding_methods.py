@@ -13,7 +13,7 @@ import pytest
 from tests.kernel.traffic_bed import FAMILIES, METHODS, NAMES, TrafficBed, pool, private, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 35
+COST = 15
 
 
 def configuration(method: str) -> str:

@@ -14,7 +14,7 @@ from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 35
+COST = 15
 
 CONF = """virtual_server {0} 80 {{
     lvs_sched rr

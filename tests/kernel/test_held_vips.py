@@ -19,7 +19,7 @@ from tests.topology.net import inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 30
+COST = 40
 
 
 def configuration(real_server: str, down_timer: int) -> str:

@@ -39,7 +39,7 @@ from tests.topology.net import inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml
-COST = 30
+COST = 5
 
 
 MARK = ServiceKey(2, None, None, 7)

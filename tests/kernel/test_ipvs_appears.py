@@ -25,7 +25,7 @@ pytestmark = [
         os.environ.get("UML") == "host", reason="the test removes modules, so it runs only in a guest kernel"
     ),
 ]
-COST = 45
+COST = 20
 
 RULE = Path("/etc/modprobe.d/pyvrrp-test.conf")
 CONF = """vrrp_instance VI {

@@ -15,7 +15,7 @@ from tests.topology.net import Host, Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 40
+COST = 15
 
 RULES = ["-A -t 10.77.0.1:80 -s rr", "-a -t 10.77.0.1:80 -r 10.71.12.11:80 -m -w 3"]
 

@@ -32,7 +32,7 @@ from tests.topology.net import Host, inside
 from tests.unit.daemon.simulated_ipvs import record
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 60
+COST = 125
 
 GROUP = "224.0.0.82"
 CUSTOM = {"threshold": "2\t10", "refresh_period": "0", "persist_mode": "1", "version": "0", "ports": "1"}

@@ -15,7 +15,7 @@ from tests.kernel.traffic_bed import CLIENT, VIP, TrafficBed
 from tests.topology.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 30
+COST = 65
 
 FORGED = 5555
 """The client's port in a copy that another user makes."""

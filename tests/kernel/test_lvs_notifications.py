@@ -17,7 +17,7 @@ from tests.topology.net import Host, Net, inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 35
+COST = 25
 
 CONF = """global_defs {{
     script_user root

@@ -12,7 +12,7 @@ import pytest
 from examples.lab.tracebacks import find_tracebacks
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 45
+COST = 35
 LAB = Path(__file__).resolve().parents[2] / "examples" / "lab"
 
 

@@ -14,7 +14,7 @@ from tests.topology.net import Host, Net
 from tests.waiting import WITHIN, until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 50
+COST = 15
 
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "vagrant" / "provision"

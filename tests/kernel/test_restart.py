@@ -13,7 +13,7 @@ from tests.topology.net import Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 20
+COST = 10
 
 CONF = """
 global_defs {

@@ -17,7 +17,7 @@ from tests.topology.daemons import KEEPALIVED, OURS
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 40
+COST = 30
 
 PROGRAMS = [OURS, KEEPALIVED] if os.environ.get("PYVRRP_CONTROL") else [OURS]
 MASTER_DOWN = 3 + 166 / 256

@@ -12,7 +12,7 @@ from tests.topology.snmpd import KEEPALIVED_MIB, Snmpd
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml
-COST = 30
+COST = 25
 
 SERVERS = """global_defs {{
     router_id lb

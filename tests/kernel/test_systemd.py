@@ -19,7 +19,7 @@ from tests.topology.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 90
+COST = 240
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")

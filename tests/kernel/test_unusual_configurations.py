@@ -26,7 +26,7 @@ from tests.topology.net import Host, inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 50
+COST = 25
 
 TIMING = "delay_loop 1\n warmup 0\n retry 1\n delay_before_retry 1\n connect_timeout 10\n"
 WELL = ("127.0.0.11", "127.0.0.12", "127.0.0.13", "::1")

@@ -84,6 +84,7 @@ def python(machines: Machines, code: str) -> list[str]:
     return machines.run("first", shlex.join(["timeout", "120", sys.executable, "-c", code])).splitlines()
 
 
+@pytest.mark.release
 def test_the_examples_of_the_manual(machines: Machines) -> None:
     read, hand_over, _, replay = re.findall(r"^```python\n(.*?)^```", PAGE, re.DOTALL | re.MULTILINE)
     for name, state in (("first", "This machine has"), ("second", "this machine can take over")):

@@ -19,7 +19,7 @@ from tests.topology.drains import Pair, ended
 from tests.topology.echo import Echo, works
 from tests.topology.lab import CALM, VIP, Lab, instance, sync_group
 
-pytestmark = pytest.mark.root
+pytestmark = [pytest.mark.root, pytest.mark.release]
 PAGE = (Path(__file__).parents[2] / "docs/change-a-site.md").read_text()
 SECOND_VIP, VIP6 = "192.0.2.101", "2001:db8::100"
 PRIORITIES = {"d1": 150, "d2": 100}

@@ -38,7 +38,15 @@ def pair(lab: Lab) -> Iterator[Pair]:
         yield Pair(lab, stack)
 
 
-@pytest.mark.parametrize(("vip", "more"), [(VIP, ""), (VIP, "use_vmac"), (VIP_6, ""), (VIP_6, "use_vmac")])
+@pytest.mark.parametrize(
+    ("vip", "more"),
+    [
+        (VIP, ""),
+        pytest.param(VIP, "use_vmac", marks=pytest.mark.release),
+        pytest.param(VIP_6, "", marks=pytest.mark.release),
+        (VIP_6, "use_vmac"),
+    ],
+)
 def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, vip: str, more: str) -> None:
     for host in lab.hosts.values():
         host.run("nft", FIREWALL)

@@ -66,7 +66,10 @@ def refusal(pair: Pair, *words: str) -> str:
     return " ".join(output.split())
 
 
-@pytest.mark.parametrize(("vip", "inner"), [(VIP, "203.0.113.{}/24"), (VIP_6, "2001:db8:c::{}/64 nodad")])
+@pytest.mark.parametrize(
+    ("vip", "inner"),
+    [(VIP, "203.0.113.{}/24"), pytest.param(VIP_6, "2001:db8:c::{}/64 nodad", marks=pytest.mark.release)],
+)
 def test_containers_and_redirect_there_and_back(pair: Pair, lab: Lab, stack: ExitStack, vip: str, inner: str) -> None:
     gateway, target = (inner.format(number).partition("/")[0] for number in (1, 2))
     servers = {}

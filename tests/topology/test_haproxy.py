@@ -88,7 +88,7 @@ def page_for(service: str) -> str:
     return steps
 
 
-@pytest.mark.parametrize("service", ["haproxy", "nginx"])
+@pytest.mark.parametrize("service", ["haproxy", pytest.param("nginx", marks=pytest.mark.release)])
 def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
     page, _, maintenance = page_for(service).partition("## Maintenance")
     places = {"the first": [FIRST], "each": [FIRST, SECOND], "the master": [FIRST], "a client": [CLIENT]}

@@ -13,7 +13,7 @@ from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import monitored
 
 pytestmark = [pytest.mark.root, pytest.mark.uml]
-COST = 50
+COST = 60
 
 VRID = 51
 NAME = f"vrrp.{VRID}"

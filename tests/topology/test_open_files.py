@@ -60,7 +60,7 @@ def held(host: Host) -> int:
     return host.run("ip", "-o", "-4", "addr", check=False).count(".100/24 ")
 
 
-@pytest.mark.parametrize("version", [2, 3])
+@pytest.mark.parametrize("version", [pytest.param(2, marks=pytest.mark.release), 3])
 def test_600_interfaces_with_1024_files(joined: tuple[Host, Host], tmp_path: Path, version: int) -> None:
     one, two = joined
     with (

@@ -22,7 +22,7 @@ def pause_each(site: Site) -> None:
         site.wait(2)  # otherwise, the backup would see one gap of twice the length
 
 
-@pytest.mark.parametrize("kind", ["plain", "service"])
+@pytest.mark.parametrize("kind", [pytest.param("plain", marks=pytest.mark.release), "service"])
 def test_a_pause_of_two_seconds_breaks_no_connection(kind: str) -> None:
     with closing(Site(KINDS[kind])) as site:
         site.begin()

@@ -30,8 +30,8 @@ from tests.waiting import lives
 pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
-IN_CI = ("287b4ef", "949b8bc4", list(VERSIONS)[-1])
-"""A build that starts its workers from the new files, an early one with a copy of its program, and the last release."""
+IN_CI = ("287b4ef", list(VERSIONS)[-1])
+"""A build that starts its workers from the new files, and the last release."""
 
 
 def releases(without: str = "") -> list[object]:
@@ -192,7 +192,15 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
         )
 
 
-@pytest.mark.parametrize("commit", ["287b4ef", "3e632a49", "949b8bc4", None])
+@pytest.mark.parametrize(
+    "commit",
+    [
+        "287b4ef",
+        pytest.param("3e632a49", marks=pytest.mark.release),
+        pytest.param("949b8bc4", marks=pytest.mark.release),
+        None,
+    ],
+)
 def test_nothing_is_left_of_the_old_fifo_reader(
     commit: str | None, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
 ) -> None:

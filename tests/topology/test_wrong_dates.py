@@ -51,7 +51,9 @@ def assert_new_worker_is_accepted(lab: Lab) -> None:
     assert counter(lab, "auth_ext_replay") == refused
 
 
-@pytest.mark.parametrize("other_behind", [0, 3600], ids=["old date", "the date was ahead"])
+@pytest.mark.parametrize(
+    "other_behind", [0, pytest.param(3600, marks=pytest.mark.release)], ids=["old date", "the date was ahead"]
+)
 def test_a_restart_with_an_earlier_date(lab: Lab, other_behind: int) -> None:
     start(lab, "d1")
     start(lab, "d2", other_behind)

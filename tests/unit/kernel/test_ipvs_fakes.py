@@ -34,7 +34,7 @@ from tests.unit.daemon.simulated_ipvs import BackupTable, Kernel, mark_template,
 from tests.unit.kernel.connection_table import fake_connections
 from tests.waiting import until
 
-COST = 15
+COST = 10
 MARKER_PORT = 81
 """The flows to this port come last. When one is reported, all reports of the case have arrived."""
 
