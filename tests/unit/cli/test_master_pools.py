@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools import init
+from pyvrrp.tools import init, init_options, init_steps
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 from pyvrrp.tools.diagnosis.master_pools import master_pools
 from tests.unit.cli.examined import examine
@@ -71,7 +71,10 @@ def test_check(instance: str, check: str, machine: Host, words: str | None) -> N
     [("ab", host("10.0.0.2/24"), True), ("ab", host(), False), ("a", host("10.0.0.2/24"), False)],
 )
 def test_init(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str, machine: Host, written: bool) -> None:
-    monkeypatch.setattr(init, "read_network", lambda: machine)
-    options = init.Options(vip="192.0.2.10/24", interface="eth0", servers=["10.0.0.21:80"], gateway="10.0.0.1/24")
+    for module in (init, init_options, init_steps):
+        monkeypatch.setattr(module, "read_network", lambda: machine)
+    options = init_options.Options(
+        vip="192.0.2.10/24", interface="eth0", servers=["10.0.0.21:80"], gateway="10.0.0.1/24"
+    )
     assert init.init([str(tmp_path / name) for name in names], options, force=False) == 0
     assert {"track_virtual_servers" in (tmp_path / name).read_text() for name in names} == {written}

@@ -1,0 +1,134 @@
+"""The notes and the next steps that ``pyvrrp init`` prints after it has written the files."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from shlex import join, quote
+from textwrap import fill
+from typing import Final
+
+from pyvrrp.core.lvs.failed_servers import GONE
+from pyvrrp.daemon.connections.director_link import PORT
+from pyvrrp.daemon.options import Options as DaemonOptions
+from pyvrrp.model.lvs import Protocol
+from pyvrrp.net import Interface
+from pyvrrp.sentences import listing
+from pyvrrp.tools.diagnosis.finding import set_sysctls
+from pyvrrp.tools.diagnosis.own_network import read_network
+from pyvrrp.tools.init_pair import Pair
+from pyvrrp.tools.init_pool import Pool
+
+CONFIG_FILE: Final = DaemonOptions().config_file
+
+
+def service_notes(pair: Pair) -> Iterator[str]:
+    if pair.services:
+        names = " and ".join(f"{service.name} runs" for service in pair.services)
+        yield (
+            f"A director has {listing(vip.ip for vip in pair.vips)} only while {names} there,"
+            f" so nobody has {'them' if pair.more_vips else 'it'} if that fails on all."
+            " With ip_nonlocal_bind, a service can bind the address before the director has it."
+            f" The directors tell each other their state on TCP port {PORT}."
+        )
+    for service in pair.services:
+        yield from service.warnings
+    if pair.pool is not None:
+        yield from pair.pool.hints()
+
+
+def _paragraph(text: str, *commands: str) -> str:
+    """A part of a step. Its text leaves room for the number. Commands are never wrapped."""
+    wrapped = fill(text, 76, break_on_hyphens=False, break_long_words=False)
+    return "".join(f"{line}\n" for line in (wrapped, *(f"  {command}" for command in commands)))
+
+
+def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
+    """The text of each step from the files to a running service."""
+    is_pair = len(paths) > 1
+    yield _paragraph(f"Try the {'files' if is_pair else 'file'} without a network:", f"pyvrrp simulate {join(paths)}")
+    if pair.pool is not None:
+        yield from _pool_steps(pair.pool, pair.vip)
+    if copies := _copy_instructions(paths, pair):
+        yield "".join(map(_paragraph, copies))
+    yield _start_step("each director" if is_pair else "the director", pair)
+    yield _paragraph("After a few seconds, look at the result:", "pyvrrp show")
+    if is_pair:
+        yield _paragraph(
+            "Test a real failover on the master. If you add notify scripts, the test runs them,"
+            " so do not test a database that they promote.",
+            "pyvrrp failover --test",
+        )
+
+
+def _copy_instructions(paths: Sequence[str], pair: Pair) -> list[str]:
+    """Sentences that say which file belongs on which director."""
+    own_path, *other_paths = paths
+    sentences = []
+    if os.path.realpath(own_path) != CONFIG_FILE:
+        sentences.append(f"Copy {own_path} to {CONFIG_FILE} on this director.")
+    if len(other_paths) == 1:
+        ordinals = ["other"]
+        stop_others = "If the daemon already runs on both, stop it on the other one"
+    else:
+        ordinals = ["second", "third", "fourth", "fifth"]
+        stop_others = "If the daemon already runs on several directors, stop it on all but this one"
+    for path, ordinal in zip(other_paths, ordinals, strict=False):
+        sentences.append(f"Copy {path} to {CONFIG_FILE} on the {ordinal} director.")
+    if pair.key is not None:  # a director with the key ignores one without it
+        sentences.append(f"{stop_others} now, to avoid a split brain.")
+    return sentences
+
+
+def _pool_steps(pool: Pool, vip: Interface) -> Iterator[str]:
+    commands = pool.commands(vip)
+    check = ""
+    if pool.method != "NAT":
+        check = _paragraph("Real servers do not need pyvrrp. If one has it, you can check its setup:", commands.pop())
+    yield _paragraph("On each real server, run as root:", *commands) + check
+    own = read_network().own_addresses
+    if any(server.address in own for server in pool.servers):
+        return  # on such a director, expire_nodest_conn would break connections at a failover
+    if pool.is_persistent:
+        return  # without inhibit_on_failure, it would break them at each failed check
+    purpose = "Let clients that are connecting to a dead server reach another one."
+    if Protocol.UDP in pool.profile.protocols:
+        purpose = "Let the clients of a dead server reach another one."
+    # This machine may not be a director, and the address of the other director is unknown.
+    yield _paragraph(
+        f"{purpose} On each director, unless it is also a real server, run as root:",
+        "modprobe ip_vs",  # at boot, our file in modules-load.d loads it before the sysctls are set
+        set_sysctls((GONE, 1)),
+    )
+
+
+def _start_step(where: str, pair: Pair) -> str:
+    commands = []
+    if pair.services:
+        versions = sorted({vip.version for vip in pair.vips})
+        settings = [(f"net/ipv{version}/ip_nonlocal_bind", 1) for version in versions]
+        commands.append(set_sysctls(*settings))
+        names = join(service.name for service in pair.services)
+        # A service that could not bind the address has failed, and one that runs has its former configuration.
+        commands += (f"systemctl {verb} {names}" for verb in ("enable", "restart"))
+    # For IPv6, doctor prints the command, because forwarding can remove this machine's default route.
+    has_ipv4_nat = pair.pool is not None and pair.pool.method == "NAT" and pair.vip.version == 4
+    if has_ipv4_nat or pair.uplink is not None:
+        commands.append(set_sysctls(("net/ipv4/ip_forward", 1)))
+    # A new master can take another cluster down, so nothing may start it after doctor has failed.
+    doctor = "pyvrrp doctor --before-start"
+    # If the daemon runs already, only the reload loads the file.
+    commands.append(f"{doctor} && systemctl enable --now pyvrrp && pyvrrp reload")
+    text = _paragraph(f"Start the daemon. On {where}, run as root:", *commands)
+    text += _paragraph(
+        "If doctor finds a problem, the daemon does not start. Correct the problem, and repeat the last line."
+    )
+    if pair.services and not os.path.isdir("/run/systemd/system"):
+        restarts = (f"service {quote(service.name)} restart" for service in pair.services)
+        text += _paragraph(
+            "Without systemd, use these in place of the lines with systemctl."
+            " Also run them at each boot, but without doctor:",
+            *restarts,
+            f"{doctor} && pyvrrpd",
+        )
+    return text
