@@ -12,7 +12,7 @@ from typing import Final
 from pyvrrp.errors import UnreadableError, reason_of
 from pyvrrp.kernel.config_files import PipesToo
 from pyvrrp.observe.codec import JSON
-from pyvrrp.observe.control import NotAllowedError, RefusedError, run_command
+from pyvrrp.observe.control import NotAllowedError, RefusedError, earlier_release, run_command
 from pyvrrp.observe.reload_plan import ReloadReport
 
 _COMMAND: Final = "reload-file-plan"
@@ -30,9 +30,7 @@ def ask_for_file_plan(socket: str, file: str, timeout: float) -> JSON:
         except RefusedError as error:
             if f"has no command {_COMMAND!r}" not in str(error):
                 raise
-            refusal = RefusedError("the running daemon is of an earlier release, which can plan only its own file")
-            refusal.advice = "Replace it by the installed version, without a failover: pyvrrp restart"
-            raise refusal from error
+            raise earlier_release("which can plan only its own file") from error
 
 
 @contextmanager

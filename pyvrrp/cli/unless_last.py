@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pyvrrp.observe.control import RefusedError
+from pyvrrp.observe.control import RefusedError, earlier_release
 from pyvrrp.units import Micros, format_age
 
 UNLESS_LAST: Final = "unless-last"
@@ -22,8 +22,4 @@ def explain_old_daemon(error: RefusedError) -> RefusedError:
     """Return a clearer error if the daemon has refused the argument because it does not know it."""
     if f"has no argument {UNLESS_LAST!r}" not in str(error):
         return error
-    clearer = RefusedError(
-        "the running daemon is of an earlier release, which has no --unless-last. Nothing was changed"
-    )
-    clearer.advice = "Replace it by the installed version, without a failover: pyvrrp restart"
-    return clearer
+    return earlier_release("which has no --unless-last. Nothing was changed")
