@@ -33,7 +33,7 @@ from pyvrrp.kernel.throttle import Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json_text
 from tests.linear import assert_linear
-from tests.releases import unpack
+from tests.releases import ROOT, unpack
 from tests.unit.config.files import loaded
 from tests.unit.lvs.samples import Driver
 
@@ -124,6 +124,17 @@ async def test_a_repeated_order_gives_one_event_with_its_origin(tmp_path: Path) 
     director.history.add.assert_called_once()
     (note,) = director.history.add.call_args.args[0]
     assert note.text == "a command on 192.0.2.2 (far) has drained 10.0.0.1:80"
+
+
+async def test_the_orders_that_0_10_0_has_saved_are_read_whole(tmp_path: Path) -> None:
+    stored = json.loads((ROOT / "tests/unit/released/cedd08d5/state/shared-drains/overrides.json").read_text())
+    director = Director(tmp_path, pool().replace("10.0.0.", "192.0.2.2"), **stored)
+    await director.receive({})
+    assert list(director.shared.reports["drain_orders"]) == [DrainOrder(**stored["drain_orders"]["orders"][1])]
+    assert director.overrides.values["drain"] == stored["drain"]
+    for order in stored["drain_orders"]["orders"]:  # also the undrain, which a director that returns must get
+        assert f'"time":{order["time"]}' in "".join(director.published.values())
+    director.log.assert_not_called()
 
 
 async def test_damaged_saved_orders_lose_no_drain(tmp_path: Path) -> None:
