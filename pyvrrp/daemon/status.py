@@ -25,6 +25,8 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.version import own_commit
 
+STATUS_MODULES: Final = ("pyvrrp.observe.status", "pyvrrp.observe.disabled_ipv6")
+"""The supervisor imports them after its start, or for the first client if that comes earlier."""
 _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
 """The field of `Status` for each role's snapshot."""
 

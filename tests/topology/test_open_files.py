@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import itertools
+import os
+import resource
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.observe.control import RefusedError, read_status
 from tests.topology.daemons import OURS, Daemon
 from tests.topology.lab import VIP, Lab, instance
 from tests.topology.net import Host, Net
@@ -107,3 +111,26 @@ def test_takeover_without_a_free_file(lab: Lab, address: str) -> None:
     lab.until(lambda: lab.hosts["d2"].holds(address), what="d2 holds the address")
     lab.until(lambda: lab.garps("d2", address, since=killed), what="d2 announces the address")
     assert "Traceback" not in lab.daemons["d2"].log()
+
+
+def test_the_first_status_needs_only_the_file_of_its_connection(lab: Lab, state_directory: Path) -> None:
+    """Its modules must be loaded already: an import needs another file, and memory."""
+    lab.start("d1", OURS, instance(priority=150))
+    lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the work after the start is done")
+    pid = lab.daemons["d1"].pid
+    listings: list[set[int]] = [set()]
+
+    def has_the_same_files() -> bool:
+        listings.append(set(map(int, os.listdir(f"/proc/{pid}/fd"))))
+        return listings[-1] == listings[-2]
+
+    def answers() -> bool:
+        try:
+            return read_status(f"/run/pyvrrp/{pid}.sock").daemon.pid == pid
+        except RefusedError:  # the daemon has just opened another file
+            return False
+
+    lab.until(has_the_same_files, lasting=1, what="the writer of the events has ended")
+    free = next(number for number in itertools.count() if number not in listings[-1])
+    resource.prlimit(pid, resource.RLIMIT_NOFILE, (free + 1, resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]))
+    lab.until(answers, what="the daemon answers")
