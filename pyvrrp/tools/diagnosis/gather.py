@@ -137,7 +137,7 @@ def gather() -> Host:
         was_killed=any(map(os.path.exists, _PID_FILES)),
         is_root=os.geteuid() == 0,
         starts_at_boot=first and _starts_at_boot(),
-        has_name_keepalived=first and has_name_keepalived(),
+        has_name_keepalived=has_name_keepalived(),
         lost_program=_lost_program() if first else None,
         first_comments=_first_comments,
         confined_programs=_confined_programs() if selinux.is_enforcing() else {},
