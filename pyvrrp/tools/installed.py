@@ -22,9 +22,11 @@ from pyvrrp.tools.system_files import (
     KEEPALIVED_INIT,
     PACKAGE,
     RENAMED_PROGRAM,
+    RENAMED_UNIT,
     SAVED_AS,
     InstallError,
     SystemFile,
+    leads_to_pyvrrp,
 )
 
 RECORD: Final = "/var/lib/pyvrrp/installed.json"
@@ -81,6 +83,13 @@ class Installed:
     def has_name(self) -> bool:
         """Whether this version or an earlier one has written files for the name keepalived."""
         return RENAMED_PROGRAM in self._digests or KEEPALIVED in self._digests
+
+    def adopt(self, written: Iterable[SystemFile]) -> None:
+        """Record those of these files that an earlier run has written. Its record was deleted."""
+        for file in written:
+            is_changed_unit = file.path == RENAMED_UNIT and leads_to_pyvrrp(str(self._rooted(file.path)))
+            if is_changed_unit or self._digest(file.path) == _digest(file):
+                self._digests[file.path] = _digest(file)
 
     def additions(self, wanted: Iterable[SystemFile]) -> list[Step]:
         """Return the steps that write these files."""

@@ -12,7 +12,7 @@ import pytest
 from pyvrrp.cli import shown_command_line
 from pyvrrp.tools import drop_ins, install
 from pyvrrp.tools.install import REFUSED
-from pyvrrp.tools.installed import Installed
+from pyvrrp.tools.installed import RECORD, Installed
 from pyvrrp.tools.system_files import (
     KEEPALIVED,
     KEEPALIVED_INIT,
@@ -97,6 +97,31 @@ def test_the_files_of_the_debian_package_are_diverted_and_return(debian: System,
     assert debian.remove() == 0
     assert debian.contents() == before
     assert debian.dpkg_divert("--list") == ""
+
+
+@pytest.mark.parametrize("takes_name_again", [False, True])
+def test_the_name_is_given_back_after_the_record_was_deleted(debian: System, takes_name_again: bool) -> None:
+    """Otherwise the diversions would stay, and even a new installation of keepalived would not bring it back."""
+    debian.add_package()
+    before = debian.contents()
+    assert debian.take_name() == 0
+    (debian / RECORD).unlink()
+    if takes_name_again:
+        assert debian.take_name() == 0
+    assert debian.remove(only_name=True) == 0
+    assert debian.dpkg_divert("--list") == ""
+    assert before.items() <= debian.contents().items()
+    assert not (debian / RENAMED_UNIT).exists()
+
+
+def test_a_changed_unit_stays_after_the_record_was_deleted(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
+    assert debian.take_name() == 0
+    (debian / RECORD).unlink()
+    changed = (debian / RENAMED_UNIT).read_text() + "Nice=-5\n"
+    debian.put(RENAMED_UNIT, changed)
+    assert debian.remove(only_name=True) == 0
+    assert f"left      {RENAMED_UNIT}" in capsys.readouterr().out
+    assert (debian / RENAMED_UNIT).read_text() == changed
 
 
 def test_the_list_changes_nothing(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
