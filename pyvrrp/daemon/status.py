@@ -26,7 +26,7 @@ from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.version import own_commit
 
 STATUS_MODULES: Final = ("pyvrrp.observe.status", "pyvrrp.observe.disabled_ipv6")
-"""The supervisor imports them after its start, or for the first client if that comes earlier."""
+"""The supervisor imports them for its first client."""
 _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
 """The field of `Status` for each role's snapshot."""
 

@@ -1,6 +1,6 @@
 """The part of the status that is about the daemon itself.
 
-The supervisor needs these classes from its start. It imports the rest of the status when the start is over.
+The supervisor needs these classes from its start. It imports the rest of the status when a client first asks for it.
 """
 
 from __future__ import annotations

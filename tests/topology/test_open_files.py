@@ -114,7 +114,7 @@ def test_takeover_without_a_free_file(lab: Lab, address: str) -> None:
 
 
 def test_the_first_status_needs_only_the_file_of_its_connection(lab: Lab, state_directory: Path) -> None:
-    """Its modules must be loaded already: an import needs another file, and memory."""
+    """The supervisor then imports its modules, with a spare file descriptor."""
     lab.start("d1", OURS, instance(priority=150))
     lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what="the work after the start is done")
     pid = lab.daemons["d1"].pid
