@@ -95,8 +95,8 @@ def run(work: Coroutine[Any, Any, None]) -> None:
     _channel.send(report_frame(AwaitsState()))
     try:
         with asyncio.Runner() as runner:
-            report = ErrorLog(log).report
-            runner.get_loop().set_exception_handler(lambda _, error: report(error.get("exception") or error["message"]))
+            errors = ErrorLog(log)
+            runner.get_loop().set_exception_handler(lambda _, context: errors.report_from_loop(context))
             garbage.Collector(runner.get_loop())
             runner.run(work)
     except Exception as error:
