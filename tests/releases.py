@@ -5,6 +5,7 @@ from __future__ import annotations
 import io
 import shutil
 import subprocess
+import sys
 import tarfile
 from pathlib import Path
 
@@ -33,6 +34,12 @@ VERSIONS = {
     "cedd08d5": "0.10.0",
 }
 """The version of each commit, from the oldest."""
+
+
+def require_upgrade_in_place(commit: str | None) -> None:
+    """Skip the test if a running daemon of this commit cannot use new files. CHANGELOG.md states this limit."""
+    if commit == "287b4ef" and sys.version_info >= (3, 15):
+        pytest.skip("with Python 3.15, dataclasses makes 287b4ef load its own table of old names before the upgrade")
 
 
 def git(*arguments: str | Path, cwd: Path = ROOT) -> subprocess.CompletedProcess[bytes]:

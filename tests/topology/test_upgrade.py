@@ -18,7 +18,7 @@ from pyvrrp import __version__
 from pyvrrp.observe.events import last_events
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
-from tests.releases import ROOT, VERSIONS, unpack
+from tests.releases import ROOT, VERSIONS, require_upgrade_in_place, unpack
 from tests.topology import daemons
 from tests.topology.commands import install_program, replace_files, restart, watched_address
 from tests.topology.daemons import BIN, OURS, crash, pyvrrp
@@ -122,6 +122,7 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 @pytest.mark.parametrize("commit", releases())
 def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path) -> None:
+    require_upgrade_in_place(commit)
     old = unpack(commit, tmp_path / "release")
     replace_files(site, old)
 
@@ -205,6 +206,7 @@ def test_nothing_is_left_of_the_old_fifo_reader(
     commit: str | None, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
 ) -> None:
     """Nor of the old script starter. A notify script that still runs continues."""
+    require_upgrade_in_place(commit)
     reader, pids, notified = tmp_path / "reader", tmp_path / "pids", tmp_path / "notified"
     reader.write_text(f"#!/bin/sh\nsh -c 'echo $$ >>{pids}; exec cat' <$1 | cat\n")
     reader.chmod(0o755)
@@ -273,6 +275,7 @@ def test_an_upgraded_daemon_starts_other_parts(
     commit: str, lab: Lab, tmp_path: Path, site: Path, state_directory: Path
 ) -> None:
     """The reload that needs them comes before `pyvrrp restart`."""
+    require_upgrade_in_place(commit)
     replace_files(site, unpack(commit, tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
