@@ -20,6 +20,7 @@
       ansible.builtin.group_by:
         key: "{{ {0: 'masters', 3: 'stopped', 127: 'stopped'}.get(state.rc, 'backups') }}"
       changed_when: false
+      throttle: 1  # keeps the order of the inventory, so the first director of a new pair becomes master
 
 - name: Install or upgrade the package, on the master last
   hosts: stopped:backups:masters

@@ -143,6 +143,7 @@ def install(site: Site, first: Director, second: Director) -> None:
     for director in (first, second):
         director(f"[ ! -e /usr/bin/pyvrrp ]; [ ! -e {CONF} ]")
     site.configure()
+    assert site.changed_by("Start and enable the service") == ["first", "second"]
     first.until(HAS_VIP)
     second.until("pyvrrp show | grep -q 'this machine can take over'")
 
