@@ -240,3 +240,12 @@ def test_doctor_finds_a_service_that_would_not_start_pyvrrpd_and_repairs_it(dire
     assert "is missing" in found["message"]
     director(found["command"])
     assert findings() == []
+    # A wrapper script is no fault, and an upgrade does not bypass it.
+    wrapper = "/usr/local/bin/keepalived"
+    director.write(wrapper, '#!/bin/sh\ntouch /run/wrapper-ran\nexec /usr/sbin/keepalived "$@"\n')
+    director.write(
+        f"{UNITS}/pyvrrp.service.d/wrapper.conf", f"[Service]\nExecStart=\nExecStart={wrapper} --dont-fork\n"
+    )
+    director(f"chmod +x {wrapper}; pyvrrp install --yes; systemctl daemon-reload; systemctl restart keepalived")
+    director("test -e /run/wrapper-ran")
+    assert findings() == []

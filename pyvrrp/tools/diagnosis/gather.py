@@ -65,6 +65,7 @@ from pyvrrp.tools.system_files import (
     InstallError,
     confined_programs,
     has_name_keepalived,
+    is_script,
     leads_to_pyvrrp,
     program_directory,
 )
@@ -447,7 +448,7 @@ def _lost_program() -> LostProgram | None:
     if not has_name_keepalived():
         return None
     program = program_in(_systemctl("show", "--property=ExecStart", "keepalived.service"))
-    if program is None or leads_to_pyvrrp(program):
+    if program is None or leads_to_pyvrrp(program) or is_script(program):
         return None
     return LostProgram(path=program, exists=os.path.exists(program))
 

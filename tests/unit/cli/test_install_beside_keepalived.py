@@ -231,6 +231,8 @@ def test_the_unit_of_a_role_is_accepted(debian: System, capsys: pytest.CaptureFi
     ],
 )
 def test_a_line_that_would_start_keepalived_is_overridden(system: System, path: str, lines: str, expected: str) -> None:
+    system.add_package()
+    system.put("/usr/local/sbin/keepalived", "a build from source")
     system.put(path, f"[Service]\n{lines}\n")
     before = system.contents()
     assert system.take_name() == 0
@@ -245,9 +247,28 @@ def test_a_line_that_would_start_keepalived_is_overridden(system: System, path: 
     assert system.contents() == before
 
 
+def test_a_line_with_our_link_is_overridden_only_after_the_package_has_replaced_it(system: System) -> None:
+    """An override would hide later changes of the options."""
+    system.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED} -D\n")
+    assert system.take_name() == 0
+    assert not (system / drop_ins.PROGRAM_FILE).exists()
+    system.add_package()
+    assert system.upgrade() == 0
+    assert (system / drop_ins.PROGRAM_FILE).exists()
+
+
+def test_a_wrapper_script_is_not_overridden(system: System) -> None:
+    system.put("/usr/local/bin/keepalived", f'#!/bin/sh\nexec {KEEPALIVED} "$@"\n')
+    system.put(KEEPALIVED_UNIT, "[Service]\nExecStart=/usr/local/bin/keepalived -D\n")
+    assert system.take_name() == 0
+    assert not (system / drop_ins.PROGRAM_FILE).exists()
+
+
 def test_the_override_goes_when_its_cause_is_gone(system: System) -> None:
+    system.add_package()
     system.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED}\n")
     system.take_name()
+    assert (system / drop_ins.PROGRAM_FILE).exists()
     (system / KEEPALIVED_UNIT).unlink()
     assert system.upgrade() == 0
     assert not (system / drop_ins.PROGRAM_FILE).exists()
