@@ -12,6 +12,7 @@ from tests.bench import traffic
 from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
 from tests.bench.results import Result, Row, measured, result
 from tests.bench.usage import memory_files
+from tests.releases import ROOT
 from tests.topology.daemons import OURS
 
 ROWS = (
@@ -88,3 +89,17 @@ def test_each_module_has_rows_with_names_of_their_own() -> None:
     found = [row.name for rows in modules().values() for row in rows]
     assert found
     assert len(found) == len(set(found))
+
+
+def test_the_readme_has_the_rounded_figures_of_the_table() -> None:
+    def median(row: str, column: int) -> float:
+        (cells,) = re.findall(rf"(?m)^\| {re.escape(row)} \|(.*)\|(.*)\|.*\|$", PAGE.read_text())
+        return float(cells[column].split()[0])
+
+    keepalived, ours = 0, 1
+    start, memory = "one instance: start until the VRRP socket is open", "one instance: memory"
+    readme = " ".join((ROOT / "README.md").read_text().split())
+    assert f"in {median(start, ours) / 1000:.1f} s instead of {median(start, keepalived) / 1000:.2f} s" in readme
+    assert f"{median(memory, ours):.0f} MiB of memory instead of {median(memory, keepalived):.0f} " in readme
+    assert f"{median('the file of `init --service`: memory', ours):.0f} MiB with the file of" in readme
+    assert f"{median('the file of `init --server`: memory', ours):.0f} MiB with that of" in readme
