@@ -64,6 +64,9 @@ def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path:
         visit_all_pools(bed, "d1", "rs1")
         bed.start(configuration("rs1", 100), "d2")
         bed.until(lambda: templates(bed, "rs1") == 4, what="copies arrive although d2 has the VIPs on lo")
+        # While d1 reads the first report of d2, a busy guest can need longer for an answer than the API waits.
+        bed.until(lambda: "10.77.0.3 would take over" in bed.daemons["d1"].log(), what="d1 has the report of d2")
+        bed.daemons["d1"].show()
 
         api.failover("web", socket=socket_path(bed.daemons["d1"].pid), force=True)
         bed.reload(configuration("rs2", 100), "d2")
