@@ -35,6 +35,11 @@ def beginning(path: str) -> bytes | None:
         return None
 
 
+def is_script(path: str) -> bool:
+    """Whether the file can be read and names an interpreter."""
+    return (beginning(path) or b"").startswith(b"#!")
+
+
 def find_obstacle(path: str, search: Search = which) -> Obstacle | None:
     """Why the program at this absolute path does not run. None if no reason is known.
 

@@ -12,7 +12,7 @@ from pathlib import PurePath
 from pyvrrp.config.scripts import Finding, Weakness
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.file_access import FileUser, has_acl
-from pyvrrp.kernel.obstacles import beginning, find_obstacle, forbids_programs
+from pyvrrp.kernel.obstacles import beginning, find_obstacle, forbids_programs, is_script
 from pyvrrp.kernel.users import account
 
 
@@ -50,7 +50,7 @@ class ScriptFiles:
             if obstacle.starts:
                 return Finding(failing=reason, cure=obstacle.cure, weakness=weakness)
             return Finding(refused=reason, cure=obstacle.cure, weakness=weakness)
-        if not user.may(os.R_OK, real) and (beginning(real) or b"").startswith(b"#!"):
+        if not user.may(os.R_OK, real) and is_script(real):
             reason = f"{path} may not be read by {_user(uid)} ({mode})"
             return Finding(failing=reason, cure=_let_run(real, status, user), weakness=weakness)
         return Finding(weakness=weakness, is_bare_text=_is_bare_text(beginning(real)))

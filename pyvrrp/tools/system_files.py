@@ -175,15 +175,6 @@ def leads_to_pyvrrp(path: str) -> bool:
         return False
 
 
-def is_script(path: str) -> bool:
-    """Return whether a program is a script, such as an operator's wrapper. The real keepalived is compiled."""
-    try:
-        with open(path, "rb") as file:
-            return file.read(2) == b"#!"
-    except OSError:
-        return False
-
-
 def has_name_keepalived() -> bool:
     """Return whether keepalived.service of this machine is the service of pyvrrpd."""
     return leads_to_pyvrrp(RENAMED_UNIT) or leads_to_pyvrrp(KEEPALIVED_UNIT)

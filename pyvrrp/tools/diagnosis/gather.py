@@ -22,6 +22,7 @@ from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.kernel import nftables, selinux
 from pyvrrp.kernel.ipvs_clients import read_client_table
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
+from pyvrrp.kernel.obstacles import is_script
 from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.kernel.route_lookups import summarize_routes
 from pyvrrp.observe.control import (
@@ -65,7 +66,6 @@ from pyvrrp.tools.system_files import (
     InstallError,
     confined_programs,
     has_name_keepalived,
-    is_script,
     leads_to_pyvrrp,
     program_directory,
 )
@@ -448,7 +448,7 @@ def _lost_program() -> LostProgram | None:
     if not has_name_keepalived():
         return None
     program = program_in(_systemctl("show", "--property=ExecStart", "keepalived.service"))
-    if program is None or leads_to_pyvrrp(program) or is_script(program):
+    if program is None or leads_to_pyvrrp(program) or is_script(program):  # a script is an operator's wrapper
         return None
     return LostProgram(path=program, exists=os.path.exists(program))
 
