@@ -48,13 +48,20 @@
   gather_facts: false
   any_errors_fatal: true
   tasks:
-    - name: Refuse a damaged file, and a change that can cause a split brain
+    - name: Plan the change
       ansible.builtin.command:
         cmd: pyvrrp reload --plan --strict -
         stdin: "{{ lookup('ansible.builtin.template', inventory_hostname + '.conf') }}"
+      no_log: true  # otherwise Ansible writes the file, with its key and passwords, into the director's journal
       register: plan
       check_mode: false
       changed_when: "'Changes by' in plan.stdout"
+      failed_when: false
+
+    - name: Refuse a damaged file, and a change that can cause a split brain
+      ansible.builtin.fail:
+        msg: "{{ plan.stdout_lines + plan.stderr_lines }}"
+      when: plan.rc != 0
 
 - name: Configure the directors, the master last
   hosts: stopped:backups:masters

@@ -172,6 +172,7 @@ def change_and_upgrade(site: Site, directors: list[Director]) -> None:
     for director in directors:
         assert director("dpkg-query -W pyvrrp").endswith(".1")
         director(f"pyvrrp show | grep {SERVERS[0]}")
+        assert "hex:" not in director("journalctl --all --no-pager"), "the signing key is secret"
     assert site.configure() == {"first": 0, "second": 0}
 
 
