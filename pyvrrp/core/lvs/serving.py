@@ -22,7 +22,7 @@ def health_name(virtual: VirtualServer) -> str:
 
 
 def parse_health(addresses: str, results: str) -> dict[str, bool]:
-    """Whether each real server is up. The texts are those of `VirtualServerState.health`, on any director."""
+    """Whether each real server is up. The texts are those of `virtual_server_status.health_report`, on any director."""
     return {address: result != "0" for address, result in zip(addresses.split(), results.split(), strict=False)}
 
 

@@ -20,6 +20,13 @@ from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Tab
 from pyvrrp.core.lvs.pool_health import health_of
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, ServerTotals
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
+from pyvrrp.core.lvs.virtual_server_status import (
+    health_report,
+    pool_metrics,
+    server_snapshots,
+    take_snapshot,
+    take_summary,
+)
 from pyvrrp.daemon.checkers.unanswered_clients import Judge
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.endpoint import Endpoint
@@ -64,7 +71,8 @@ def pieces(
     if not part:
         summary = replace(summary, ipvs_services=balancer.ipvs_services())
     if part == HEALTH:
-        health = ((json.dumps([*virtual.health, *_weightless(virtual)]),) for virtual in balancer.virtual_servers())
+        reports = ([*health_report(virtual), *_weightless(virtual)] for virtual in balancer.virtual_servers())
+        health = ((json.dumps(report),) for report in reports)
         yield from to_json_chunks(summary, virtual_servers=health)
         return
     name = name_in(part)
@@ -176,15 +184,15 @@ def _is_full(balancer: Balancer, virtual: VirtualServerState, read: ReadCounters
 
 def _virtual(virtual: VirtualServerState, kernel: Dump | None, wanted: Table, part: str) -> Iterator[str]:
     if part == METRICS:
-        yield to_json_text(virtual.metrics(kernel, wanted))
+        yield to_json_text(pool_metrics(virtual, kernel, wanted))
         return
     if part in (DIFFERENCES, SERVICES):
-        snapshot = virtual.summary(kernel, wanted)
+        snapshot = take_summary(virtual, kernel, wanted)
         if part != DIFFERENCES or snapshot.drift:
             yield to_json_text(snapshot)
         return
     if len(virtual.servers) <= _STEP:
-        yield to_json_text(virtual.snapshot(kernel, wanted))
+        yield to_json_text(take_snapshot(virtual, kernel, wanted))
         return
-    servers = ((to_json_text(server),) for server in virtual.server_snapshots(kernel))
-    yield from to_json_chunks(virtual.summary(kernel, wanted), real_servers=servers)
+    servers = ((to_json_text(server),) for server in server_snapshots(virtual, kernel))
+    yield from to_json_chunks(take_summary(virtual, kernel, wanted), real_servers=servers)
