@@ -5,6 +5,9 @@ A command takes the same path on its own director and on the others. Only its `P
 With `share_drains`, each director keeps the last order for each real server, and for each value of
 `--from`. In a pool, the latest order that covers it wins. So directors that know the same orders
 agree, in whatever sequence and however often they have received them.
+
+After a start, orders do not wait for the first health checks, because a server in maintenance would
+get clients meanwhile.
 """
 
 from __future__ import annotations
