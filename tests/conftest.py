@@ -19,7 +19,7 @@ from tests.logs import new_tracebacks, watched_logs
 from tests.passed import LeaveOutPassed, NotePassed
 
 if TYPE_CHECKING:
-    from tests.topology.lab import Lab
+    from tests.topology.helpers.lab import Lab
 
 profiles.register()
 
@@ -30,7 +30,7 @@ LOGS = pytest.StashKey[list[Path]]()
 signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # By default, `cloud` in a vrrp_instance uses the real services of its provider. No test may ever reach them, so all
-# programs under test get these addresses, where nothing listens. tests/topology/clouds.py has simulated clouds.
+# programs under test get these addresses, where nothing listens. tests/topology/helpers/clouds.py has simulated clouds.
 os.environ |= dict.fromkeys(
     (
         "AWS_ENDPOINT_URL_EC2",
@@ -175,7 +175,7 @@ def lab(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Lab]:
 
     Their workers get real-time priority, unless the test has the marker `normal_priority` or compares with keepalived.
     """
-    from tests.topology.lab import Lab  # it loads scapy, which few tests need
+    from tests.topology.helpers.lab import Lab  # it loads scapy, which few tests need
 
     is_comparison = "program" in request.fixturenames or request.node.get_closest_marker("keepalived")
     real_time = not (is_comparison or request.node.get_closest_marker("normal_priority"))

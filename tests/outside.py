@@ -8,8 +8,8 @@ import tempfile
 from collections.abc import Callable, Collection, Iterator
 from pathlib import Path
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.net import Host, inside
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.net import Host, inside
 from tests.waiting import until
 
 _RULES = "Rules for `no_accept` and virtual MAC devices"

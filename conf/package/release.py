@@ -17,7 +17,7 @@ from pyvrrp.version import git
 
 REQUIREMENTS = ROOT / "conf/release/requirements.txt"
 SMOKE_TEST = (
-    'cd "$0" && source tests/setup.sh && set_up_python test && "$bin/python" -m tests.packaging.smoke_test "$@"'
+    'cd "$0" && source tests/setup.sh && set_up_python test && "$bin/python" -m tests.packaging.helpers.smoke_test "$@"'
 )
 
 

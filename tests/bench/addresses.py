@@ -13,7 +13,7 @@ from itertools import pairwise
 from pathlib import Path
 
 from tests.bench.results import Row, main
-from tests.topology.lab import VIP, Lab, instance
+from tests.topology.helpers.lab import VIP, Lab, instance
 
 MANY = 1000
 ROWS = (

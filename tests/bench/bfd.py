@@ -26,10 +26,10 @@ from pathlib import Path
 
 from pyvrrp.kernel.libc import set_scheduler
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
-from tests.interop.bfd_neighbors import FRR, Frr, session
-from tests.topology.daemons import KEEPALIVED, OURS, PROGRAMS
-from tests.topology.lab import Lab, instance
-from tests.topology.net import Host, inside
+from tests.interop.helpers.bfd_neighbors import FRR, Frr, session
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, PROGRAMS
+from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.net import Host, inside
 
 BFDD = "bfdd"
 MULTIPLIER = 3

@@ -12,10 +12,10 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 
 from tests.bench.clients import BATCH, Clients
-from tests.kernel.init_bed import InitBed
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, public
-from tests.topology.daemons import BIN, KEEPALIVED, OURS, Daemon
-from tests.topology.net import inside
+from tests.kernel.helpers.init_bed import InitBed
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, public
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
 OPEN = 16 * BATCH

@@ -35,9 +35,9 @@ from typing import Final
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.messages import Started
 from pyvrrp.daemon.checkers.status import pieces
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host
-from tests.unit.config.files import loaded
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host
+from tests.unit.config.helpers.files import loaded
 
 ROOT = Path(__file__).resolve().parents[2]
 PORT: Final = 8080

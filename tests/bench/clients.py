@@ -18,7 +18,7 @@ from contextlib import contextmanager
 from ipaddress import IPv4Address
 from pathlib import Path
 
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 BATCH = 128
 """The connections of a batch have the same source port, and different addresses."""

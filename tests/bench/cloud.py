@@ -17,11 +17,11 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.topology.amazon_cloud import REGION, AwsCloud
-from tests.topology.clouds import ENDPOINTS
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.google_cloud import TOKEN, GoogleCloud
-from tests.topology.lab import VIP, Lab, instance
+from tests.topology.helpers.amazon_cloud import REGION, AwsCloud
+from tests.topology.helpers.clouds import ENDPOINTS
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.google_cloud import TOKEN, GoogleCloud
+from tests.topology.helpers.lab import VIP, Lab, instance
 
 LIMIT = 90.0
 """Seconds after which an address counts as lost."""

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from tests.bench.config import processor_time
 from tests.bench.results import Row, main
-from tests.topology.daemons import BIN, OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import BIN, OURS
+from tests.topology.helpers.lab import Lab, instance
 
 COMMANDS = {
     "show": ("show", "`pyvrrp show`: CPU time", None),

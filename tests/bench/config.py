@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from tests.bench.results import Row, main
-from tests.topology.daemons import BIN, KEEPALIVED, OURS, PROGRAMS
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, PROGRAMS
 
 SIZES = {
     "config-1000": (100, 10),

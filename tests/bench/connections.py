@@ -13,9 +13,9 @@ from pathlib import Path
 
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.wire.connections import Connection, Way
-from tests.topology.gateways import GATEWAY, OUTSIDE, SERVER, Gateways, helper
-from tests.topology.lab import Lab
-from tests.topology.net import inside
+from tests.topology.helpers.gateways import GATEWAY, OUTSIDE, SERVER, Gateways, helper
+from tests.topology.helpers.lab import Lab
+from tests.topology.helpers.net import inside
 from tests.waiting import until
 
 

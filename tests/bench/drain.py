@@ -21,10 +21,10 @@ from pathlib import Path
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
 from tests.releases import unpack
-from tests.topology.daemons import BIN, OURS, PROGRAMS
-from tests.topology.drains import Pair
-from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import Host, inside
+from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS
+from tests.topology.helpers.drains import Pair
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import Host, inside
 
 EARLIER, EARLIER_COMMIT = "0.4.0", "614adc46"
 PORT, REDIRECTED_PORT = 80, 81

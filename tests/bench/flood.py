@@ -29,9 +29,9 @@ from scapy.layers.vrrp import VRRP, VRRPv3
 from tests.bench.instances import ETH_P_IP, Wire
 from tests.bench.results import PROGRAMS
 from tests.bench.usage import processor_time
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import inside
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import inside
 
 FRAMES = 64
 VRID = 51

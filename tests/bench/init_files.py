@@ -18,9 +18,9 @@ from pathlib import Path
 
 from tests.bench.results import Row, main
 from tests.bench.usage import resident
-from tests.kernel.init_bed import InitBed
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, public
-from tests.topology.daemons import BIN, OURS
+from tests.kernel.helpers.init_bed import InitBed
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, public
+from tests.topology.helpers.daemons import BIN, OURS
 
 ROWS = (
     Row(name="service-memory", what="the file of `init --service`: memory", unit="MiB"),

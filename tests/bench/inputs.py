@@ -26,7 +26,7 @@ CLONE_NEWNET = 0x40000000
 
 def configuration(size: int) -> Callable[[], object]:
     from pyvrrp.config import load
-    from tests.unit.config.files import source
+    from tests.unit.config.helpers.files import source
 
     server = "real_server 10.{}.{}.{} 80 {{\nTCP_CHECK {{\nconnect_timeout 3\n}}\n}}\n"
     servers = "".join(server.format(n >> 16, n >> 8 & 255, n & 255) for n in range(size))
@@ -36,7 +36,7 @@ def configuration(size: int) -> Callable[[], object]:
 
 def includes(size: int) -> Callable[[], object]:
     from pyvrrp.config import load
-    from tests.unit.config.files import source
+    from tests.unit.config.helpers.files import source
 
     files: dict[str, str | None] = {f"part{n}": f"vrrp_script s{n} {{\nscript /bin/true\n}}\n" for n in range(size)}
     return lambda: load(source("include /etc/part*.conf\n", "host", **files))

@@ -21,9 +21,9 @@ from pathlib import Path
 
 from tests.bench.results import Row, main
 from tests.bench.usage import resident, running
-from tests.topology.lab import Lab, instance, master_down
-from tests.topology.net import Host, inside
-from tests.topology.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
+from tests.topology.helpers.lab import Lab, instance, master_down
+from tests.topology.helpers.net import Host, inside
+from tests.topology.helpers.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
 
 PER_SEGMENT = 250
 MASTER, BACKUP = 150, 100

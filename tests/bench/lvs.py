@@ -30,10 +30,10 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
-from tests.topology.daemons import BIN, OURS, Daemon
-from tests.topology.lab import instance
-from tests.topology.net import Host, inside
-from tests.topology.tap import Tap
+from tests.topology.helpers.daemons import BIN, OURS, Daemon
+from tests.topology.helpers.lab import instance
+from tests.topology.helpers.net import Host, inside
+from tests.topology.helpers.tap import Tap
 
 VIRTUAL_SERVERS, REAL_SERVERS = 1_000, 10
 SIZE = f"{VIRTUAL_SERVERS:,} virtual servers × {REAL_SERVERS} real servers"

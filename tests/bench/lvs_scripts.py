@@ -17,7 +17,7 @@ from pathlib import Path
 from tests.bench.lvs import REAL, VIRTUAL, Director, until
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time
-from tests.topology.daemons import Daemon
+from tests.topology.helpers.daemons import Daemon
 
 ROWS = (
     Row(name="notify-down", what="1,000 servers die: `notify_down` delays their removal by", unit="s", limit=1),

@@ -27,10 +27,10 @@ from pathlib import Path
 
 from tests.bench.instances import BACKUP, ETH_P_ARP, ETH_P_IP, FAST, MASTER, PER_SEGMENT, Case, configuration
 from tests.bench.results import Row, main
-from tests.topology.daemons import KEEPALIVED
-from tests.topology.lab import Lab, master_down
-from tests.topology.net import Host, inside
-from tests.topology.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
+from tests.topology.helpers.daemons import KEEPALIVED
+from tests.topology.helpers.lab import Lab, master_down
+from tests.topology.helpers.net import Host, inside
+from tests.topology.helpers.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
 from tests.waiting import until
 
 ETH_P_ALL = 3

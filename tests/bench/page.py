@@ -22,7 +22,7 @@ from pathlib import Path
 
 from pyvrrp import __version__
 from tests.bench.results import ROOT, RUNS, Result, Row
-from tests.topology.daemons import keepalived_version
+from tests.topology.helpers.daemons import keepalived_version
 
 PAGE = ROOT / "docs/reliability.md"
 BEGIN, END = "<!-- results of tests/bench/run -->\n", "<!-- end -->"

@@ -13,9 +13,9 @@ import time
 from pathlib import Path
 
 from tests.bench.connections import ticks
-from tests.topology.daemons import OURS
-from tests.topology.gateways import helper
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.gateways import helper
+from tests.topology.helpers.lab import Lab, instance
 from tests.waiting import until
 
 ON_A_DEVICE = 250

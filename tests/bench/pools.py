@@ -16,9 +16,9 @@ from pathlib import Path
 from typing import Final
 
 from tests.bench.checks import CHECKS, FIRST, PORT, Server, cpu
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.lab import VIP, instance
-from tests.topology.net import Host
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.lab import VIP, instance
+from tests.topology.helpers.net import Host
 from tests.waiting import until
 
 COUNT: Final = 2500

@@ -23,7 +23,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
 
 PROGRAMS = (KEEPALIVED, OURS)
 ROOT = Path(__file__).resolve().parents[2]

@@ -10,8 +10,8 @@ from pathlib import Path
 
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
-from tests.topology.daemons import OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import Lab, instance
 
 ROWS = (
     Row(name="trackers", what="50 tracked scripts, each every second: CPU time", unit="%", ratio=2.5),

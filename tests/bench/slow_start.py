@@ -2,8 +2,8 @@
 
     sudo tests/uml/run --timeout 1200 -- .venv/bin/python -m tests.bench.slow_start
 
-The servers are the model of `tests.kernel.cold_traffic`. The pool is the one of `pyvrrp init`, and HAProxy gets the
-same check. It prints the table of docs/slow-start.md.
+The servers are the model of `tests.kernel.helpers.cold_traffic`. The pool is the one of `pyvrrp init`, and HAProxy
+gets the same check. It prints the table of docs/slow-start.md.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import Final
 
-from tests.kernel.cold_traffic import CAPACITY, SERVED, Pace, RequestQueue
-from tests.kernel.init_bed import GATEWAY, InitBed, WebServers
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, private
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
+from tests.kernel.helpers.cold_traffic import CAPACITY, SERVED, Pace, RequestQueue
+from tests.kernel.helpers.init_bed import GATEWAY, InitBed, WebServers
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, private
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 
 SECONDS: Final = 40
 """How long clients are counted after the return."""

@@ -13,8 +13,8 @@ from typing import Final
 
 from pyvrrp.core.lvs.messages import CheckFinished, StartCheck, TimePassed
 from pyvrrp.units import SECOND
-from tests.unit.config.files import loaded
-from tests.unit.lvs.samples import RS1, RS2, RS3, Driver, target_of
+from tests.unit.config.helpers.files import loaded
+from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, Driver, target_of
 
 POOLS: Final = 2500
 SECONDS: Final = 40

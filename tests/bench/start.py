@@ -19,9 +19,9 @@ from pathlib import Path
 
 from tests.bench.results import Row, main
 from tests.bench.usage import resident, running
-from tests.topology.daemons import BIN, OURS
-from tests.topology.lab import Lab, instance
-from tests.topology.net import Host, inside
+from tests.topology.helpers.daemons import BIN, OURS
+from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.net import Host, inside
 
 ROWS = (
     Row(name="start", what="one instance: start until the VRRP socket is open", unit="ms", ratio=4),

@@ -13,7 +13,7 @@ from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from tests.bench.results import Row, main
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.lab import Lab, instance
 
 DIRECTORS = 6
 INTERVAL = 0.1

@@ -24,9 +24,9 @@ from scapy.layers.l2 import Ether
 from scapy.layers.vrrp import VRRPv3
 
 from tests.bench.results import Row, main
-from tests.topology.daemons import KEEPALIVED
-from tests.topology.lab import VIP, Lab, instance, master_down
-from tests.topology.net import Host, inside
+from tests.topology.helpers.daemons import KEEPALIVED
+from tests.topology.helpers.lab import VIP, Lab, instance, master_down
+from tests.topology.helpers.net import Host, inside
 
 RTMGRP_IPV4_IFADDR = 0x10
 ETH_P_IP = 0x0800

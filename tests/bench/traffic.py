@@ -29,7 +29,7 @@ from tests.bench.clients import BATCH, FLAGS
 from tests.bench.page import cpu_model
 from tests.bench.results import GUEST_SECONDS, PROGRAMS, ROOT, RUNS, compile_modules, figure
 from tests.bench.usage import processor_time, resident
-from tests.topology.daemons import OURS, keepalived_version
+from tests.topology.helpers.daemons import OURS, keepalived_version
 
 PAGE = ROOT / "docs/busy-director.md"
 BEGIN, END = "<!-- results of tests.bench.traffic -->\n", "<!-- end -->"

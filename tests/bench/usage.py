@@ -6,7 +6,7 @@ import contextlib
 import os
 from pathlib import Path
 
-from tests.topology.net import Host
+from tests.topology.helpers.net import Host
 
 TICKS = os.sysconf("SC_CLK_TCK")
 

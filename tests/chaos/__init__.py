@@ -1,1 +1,4 @@
-"""Random sequences of faults, commands and changes, judged by what must always hold. `sequences.py` explains them."""
+"""Random sequences of faults, commands and changes, judged by what must always hold.
+
+`helpers/sequences.py` explains them.
+"""

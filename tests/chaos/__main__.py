@@ -15,12 +15,11 @@ import sys
 import tempfile
 import time
 from concurrent.futures import FIRST_COMPLETED, Future, ProcessPoolExecutor, wait
-from importlib import import_module
 from pathlib import Path
 
 from typer import echo
 
-from tests.chaos.sequences import explore, replay, shorten
+from tests.chaos.helpers.sequences import explore, import_system, replay, shorten
 
 STAGGER = 2
 """Seconds between the starts of two sequences, so that their daemons do not all start at once."""
@@ -47,7 +46,7 @@ def search(system: str, seed: int, end: float, directory: Path, patience: float)
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__)
     parser.formatter_class = argparse.RawDescriptionHelpFormatter
-    parser.add_argument("system", help="a module of tests/chaos: directors, balancer, maintenance")
+    parser.add_argument("system", help="directors, balancer or maintenance")
     parser.add_argument("steps", nargs="*", help="play these steps, not random ones")
     parser.add_argument("--seed", type=int, default=1, help="number of the first random sequence (%(default)s)")
     parser.add_argument("--minutes", type=float, default=2, help="for all random sequences (%(default)s)")
@@ -64,7 +63,7 @@ def main() -> int:
         return 0 if failure is None else 1
     end = math.inf if options.sequences else time.monotonic() + 60 * options.minutes
     jobs: list[Future[tuple[int, bool]]] = []
-    import_module(f"tests.chaos.{options.system}")  # once for all jobs
+    import_system(options.system)  # once for all jobs
     with ProcessPoolExecutor(options.jobs) as pool:
         for seed in range(options.seed, options.seed + (options.sequences or 1 << 30)):
             if len(running := [job for job in jobs if not job.done()]) == options.jobs:

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.chaos.sequences import explore, replay, shorten
+from tests.chaos.helpers.sequences import explore, replay, shorten
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 120

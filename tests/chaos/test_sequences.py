@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from tests.chaos.sequences import explore, replay, shorten
+from tests.chaos.helpers.sequences import explore, replay, shorten
 
 SECONDS = 30
 """For each random sequence."""

@@ -11,7 +11,7 @@ import sys
 
 import pytest
 
-from tests.cluster.kernels import ROOT
+from tests.cluster.helpers.kernels import ROOT
 
 pytestmark = pytest.mark.root
 
@@ -19,4 +19,4 @@ pytestmark = pytest.mark.root
 @pytest.mark.usefixtures("high_priority")
 def test_commands_do_no_harm_and_connections_survive_a_power_loss() -> None:
     guest = [str(ROOT / "tests/uml/run"), "--timeout", "850", "--rw", str(ROOT), "--rw", sys.prefix, "--"]
-    subprocess.run([*guest, sys.executable, "-m", "tests.cluster.busy_guest"], cwd=ROOT, check=True)
+    subprocess.run([*guest, sys.executable, "-m", "tests.cluster.helpers.busy_guest"], cwd=ROOT, check=True)

@@ -16,8 +16,8 @@ from typing import Any
 import pytest
 
 from examples.lab.tracebacks import find_tracebacks
-from tests.cluster.kernels import ROOT, Kernels
-from tests.topology.daemons import BIN, OURS, PROGRAMS
+from tests.cluster.helpers.kernels import ROOT, Kernels
+from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS
 
 sys.path.insert(0, str(ROOT / "examples/lab"))
 

@@ -11,7 +11,7 @@ from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.takeover_time import has_decided, read_snapshot, without_expired, without_masters
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.observe.codec import to_json_text
-from tests.conformance.play import Director, director, hand_over, instance, master, us, vip
+from tests.conformance.helpers.play import Director, director, hand_over, instance, master, us, vip
 
 EMPTY = instance(virtual_ipaddress=())
 TWO = instance("TWO", virtual_router_id=52, virtual_ipaddress=(vip("192.0.2.101/24"),))

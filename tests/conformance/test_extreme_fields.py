@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.play import Director, director, instance
+from tests.conformance.helpers.play import Director, director, instance
 
 MASTER, OTHER = "192.0.2.2", "192.0.2.3"
 

@@ -6,8 +6,8 @@ from ipaddress import IPv4Address
 
 from pyvrrp.model.vrrp import Authentication, AuthType
 from pyvrrp.tools.simulate.world import World
-from tests.conformance.play import director, instance, us
-from tests.unit.simulate.stage import config
+from tests.conformance.helpers.play import director, instance, us
+from tests.unit.tools.simulate.helpers.stage import config
 
 
 def test_a_new_worker_receives_advertisements_during_the_startup_delay() -> None:

@@ -11,7 +11,7 @@ from pyvrrp.core.vrrp.messages import InterfaceChanged
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import LinkDelay
 from pyvrrp.model.vrrp import SyncGroup
-from tests.conformance.play import SIX, Director, director, instance, master, us, vip
+from tests.conformance.helpers.play import SIX, Director, director, instance, master, us, vip
 
 CANCELED = ["60.1 V advertises 100", "60.12 V advertises 100", "60.14 V advertises 100"]
 UNICAST = {"unicast_peer": (ip_address("192.0.2.2"),)}

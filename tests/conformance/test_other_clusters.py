@@ -19,11 +19,11 @@ from pyvrrp.net import VRRP_GROUP6
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.summary import summarize
 from pyvrrp.wire.vrrp import AdvertV3, encode_v3
-from tests.conformance.gateway import THEIRS, silenced_gateway
-from tests.conformance.play import SIX, Director, instance, master, us, vip
-from tests.conformance.two_masters import meet, named
-from tests.unit.observe.example_status import EXAMPLE_STATUS
-from tests.unit.record.restored import check
+from tests.conformance.helpers.gateway import THEIRS, silenced_gateway
+from tests.conformance.helpers.play import SIX, Director, instance, master, us, vip
+from tests.conformance.helpers.two_masters import meet, named
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
+from tests.unit.record.helpers.restored import check
 
 DIFFERENCES = {
     "password": (

@@ -9,8 +9,8 @@ from pyvrrp.core.vrrp.messages import DatagramReceived, TimePassed
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.net import VRRP_GROUP4
 from pyvrrp.wire.vrrp import AdvertV2, encode_v2
-from tests.conformance.play import director, instance, us
-from tests.unit.vrrp.independent import trailer
+from tests.conformance.helpers.play import director, instance, us
+from tests.unit.core.vrrp.helpers.independent import trailer
 
 PEER = IPv4Address("192.0.2.2")
 MESSAGE = encode_v2(AdvertV2(virtual_router_id=51, priority=150, advert_int=1, addresses=(IPv4Address("192.0.2.100"),)))

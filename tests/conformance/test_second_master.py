@@ -10,8 +10,8 @@ from pyvrrp.core.vrrp.messages import DatagramReceived, SendAdvert, TimePassed, 
 from pyvrrp.model.tracked import Tracked, Tracker
 from pyvrrp.model.vrrp import Authentication, AuthType
 from pyvrrp.net import VRRP_GROUP4
-from tests.conformance.play import director, instance, master, us, vip
-from tests.conformance.two_masters import meet, named
+from tests.conformance.helpers.play import director, instance, master, us, vip
+from tests.conformance.helpers.two_masters import meet, named
 
 TEXT = "two masters: 192.0.2.1 (priority 100, this director) and 192.0.2.2"
 

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.core.vrrp.conditions import without_virtual
 from pyvrrp.core.vrrp.messages import InterfaceChanged, Reconfigured
 from pyvrrp.model.config import Config
-from tests.conformance.play import SIX, Director, director, instance, us
+from tests.conformance.helpers.play import SIX, Director, director, instance, us
 
 
 def source(d: Director, *addresses: str) -> str | None:

@@ -23,7 +23,7 @@ from tests.faults import table
 from tests.faults.catalog import BY_NAME, FAULTS, SUDDEN, Fault, pair, random_pairs
 from tests.faults.measure import Outcome, measure
 from tests.faults.stage import EXTRA_LINES
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
 
 ROOT = Path(__file__).resolve().parents[2]
 GUEST_SECONDS = 150

@@ -15,7 +15,7 @@ import threading
 import time
 from dataclasses import dataclass
 
-from tests.topology.net import Host, Net, inside
+from tests.topology.helpers.net import Host, Net, inside
 
 _SOL_PACKET = 263
 _PACKET_VNET_HDR = 15

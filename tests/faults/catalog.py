@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from typing import Any
 
 from tests.faults.stage import Needs, Stage
-from tests.topology.lab import VIP
-from tests.topology.silent_disk import EXECUTION, OPENING
+from tests.topology.helpers.lab import VIP
+from tests.topology.helpers.silent_disk import EXECUTION, OPENING
 
 ROUTE = "203.0.113.0/24"
 BFD = """bfd_instance S {

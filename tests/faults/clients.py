@@ -8,7 +8,7 @@ import socket
 import threading
 import time
 
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 OPEN = 10
 """Number of clients that keep a connection until it breaks, and then connect again."""

@@ -25,7 +25,7 @@ from tests.faults.catalog import BY_NAME
 from tests.faults.clients import OPEN, Clients
 from tests.faults.handover import ROOT, write
 from tests.faults.sites import KINDS, Kind, Site
-from tests.topology.daemons import OURS
+from tests.topology.helpers.daemons import OURS
 
 RATE = 10
 """New connections in a second."""

@@ -25,9 +25,9 @@ from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from tests.topology.daemons import BIN, KEEPALIVED, OURS, Daemon
-from tests.topology.lab import VIP, instance
-from tests.topology.net import Host, Net, inside
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.lab import VIP, instance
+from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
 ROOT = Path(__file__).resolve().parents[2]

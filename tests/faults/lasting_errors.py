@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from tests.topology.lab import instance
+from tests.topology.helpers.lab import instance
 
 STEADY, FLAPPING, ISOLATED = DIRECTORS = "steady", "flapping", "isolated"
 

@@ -14,10 +14,10 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 
 from tests.faults.handover import HEAD, PROXIES, Client, Outcome, add_host, start_backend, write
-from tests.packaging.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
-from tests.packaging.director import CONF
-from tests.topology.lab import VIP, instance
-from tests.topology.net import inside
+from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
+from tests.packaging.helpers.director import CONF
+from tests.topology.helpers.lab import VIP, instance
+from tests.topology.helpers.net import inside
 
 SECONDS = 20
 HAS_VIP = f"ip address show dev eth0 | grep -q {VIP}/"

@@ -24,10 +24,10 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.faults.handover import ROOT, write
-from tests.kernel.init_bed import InitBed
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, Connection, private
-from tests.topology.daemons import KEEPALIVED, Daemon, pyvrrp
-from tests.topology.net import inside
+from tests.kernel.helpers.init_bed import InitBed
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, Connection, private
+from tests.topology.helpers.daemons import KEEPALIVED, Daemon, pyvrrp
+from tests.topology.helpers.net import inside
 
 TIMEOUT = 30
 """Seconds for which a client waits."""

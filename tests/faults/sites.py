@@ -16,10 +16,10 @@ from pathlib import Path
 
 from pyvrrp.kernel.libc import real_time_priority, set_scheduler
 from tests.faults.stage import PRIORITIES, Needs, Stage
-from tests.topology import provider
-from tests.topology.daemons import BIN, KEEPALIVED, OURS
-from tests.topology.lab import VIP
-from tests.topology.net import Host, inside
+from tests.topology.helpers import provider
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
+from tests.topology.helpers.lab import VIP
+from tests.topology.helpers.net import Host, inside
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples/lvs-nat"
 GATEWAY = "10.71.12.1"

@@ -23,8 +23,8 @@ from unittest.mock import patch
 
 from pyvrrp import __version__
 from tests.faults.lasting_errors import DIRECTORS, ERRORS, FLAPPING, ISOLATED, configuration, large_site
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.net import Net
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.net import Net
 from tests.waiting import until
 
 PAGE = Path(__file__).with_name("README.md")

@@ -23,10 +23,10 @@ from pathlib import Path
 
 from tests.faults.cable import Cable, Quality
 from tests.faults.watch import PORT, Watch
-from tests.topology.daemons import OURS, PROGRAMS
-from tests.topology.lab import VIP, instance
-from tests.topology.net import Host, Net, inside
-from tests.topology.silent_disk import silent
+from tests.topology.helpers.daemons import OURS, PROGRAMS
+from tests.topology.helpers.lab import VIP, instance
+from tests.topology.helpers.net import Host, Net, inside
+from tests.topology.helpers.silent_disk import silent
 from tests.waiting import until
 
 SETUP = Path(__file__).parent / "private_mounts.sh"

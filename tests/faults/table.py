@@ -7,7 +7,7 @@ from pathlib import Path
 
 from tests.faults.catalog import Fault
 from tests.faults.measure import Outcome
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
 
 HEAD = (
     "| fault | both have it | neither has it | lost connections | normal after | next takeover |",

@@ -19,7 +19,7 @@ from dataclasses import dataclass
 
 from pyroute2 import netns
 
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 PORT = 80
 PATIENCE = 1.0

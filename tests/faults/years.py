@@ -24,8 +24,8 @@ from pyvrrp.tools.simulate.summary import describe_violations, measure
 from pyvrrp.tools.simulate.topology import build_topology
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import MINUTE, SECOND, Micros
-from tests.conformance.play import vip
-from tests.unit.simulate.stage import config, instance, pair
+from tests.conformance.helpers.play import vip
+from tests.unit.tools.simulate.helpers.stage import config, instance, pair
 
 YEAR: Micros = 365 * 24 * 60 * MINUTE
 TROUBLE: Micros = 10 * MINUTE

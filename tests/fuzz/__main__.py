@@ -2,7 +2,7 @@
 
     .venv/bin/python -m tests.fuzz NAME [-max_total_time=600] [DIRECTORY]
 
-The options are libFuzzer's, as for tests.fuzz.config, which does the same for the configuration.
+The options are libFuzzer's, as for tests.fuzz.helpers.config, which does the same for the configuration.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pathlib import Path
 import atheris
 
 with atheris.instrument_imports(include=["pyvrrp"]):
-    from tests.fuzz.decoders import DECODERS, try_one
+    from tests.fuzz.helpers.decoders import DECODERS, try_one
 
 
 def main() -> None:

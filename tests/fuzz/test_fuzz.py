@@ -1,4 +1,4 @@
-"""Short runs of the fuzzers; `python -m tests.fuzz` and `tests.fuzz.config` run without a limit."""
+"""Short runs of the fuzzers; `python -m tests.fuzz` and `tests.fuzz.helpers.config` run without a limit."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from random import Random
 
 import pytest
 
-from tests.fuzz.decoders import DECODERS, damaged, try_one
-from tests.unit.config.files import source
+from tests.fuzz.helpers.decoders import DECODERS, damaged, try_one
+from tests.unit.config.helpers.files import source
 
 SECONDS = int(os.environ.get("PYVRRP_FUZZ_SECONDS", "10"))
 EXAMPLES = 2000
@@ -29,7 +29,13 @@ def test_inputs_that_found_bugs(file: Path) -> None:
 @pytest.mark.timeout(SECONDS + 900)
 def test_new_inputs(tmp_path: Path) -> None:
     pytest.importorskip("atheris", reason="atheris has no wheel for this Python", exc_type=ImportError)
-    command = [sys.executable, "-m", "tests.fuzz.config", f"-max_total_time={SECONDS}", f"-artifact_prefix={tmp_path}/"]
+    command = [
+        sys.executable,
+        "-m",
+        "tests.fuzz.helpers.config",
+        f"-max_total_time={SECONDS}",
+        f"-artifact_prefix={tmp_path}/",
+    ]
     environment = {**os.environ, "PYTHONPATH": os.pathsep.join([str(ROOT), *sys.path])}
     done = subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
     found = {file.name: file.read_bytes() for file in tmp_path.iterdir()}

@@ -11,7 +11,7 @@ from pyvrrp.net import VRRP_GROUP4
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.ip import decode_ipv4, encode_ipv4_header
 from pyvrrp.wire.vrrp import decode_v2, decode_v3, encode_v2, encode_v3, expected_length, with_trailer
-from tests.golden.pcap import AH, CAPTURES, VRRP, gratuitous_arps, vrrp4, vrrp6
+from tests.golden.helpers.pcap import AH, CAPTURES, VRRP, gratuitous_arps, vrrp4, vrrp6
 
 NAMES = sorted(path.stem for path in CAPTURES.glob("*.pcap"))
 WITHOUT_PSEUDO_HEADER = "v3-ipv4-csum-as-v2"

@@ -13,9 +13,9 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS, keepalived_version
-from tests.topology.lab import Lab
-from tests.topology.net import Host, Net
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, keepalived_version
+from tests.topology.helpers.lab import Lab
+from tests.topology.helpers.net import Host, Net
 
 # keepalived's log lines about refused advertisements.
 COMPLAINT = re.compile(

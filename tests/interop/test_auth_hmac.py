@@ -9,10 +9,10 @@ import socket
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.pairs import GLOBAL, LINK_LOCAL, own, peer, start_backup, start_master, until_usable
-from tests.topology.daemons import OURS
-from tests.topology.lab import SLACK, VIP, Lab, instance, master_down
-from tests.topology.net import inside
+from tests.interop.helpers.pairs import GLOBAL, LINK_LOCAL, own, peer, start_backup, start_master, until_usable
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import SLACK, VIP, Lab, instance, master_down
+from tests.topology.helpers.net import inside
 
 pytestmark = pytest.mark.root
 

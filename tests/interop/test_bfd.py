@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.bfd_neighbors import Bird, Frr, Keepalived, Neighbor, session
-from tests.topology.daemons import OURS
-from tests.topology.lab import SLACK, Lab
+from tests.interop.helpers.bfd_neighbors import Bird, Frr, Keepalived, Neighbor, session
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import SLACK, Lab
 
 pytestmark = pytest.mark.root
 

@@ -9,7 +9,7 @@ import socket
 
 import pytest
 
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = pytest.mark.root
 

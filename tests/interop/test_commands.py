@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.lab import Lab, instance
-from tests.unit.config.command_spellings import SPELLINGS
+from tests.topology.helpers.lab import Lab, instance
+from tests.unit.config.helpers.command_spellings import SPELLINGS
 
 pytestmark = pytest.mark.root
 

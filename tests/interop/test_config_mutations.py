@@ -24,10 +24,10 @@ from pyvrrp.config.language.schema import schema
 from pyvrrp.daemon.configuration import check_machine, read
 from pyvrrp.daemon.options import Options
 from pyvrrp.tools.diagnosis.check import examine
-from tests.interop.verdicts import theirs
-from tests.topology.daemons import KEEPALIVED, PROGRAMS
-from tests.topology.net import Host, inside
-from tests.unit.config.reference import TEXT
+from tests.interop.helpers.verdicts import theirs
+from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
+from tests.topology.helpers.net import Host, inside
+from tests.unit.config.helpers.reference import TEXT
 from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]

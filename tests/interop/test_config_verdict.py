@@ -17,11 +17,11 @@ import pytest
 from pyvrrp.config import exit_status
 from pyvrrp.config.language.schema import schema
 from pyvrrp.tools.diagnosis.check import examine
-from tests.interop.verdicts import theirs
-from tests.topology.daemons import keepalived_version
-from tests.topology.net import Host, inside
-from tests.unit.config.keyword_samples import ELSEWHERE, PLACES
-from tests.unit.config.reference import TEXT
+from tests.interop.helpers.verdicts import theirs
+from tests.topology.helpers.daemons import keepalived_version
+from tests.topology.helpers.net import Host, inside
+from tests.unit.config.helpers.keyword_samples import ELSEWHERE, PLACES
+from tests.unit.config.helpers.reference import TEXT
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

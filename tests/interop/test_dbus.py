@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab
-from tests.topology.private_bus import NAME, Bus
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab
+from tests.topology.helpers.private_bus import NAME, Bus
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

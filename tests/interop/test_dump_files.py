@@ -16,8 +16,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.lab import Lab
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.lab import Lab
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

@@ -21,11 +21,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.mail_server import MailServer
-from tests.interop.verdicts import theirs
-from tests.topology.daemons import BIN, KEEPALIVED, OURS
-from tests.topology.lab import Lab
-from tests.topology.net import Host, inside
+from tests.interop.helpers.mail_server import MailServer
+from tests.interop.helpers.verdicts import theirs
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab
+from tests.topology.helpers.net import Host, inside
 from tests.waiting import WITHIN, stretched
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]

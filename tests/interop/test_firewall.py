@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.kernel.nftables import LinuxFirewall
-from tests.interop.pairs import reaches, until_reached
-from tests.topology.daemons import KEEPALIVED, OURS, crash
-from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import Host, inside
+from tests.interop.helpers.pairs import reaches, until_reached
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, crash
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import Host, inside
 
 pytestmark = pytest.mark.root
 

@@ -19,11 +19,11 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.pairs import own, until_usable
-from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down
-from tests.topology.net import Host
-from tests.topology.tap import Advert
+from tests.interop.helpers.pairs import own, until_usable
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import CALM, SLACK, VIP, Lab, instance, master_down
+from tests.topology.helpers.net import Host
+from tests.topology.helpers.tap import Advert
 from tests.waiting import until
 
 FRR = Path("/usr/lib/frr")

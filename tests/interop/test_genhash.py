@@ -8,8 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.topology.daemons import BIN, KEEPALIVED, PROGRAMS
-from tests.topology.servers import Servers
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, PROGRAMS
+from tests.topology.helpers.servers import Servers
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

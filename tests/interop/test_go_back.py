@@ -10,9 +10,9 @@ from pathlib import Path
 import pytest
 
 from tests.logs import log_file_option
-from tests.topology.fake_systemd import Systemd, bus
-from tests.topology.machines import Machines, commands
-from tests.topology.private_bus import Bus
+from tests.topology.helpers.fake_systemd import Systemd, bus
+from tests.topology.helpers.machines import Machines, commands
+from tests.topology.helpers.private_bus import Bus
 from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]

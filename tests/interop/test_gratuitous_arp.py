@@ -6,10 +6,10 @@ import itertools
 
 import pytest
 
-from tests.interop.forging import Forged
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import URGENT, VIP, Lab, instance
-from tests.topology.tap import Garp
+from tests.interop.helpers.forging import Forged
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import URGENT, VIP, Lab, instance
+from tests.topology.helpers.tap import Garp
 
 pytestmark = pytest.mark.root
 

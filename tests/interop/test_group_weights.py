@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.topology.lab import VIP, VIP_2, Lab, instance
+from tests.topology.helpers.lab import VIP, VIP_2, Lab, instance
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 

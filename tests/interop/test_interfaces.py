@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import VIP, Lab, instance
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
 

@@ -7,10 +7,10 @@ import socket
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.daemons import OURS
-from tests.topology.lab import SLACK, URGENT, Lab, instance, master_down, skew
-from tests.topology.net import inside
-from tests.topology.tap import Advert, Garp
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import SLACK, URGENT, Lab, instance, master_down, skew
+from tests.topology.helpers.net import inside
+from tests.topology.helpers.tap import Advert, Garp
 
 pytestmark = pytest.mark.root
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, PROGRAMS
-from tests.unit.config.language_rules import RULES
+from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
+from tests.unit.config.helpers.language_rules import RULES
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

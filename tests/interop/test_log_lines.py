@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from tests.topology.lab import VIP, Lab, instance
+from tests.topology.helpers.lab import VIP, Lab, instance
 
 pytestmark = pytest.mark.root
 

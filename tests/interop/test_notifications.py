@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.interop.mail_server import MailServer
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance
+from tests.interop.helpers.mail_server import MailServer
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = [
     pytest.mark.root,

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.forging import Forged
-from tests.interop.pairs import EARLY, silence, start_backup, start_master
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
-from tests.topology.net import inside
+from tests.interop.helpers.forging import Forged
+from tests.interop.helpers.pairs import EARLY, silence, start_backup, start_master
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
+from tests.topology.helpers.net import inside
 
 pytestmark = pytest.mark.root
 

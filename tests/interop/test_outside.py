@@ -16,9 +16,9 @@ import pytest
 from scapy.layers.l2 import Ether
 
 from tests.outside import KNOWN, differences, kernel_state, probe_directory, scripts, until_same
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance
-from tests.topology.tap import Advert, decode
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.tap import Advert, decode
 from tests.waiting import until
 
 _ONCE = "garp_master_delay 0"

@@ -7,9 +7,9 @@ import itertools
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.pairs import EARLY, elect, owner, silence, start_backup, start_master
-from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, SLACK, VIP, Lab, instance, master_down, skew
+from tests.interop.helpers.pairs import EARLY, elect, owner, silence, start_backup, start_master
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import CALM, SLACK, VIP, Lab, instance, master_down, skew
 
 pytestmark = pytest.mark.root
 

@@ -11,8 +11,8 @@ from typing import Any
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.pairs import (
+from tests.interop.helpers.pairs import (
     EARLY,
     GLOBAL,
     LINK_LOCAL,
@@ -17,8 +17,8 @@ from tests.interop.pairs import (
     start_master,
     until_usable,
 )
-from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import CALM, SLACK, URGENT, VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
 

@@ -7,9 +7,9 @@ import re
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.pairs import EARLY, elect, silence
-from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, SLACK, Lab, instance, master_down
+from tests.interop.helpers.pairs import EARLY, elect, silence
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import CALM, SLACK, Lab, instance, master_down
 from tests.waiting import stretched
 
 pytestmark = pytest.mark.root

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from tests.outside import differences, probe_directory, scripts
-from tests.topology import daemons
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers import daemons
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.daemons import OURS
-from tests.topology.lab import CALM, Lab, instance
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import CALM, Lab, instance
 
 pytestmark = pytest.mark.root
 

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED
-from tests.topology.lab import VIP, Lab, instance
+from tests.topology.helpers.daemons import KEEPALIVED
+from tests.topology.helpers.lab import VIP, Lab, instance
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance, sync_group
-from tests.topology.snmpd import KEEPALIVED_MIB, VRRP_MIB, VRRPV3_MIB, Snmpd
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance, sync_group
+from tests.topology.helpers.snmpd import KEEPALIVED_MIB, VRRP_MIB, VRRPV3_MIB, Snmpd
 
 pytestmark = pytest.mark.root
 

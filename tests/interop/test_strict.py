@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.interop.forging import Forged
-from tests.interop.pairs import reaches, until_reached
-from tests.topology.daemons import OURS
-from tests.topology.lab import URGENT, VIP, Lab, instance
+from tests.interop.helpers.forging import Forged
+from tests.interop.helpers.pairs import reaches, until_reached
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import URGENT, VIP, Lab, instance
 
 pytestmark = pytest.mark.root
 

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
+from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 

@@ -22,8 +22,8 @@ from typing import NamedTuple
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.lab import Lab, instance
-from tests.topology.net import Host, inside
+from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.net import Host, inside
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from tests.topology.daemons import OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import Lab, instance
 
 pytestmark = [
     pytest.mark.root,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import VIP, Lab, instance, master_down
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import VIP, Lab, instance, master_down
 
 pytestmark = pytest.mark.root
 

@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.interop.pairs import settings
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import CALM, VIP, Lab, instance
-from tests.topology.net import Host
-from tests.topology.tap import Advert
+from tests.interop.helpers.pairs import settings
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import CALM, VIP, Lab, instance
+from tests.topology.helpers.net import Host
+from tests.topology.helpers.tap import Advert
 
 pytestmark = pytest.mark.root
 

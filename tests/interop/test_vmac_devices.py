@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 
 from tests.outside import kernel_state
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import Lab, instance
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import Lab, instance
 from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived]

@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS
-from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import inside
-from tests.topology.tap import RECEIVE_BUFFER, SO_RCVBUFFORCE
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import inside
+from tests.topology.helpers.tap import RECEIVE_BUFFER, SO_RCVBUFFORCE
 
 pytestmark = pytest.mark.root
 

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 import pytest
 
 from pyvrrp.cli.drain import drain_director, undrain
-from tests.kernel.status_line import StatusLine
-from tests.kernel.traffic_bed import NAMES, VIP, VIP6, TrafficBed, pool, virtual
+from tests.kernel.helpers.status_line import StatusLine
+from tests.kernel.helpers.traffic_bed import NAMES, VIP, VIP6, TrafficBed, pool, virtual
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

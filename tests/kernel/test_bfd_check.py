@@ -6,9 +6,9 @@ import contextlib
 
 import pytest
 
-from tests.interop.bfd_neighbors import session
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Net
+from tests.interop.helpers.bfd_neighbors import session
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

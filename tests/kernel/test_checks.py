@@ -15,9 +15,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, inside
-from tests.topology.servers import BODY, Server, Servers
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, inside
+from tests.topology.helpers.servers import BODY, Server, Servers
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel import cold_traffic
-from tests.kernel.deployment_bed import SERVERS, URGENT, Site
-from tests.kernel.deployment_loop import Loop
+from tests.kernel.helpers import cold_traffic
+from tests.kernel.helpers.deployment_bed import SERVERS, URGENT, Site
+from tests.kernel.helpers.deployment_loop import Loop
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]

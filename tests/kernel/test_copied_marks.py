@@ -9,10 +9,21 @@ import pytest
 
 from pyvrrp.cli.server_reader import ServerReader
 from pyvrrp.kernel.ipvs_connections import counters
-from tests.kernel.copying_pair import INSIDE, copied
-from tests.kernel.traffic_bed import CLIENT, CLIENT6, FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
-from tests.topology.lab import instance
-from tests.topology.net import inside
+from tests.kernel.helpers.copying_pair import INSIDE, copied
+from tests.kernel.helpers.traffic_bed import (
+    CLIENT,
+    CLIENT6,
+    FAMILIES,
+    PORT,
+    VIP,
+    VIP6,
+    TrafficBed,
+    pool,
+    server,
+    virtual,
+)
+from tests.topology.helpers.lab import instance
+from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 25

@@ -10,10 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology import daemons
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.net import Host, Net
-from tests.topology.process_limit import ProcessLimit
+from tests.topology.helpers import daemons
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.net import Host, Net
+from tests.topology.helpers.process_limit import ProcessLimit
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel.deployment_bed import SERVERS, Site
-from tests.kernel.deployment_loop import LOOP, Loop
-from tests.kernel.web_traffic import Visit
+from tests.kernel.helpers.deployment_bed import SERVERS, Site
+from tests.kernel.helpers.deployment_loop import LOOP, Loop
+from tests.kernel.helpers.web_traffic import Visit
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 LAST_CLIENT_SECONDS = 12

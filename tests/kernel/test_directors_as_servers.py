@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, virtual
-from tests.topology.lab import instance
+from tests.kernel.helpers.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, virtual
+from tests.topology.helpers.lab import instance
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 25

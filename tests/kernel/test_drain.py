@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.units import SECOND
-from tests.kernel.traffic_bed import TrafficBed, pool, virtual
+from tests.kernel.helpers.traffic_bed import TrafficBed, pool, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 15

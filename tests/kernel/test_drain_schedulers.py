@@ -12,7 +12,7 @@ from pyvrrp.cli.drain import drain
 from pyvrrp.cli.restart import restart
 from pyvrrp.cli.server import change
 from pyvrrp.config.lvs.virtual_servers import SCHEDULERS
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, public, virtual
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, public, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 60

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel.init_bed import InitBed
-from tests.kernel.traffic_bed import PORT, VIP, Connection, private
-from tests.topology.net import inside
+from tests.kernel.helpers.init_bed import InitBed
+from tests.kernel.helpers.traffic_bed import PORT, VIP, Connection, private
+from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

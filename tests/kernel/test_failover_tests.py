@@ -17,10 +17,10 @@ import pytest
 from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.cli.failover import try_failover
 from pyvrrp.config import load
-from tests.kernel.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
-from tests.topology.lab import CALM, instance
-from tests.topology.net import inside
-from tests.unit.config.files import source
+from tests.kernel.helpers.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
+from tests.topology.helpers.lab import CALM, instance
+from tests.topology.helpers.net import inside
+from tests.unit.config.helpers.files import source
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 55

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.kernel.traffic_bed import FAMILIES, METHODS, NAMES, TrafficBed, pool, private, virtual
+from tests.kernel.helpers.traffic_bed import FAMILIES, METHODS, NAMES, TrafficBed, pool, private, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 15

@@ -12,10 +12,10 @@ from pyvrrp import api
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.observe.control import socket_path
 from pyvrrp.wire import ipvs_connections as wire
-from tests.kernel.copying_pair import copied
-from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual
-from tests.topology.lab import instance
-from tests.topology.net import inside
+from tests.kernel.helpers.copying_pair import copied
+from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual
+from tests.topology.helpers.lab import instance
+from tests.topology.helpers.net import inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

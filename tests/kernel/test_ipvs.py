@@ -34,8 +34,8 @@ from pyvrrp.kernel.netlink import receive_buffers
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
-from tests.kernel.director import VIP, VIP6, Director, at
-from tests.topology.net import inside
+from tests.kernel.helpers.ipvs_host import VIP, VIP6, Director, at
+from tests.topology.helpers.net import inside
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml

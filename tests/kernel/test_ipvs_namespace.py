@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import BIN, KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, Net
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -23,13 +23,13 @@ from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.wire import ipvs_connections as wire
-from tests.kernel.copying_pair import INSIDE, configuration, copied
-from tests.kernel.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, pool, private, public, virtual
+from tests.kernel.helpers.copying_pair import INSIDE, configuration, copied
+from tests.kernel.helpers.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, pool, private, public, virtual
 from tests.releases import unpack
-from tests.topology import daemons
-from tests.topology.commands import install_program
-from tests.topology.net import Host, inside
-from tests.unit.daemon.simulated_ipvs import record
+from tests.topology.helpers import daemons
+from tests.topology.helpers.commands import install_program
+from tests.topology.helpers.net import Host, inside
+from tests.unit.daemon.connections.helpers.simulated_ipvs import record
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 125

@@ -10,9 +10,9 @@ import pytest
 
 from pyvrrp.kernel.ipvs_listing import read_connections
 from pyvrrp.wire import ipvs_connections as wire
-from tests.kernel.copying_pair import INSIDE, configuration, copied
-from tests.kernel.traffic_bed import CLIENT, VIP, TrafficBed
-from tests.topology.net import inside
+from tests.kernel.helpers.copying_pair import INSIDE, configuration, copied
+from tests.kernel.helpers.traffic_bed import CLIENT, VIP, TrafficBed
+from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 65

@@ -9,8 +9,8 @@ import pytest
 from pyvrrp.core.lvs.ipvs_table import AddDestination, AddService, Destination, Flush, Service
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding
-from tests.kernel.director import VIP, VIP6, Director
-from tests.unit.config.lvs.samples import ADDRESSES, THRESHOLDS
+from tests.kernel.helpers.ipvs_host import VIP, VIP6, Director
+from tests.unit.config.lvs.helpers.samples import ADDRESSES, THRESHOLDS
 
 pytestmark = pytest.mark.uml
 

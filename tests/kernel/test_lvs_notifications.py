@@ -12,8 +12,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, Net, inside
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

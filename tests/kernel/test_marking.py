@@ -1,6 +1,6 @@
 """nftables_ipvs: IPVS services for firewall marks, and what happens if nftables cannot set marks.
 
-tests/topology/test_marking.py tests that packets get their marks, and test_traffic.py that IPVS balances them.
+tests/topology/pools/test_marking.py tests that packets get their marks, and test_traffic.py that IPVS balances them.
 """
 
 from __future__ import annotations
@@ -14,9 +14,9 @@ import pytest
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.messages import ApplyTable, Started, TableRead
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, Net, inside
-from tests.unit.config.files import loaded
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, Net, inside
+from tests.unit.config.helpers.files import loaded
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel import real_servers
-from tests.kernel.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, Site, steps
-from tests.topology.machines import start_readme_pair, stop_second_director
+from tests.kernel.helpers import real_servers
+from tests.kernel.helpers.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, Site, steps
+from tests.topology.helpers.machines import start_readme_pair, stop_second_director
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
 

@@ -18,8 +18,8 @@ import pytest
 from pyvrrp.daemon.checkers.role import EARLY
 from pyvrrp.units import SECOND
 from tests.outside import differences, kernel_state, probe_directory, scripts, until_same
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Net, inside
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Net, inside
 from tests.waiting import stretched, until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

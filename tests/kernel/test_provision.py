@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.net import Host, Net
+from tests.topology.helpers.net import Host, Net
 from tests.waiting import WITHIN, until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import BIN, OURS, Daemon
-from tests.topology.net import Net
+from tests.topology.helpers.daemons import BIN, OURS, Daemon
+from tests.topology.helpers.net import Net
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

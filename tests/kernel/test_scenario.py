@@ -12,8 +12,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.kernel.bed import GATEWAY, PORT, RATE, SERVERS, VIP, Bed, reference
-from tests.topology.daemons import KEEPALIVED, OURS
+from tests.kernel.helpers.nat_bed import GATEWAY, PORT, RATE, SERVERS, VIP, Bed, reference
+from tests.topology.helpers.daemons import KEEPALIVED, OURS
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

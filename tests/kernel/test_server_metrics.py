@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.metrics import ADDRESS, request, value
-from tests.topology.net import Net, inside
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.metrics import ADDRESS, request, value
+from tests.topology.helpers.net import Net, inside
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

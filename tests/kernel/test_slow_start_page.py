@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel.init_bed import InitBed
-from tests.kernel.traffic_bed import NAMES, VIP, private
+from tests.kernel.helpers.init_bed import InitBed
+from tests.kernel.helpers.traffic_bed import NAMES, VIP, private
 from tests.releases import unpack
-from tests.topology.daemons import BIN, OURS, PROGRAMS, Daemon
+from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS, Daemon
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 80

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, Net
-from tests.topology.snmpd import KEEPALIVED_MIB, Snmpd
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, Net
+from tests.topology.helpers.snmpd import KEEPALIVED_MIB, Snmpd
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml

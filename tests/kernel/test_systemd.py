@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 
 from tests.logs import log_file_option
-from tests.topology.daemons import BIN, OURS, Daemon
-from tests.topology.net import Net, monitored
+from tests.topology.helpers.daemons import BIN, OURS, Daemon
+from tests.topology.helpers.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

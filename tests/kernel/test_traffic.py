@@ -16,10 +16,10 @@ import pytest
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
-from tests.kernel.status_line import StatusLine
-from tests.kernel.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, private, server, virtual
-from tests.topology.commands import events
-from tests.topology.net import inside
+from tests.kernel.helpers.status_line import StatusLine
+from tests.kernel.helpers.traffic_bed import NAMES, PORT, VIP, TrafficBed, pool, private, server, virtual
+from tests.topology.helpers.commands import events
+from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 90

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.observe.control import read_status
-from tests.kernel.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, virtual
-from tests.topology.net import inside
+from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, pool, virtual
+from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 

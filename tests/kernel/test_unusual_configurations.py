@@ -21,8 +21,8 @@ from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.netns import NAMED
 from pyvrrp.model.globals import IpvsTimeouts
-from tests.topology.daemons import KEEPALIVED, OURS, Daemon
-from tests.topology.net import Host, inside
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
+from tests.topology.helpers.net import Host, inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.kernel.uplink import Uplink, restore
-from tests.topology.net import Net, inside
+from tests.topology.helpers.net import Net, inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 

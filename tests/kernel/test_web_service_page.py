@@ -11,7 +11,7 @@ from textwrap import dedent
 
 import pytest
 
-from tests.topology.machines import Machines, commands, start_readme_pair, stop_second_director
+from tests.topology.helpers.machines import Machines, commands, start_readme_pair, stop_second_director
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

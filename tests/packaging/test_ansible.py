@@ -15,11 +15,11 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.packaging.booted_pair import SYSTEM
-from tests.packaging.director import CONF, HAS_VIP, Director
+from tests.packaging.helpers.booted_pair import SYSTEM
+from tests.packaging.helpers.director import CONF, HAS_VIP, Director
 from tests.releases import ROOT
-from tests.topology.net import Net
-from tests.unit.docs.pages import FENCE
+from tests.topology.helpers.net import Net
+from tests.unit.docs.helpers.pages import FENCE
 
 pytestmark = [
     pytest.mark.root,

@@ -10,9 +10,9 @@ from select import select
 
 import pytest
 
-from tests.packaging.checkout import CONF
-from tests.topology.daemons import BIN
-from tests.unit.observe.example_status import WORST, serving
+from tests.packaging.helpers.checkout import CONF
+from tests.topology.helpers.daemons import BIN
+from tests.unit.observe.helpers.example_status import WORST, serving
 from tests.waiting import until
 
 FILES = CONF / "completions"

@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.daemon.exit_status import ExitStatus
-from tests.packaging.checkout import CONF, ROOT, run
-from tests.topology.daemons import BIN
-from tests.topology.net import Host, Net, inside
+from tests.packaging.helpers.checkout import CONF, ROOT, run
+from tests.topology.helpers.daemons import BIN
+from tests.topology.helpers.net import Host, Net, inside
 
 EXPOSURE = 2.7
 """What `systemd-analyze security` may say at most about the hardened service."""

@@ -22,9 +22,9 @@ import yaml
 from werkzeug.wrappers import Request, Response
 
 from tests.logs import watch
-from tests.topology.clouds import Cloud
-from tests.topology.lab import Lab
-from tests.topology.servers import NAMES, certificates
+from tests.topology.helpers.clouds import Cloud
+from tests.topology.helpers.lab import Lab
+from tests.topology.helpers.servers import NAMES, certificates
 from tests.waiting import until
 
 pytestmark = pytest.mark.release

@@ -17,9 +17,9 @@ from packaging.utils import canonicalize_name
 
 from pyvrrp import __version__
 from pyvrrp.version import find_commit
-from tests.packaging.system_copy import run_in_copy
+from tests.packaging.helpers.system_copy import run_in_copy
 from tests.pins import pins
-from tests.unit.docs.pages import CODE, LINK, prose
+from tests.unit.docs.helpers.pages import CODE, LINK, prose
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEMS = ["this machine", *os.environ.get("PYVRRP_SUITES", "").split()]

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
-from tests.packaging.director import CONF, HAS_VIP, VIP, Director
+from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
+from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, Director
 from tests.releases import ROOT
-from tests.topology.net import Net
+from tests.topology.helpers.net import Net
 
 pytestmark = [
     pytest.mark.release,

@@ -11,12 +11,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.checkout import CONF, ROOT
-from tests.topology import daemons
-from tests.topology.commands import restart
-from tests.topology.daemons import BIN, OURS
-from tests.topology.lab import VIP, Lab, instance
-from tests.topology.net import inside
+from tests.packaging.helpers.checkout import CONF, ROOT
+from tests.topology.helpers import daemons
+from tests.topology.helpers.commands import restart
+from tests.topology.helpers.daemons import BIN, OURS
+from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.net import inside
 
 pytestmark = pytest.mark.root
 
@@ -37,7 +37,7 @@ def hardened(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The daemon starts under the restrictions of the unit."""
     program = tmp_path / "pyvrrpd"
     unit = f"{CONF}/pyvrrp.service {CONF}/pyvrrp.service.d/hardened.conf"
-    sandbox = f"PYTHONPATH={ROOT} exec {sys.executable} -m tests.packaging.sandbox {unit}"
+    sandbox = f"PYTHONPATH={ROOT} exec {sys.executable} -m tests.packaging.helpers.sandbox {unit}"
     # After a restart, the process has the restrictions already.
     program.write_text(
         f'#!/bin/sh\n[ -z "$HARDENED" ] || exec {BIN / OURS} "$@"\n'

@@ -12,9 +12,9 @@ import pytest
 from pyvrrp.tools import install as command
 from pyvrrp.tools.installed import RECORD
 from pyvrrp.tools.system_files import PACKAGE, InstallError, program_directory
-from tests.packaging.system_copy import run_in_copy
+from tests.packaging.helpers.system_copy import run_in_copy
 from tests.releases import ROOT
-from tests.topology.daemons import BIN
+from tests.topology.helpers.daemons import BIN
 
 
 @pytest.mark.root

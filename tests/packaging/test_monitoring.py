@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.checkout import CONF, run
-from tests.unit.observe.samples import complete_text
+from tests.packaging.helpers.checkout import CONF, run
+from tests.unit.observe.helpers.samples import complete_text
 
 ALERTS = CONF / "prometheus/pyvrrp-alerts.yml"
 DASHBOARD = CONF / "grafana/pyvrrp.json"

@@ -13,7 +13,7 @@ import pytest
 from pyvrrp import __version__
 from pyvrrp.tools.installed import RECORD
 from pyvrrp.tools.system_files import RENAMED_PROGRAM, RENAMED_UNIT
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
 from tests.releases import unpack
 
 pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]

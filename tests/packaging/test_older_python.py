@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.system_copy import run_in_copy
+from tests.packaging.helpers.system_copy import run_in_copy
 from tests.releases import ROOT
 
 pytestmark = pytest.mark.release

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, VIP, Director
 from tests.releases import ROOT, unpack
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.release, pytest.mark.timeout(1200)]

@@ -10,9 +10,9 @@ import pytest
 
 from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.observe.prometheus import lvs_families, render
-from tests.packaging.checkout import CONF, run
-from tests.unit.config.files import loaded
-from tests.unit.lvs.samples import Driver
+from tests.packaging.helpers.checkout import CONF, run
+from tests.unit.config.helpers.files import loaded
+from tests.unit.core.lvs.helpers.samples import Driver
 
 A, B, C, D = (f"10.0.0.{number}:80" for number in range(1, 5))
 DIFFERS = "RealServerOnSomeDirectors"

@@ -12,10 +12,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
-from tests.packaging.director import CONF, VIP, Director
+from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
+from tests.packaging.helpers.director import CONF, VIP, Director
 from tests.releases import ROOT
-from tests.topology.net import Net, inside
+from tests.topology.helpers.net import Net, inside
 from tests.waiting import until
 
 pytestmark = [

@@ -13,8 +13,8 @@ import pytest
 
 from conf.package import release
 from pyvrrp import __version__
-from tests.packaging import smoke_test
-from tests.packaging.checkout import ROOT, run
+from tests.packaging.helpers import smoke_test
+from tests.packaging.helpers.checkout import ROOT, run
 
 pytestmark = pytest.mark.release
 

@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.director import CONF, HAS_VIP, VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, Director
 from tests.releases import ROOT
-from tests.topology.net import Net
+from tests.topology.helpers.net import Net
 
 pytestmark = [pytest.mark.root, pytest.mark.release, pytest.mark.timeout(1800)]  # with debootstrap
 

@@ -15,7 +15,7 @@ from pathlib import Path
 import pytest
 
 from conf.package.contents import SITE_PACKAGES
-from tests.packaging.checkout import ROOT, run
+from tests.packaging.helpers.checkout import ROOT, run
 
 pytestmark = pytest.mark.release
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director, install_as_pip
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director, install_as_pip
 
 pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
 

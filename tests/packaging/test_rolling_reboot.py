@@ -16,9 +16,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
-from tests.packaging.director import CONF, VIP, Director
-from tests.topology.net import Host, Net, inside
+from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
+from tests.packaging.helpers.director import CONF, VIP, Director
+from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
 pytestmark = [
@@ -33,7 +33,7 @@ ORDERS = list(permutations("abc")) if IS_COMPLETE else [("a", "b", "c")]
 CASES = list(product(("nopreempt", "preempt"), ("wait", "hurry"))) if IS_COMPLETE else [("preempt", "wait")]
 IS_CONNECTED = "journalctl _SYSTEMD_INVOCATION_ID=$(systemctl show -P InvocationID pyvrrp) | grep ': copied from'"
 PRIORITY = "[Service]\nExecStartPost=-sh -c 'renice -15 $MAINPID; echo -15 >/proc/$MAINPID/autogroup'\n"
-"""As `tests.topology.daemons.prioritize`: a preemption or a stop waits only seconds until a director connects."""
+"""As `prioritize` in tests/topology: a preemption or a stop waits only seconds until a director connects."""
 
 
 class Clients:

@@ -11,7 +11,7 @@ import pytest
 
 from conf.package.contents import PROGRAMS, SITE_PACKAGES, Build
 from conf.package.rpm import specification
-from tests.packaging.director import CONF, HAS_VIP, INSTANCE, Director, prepare_for_rpm
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, Director, prepare_for_rpm
 from tests.releases import ROOT
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]

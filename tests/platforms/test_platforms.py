@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.platforms.machines import run_emulated, run_here, write_job
-from tests.platforms.systems import System, UnavailableError
+from tests.platforms.helpers.machines import run_emulated, run_here, write_job
+from tests.platforms.helpers.systems import System, UnavailableError
 
 pytestmark = [pytest.mark.root, pytest.mark.skipif(os.uname().machine != "x86_64", reason="needs an x86-64 machine")]
 

@@ -23,7 +23,7 @@ from pyvrrp.units import SECOND, Micros
 from pyvrrp.wire.ah import AuthenticationHeader, decode_ah, encode_ah
 from pyvrrp.wire.auth_hmac import Trailer, decode_trailer, encode_trailer, sequence_at
 from pyvrrp.wire.vrrp import AdvertV2, decode_v2, encode_v2
-from tests.conformance.play import instance
+from tests.conformance.helpers.play import instance
 from tests.profiles import examples
 
 OWN, PEER = IPv4Address("192.0.2.1"), IPv4Address("192.0.2.2")

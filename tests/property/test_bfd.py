@@ -13,7 +13,7 @@ from pyvrrp.errors import WireError
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
 from tests.profiles import examples
-from tests.unit.bfd.link import A, connected, pair, session
+from tests.unit.core.bfd.helpers.link import A, connected, pair, session
 
 u32 = st.integers(0, 2**32 - 1)
 intervals = st.sampled_from((0, 1, 10 * MILLISECOND, 300 * MILLISECOND, SECOND, 2**32 - 1))

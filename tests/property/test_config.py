@@ -10,9 +10,9 @@ from pyvrrp.config import exit_status, load
 from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
 from tests.profiles import examples
-from tests.property.strategies import ARGUMENTS, LINES
-from tests.unit.config.files import source
-from tests.unit.config.reference import TEXT
+from tests.property.helpers.strategies import ARGUMENTS, LINES
+from tests.unit.config.helpers.files import source
+from tests.unit.config.helpers.reference import TEXT
 
 
 def judge(text: str | bytes) -> None:

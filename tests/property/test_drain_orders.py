@@ -16,7 +16,7 @@ from pyvrrp.daemon.real_servers.drains import saved
 from pyvrrp.daemon.real_servers.orders import decide
 from pyvrrp.daemon.real_servers.pools import Health
 from pyvrrp.model.config import Config
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.files import loaded
 
 
 def pool(name: str, servers: str, *, down: str = "", weightless: str = "") -> Pool:

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from pyvrrp.config.language.schema import schema
 from pyvrrp.config.lvs.checkers import CHECKS
 from tests.profiles import examples
-from tests.property.strategies import LINES
-from tests.unit.config.rendering import AROUND, same_again
+from tests.property.helpers.strategies import LINES
+from tests.unit.config.helpers.rendering import AROUND, same_again
 
 VALUES = {
     "numbers": ["0", "0 1", "5000"],

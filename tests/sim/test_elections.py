@@ -8,7 +8,7 @@ import pytest
 from hypothesis import HealthCheck, Phase, given, settings
 
 from tests.profiles import examples
-from tests.sim.worlds import Scene, masters, report, scenes
+from tests.sim.helpers.worlds import Scene, masters, report, scenes
 
 EXAMPLES = int(os.environ.get("PYVRRP_SIM_EXAMPLES", "200"))
 

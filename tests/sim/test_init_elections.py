@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.core.notes import Log
 from pyvrrp.core.vrrp.messages import Action
 from pyvrrp.tools.simulate.world import Director, World
-from tests.unit.cli.commands import VIP, init, run
+from tests.unit.cli.helpers.commands import VIP, init, run
 
 
 def alarms(folder: Path, directors: str, delay: str, steps: list[str]) -> list[str]:

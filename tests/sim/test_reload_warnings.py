@@ -22,10 +22,10 @@ from pyvrrp.tools.simulate.steps import Reload
 from pyvrrp.tools.simulate.topology import Topology
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
-from tests.unit.config import keyword_samples
-from tests.unit.config.files import loaded
-from tests.unit.config.keyword_table import known
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.unit.config.helpers import keyword_samples
+from tests.unit.config.helpers.files import loaded
+from tests.unit.config.helpers.keyword_table import known
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 NUMBERS = {"master": 2, "backup": 3}
 """In the files, `ME` is the number of this director, and `PEER` that of the other one."""

@@ -1,4 +1,4 @@
-"""`pyvrrp.api` without a real daemon. tests/topology/test_api.py runs the examples of the manual."""
+"""`pyvrrp.api` without a real daemon. tests/topology/manual/test_api.py runs the examples of the manual."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ import pytest
 from pyvrrp import api
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.observe.control import done_line, error_line, run_command, status_line
-from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, OTHER, READY
+from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, MASTER, OTHER, READY
 
 INSTANCE = "vrrp_instance V {\ninterface absent0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n192.0.2.10\n}\n}\n"
 

@@ -9,7 +9,7 @@ another program has replaced it.
    exits without a change in the kernel.
 
 `Succession.advance` compares what runs with what should run, and does the next step. It is called after each event, so
-the order of events does not matter: `tests/unit/daemon/test_lives.py` tries thousands of sequences.
+the order of events does not matter: `tests/unit/daemon/processes/test_lives.py` tries thousands of sequences.
 """
 
 from __future__ import annotations

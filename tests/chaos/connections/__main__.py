@@ -23,7 +23,7 @@ from typer import echo
 from tests.chaos.connections.histories import generate, series_of, settings_of
 from tests.chaos.connections.pair import play
 from tests.chaos.pools.guest import ROOT, is_inside
-from tests.topology.daemons import OURS, PROGRAMS
+from tests.topology.helpers.daemons import OURS, PROGRAMS
 
 _MODULE = "tests.chaos.connections"
 _HOLDS = "holds"

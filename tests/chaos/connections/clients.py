@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from pyvrrp.kernel import bpf
 from tests.chaos.connections.settings import vip
 from tests.chaos.connections.site import SOURCES, Flow
-from tests.kernel.traffic_bed import PORT
-from tests.topology.net import Host, inside
+from tests.kernel.helpers.traffic_bed import PORT
+from tests.topology.helpers.net import Host, inside
 from tests.waiting import stretched
 
 _TIMEOUT_SECONDS = 10

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from random import Random
 
-from tests.kernel.traffic_bed import FAMILIES, NAMES
+from tests.kernel.helpers.traffic_bed import FAMILIES, NAMES
 
 TABLES = ("small", "small", "calm", "large", "huge")
 """The master's table in the seeds of a series. "calm" becomes large, and then small again.

@@ -14,7 +14,7 @@ from pyvrrp.observe.control import run_command
 from tests.chaos.connections.clients import Clients, Connection
 from tests.chaos.connections.settings import BRIEF_SECONDS, KINDS, Settings
 from tests.chaos.connections.site import Site
-from tests.kernel.traffic_bed import FAMILIES, NAMES, VIP
+from tests.kernel.helpers.traffic_bed import FAMILIES, NAMES, VIP
 from tests.logs import new_tracebacks
 from tests.waiting import stretched, until
 

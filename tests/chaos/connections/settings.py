@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.kernel.traffic_bed import FAMILIES, NAMES, PORT, pool, server
+from tests.kernel.helpers.traffic_bed import FAMILIES, NAMES, PORT, pool, server
 
 BRIEF_SECONDS = 15
 """The short `persistence_timeout`. It is longer than the 10 s for which IPVS keeps a connection after a reset."""

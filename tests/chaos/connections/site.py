@@ -14,9 +14,9 @@ from unittest.mock import patch
 
 from tests.bench.clients import Clients
 from tests.chaos.connections.settings import FLOOD_VIP, GATEWAYS, Settings, vips
-from tests.kernel.traffic_bed import FAMILIES, NAMES, PORT, TrafficBed, private, public
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.net import inside
+from tests.kernel.helpers.traffic_bed import FAMILIES, NAMES, PORT, TrafficBed, private, public
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.net import inside
 
 SOURCES = {"inet": [f"10.77.0.{129 + n}" for n in range(5)], "inet6": [f"fd77::1:{1 + n}" for n in range(5)]}
 """With five clients, round robin gives each another server in the next round."""

@@ -13,7 +13,7 @@ from itertools import takewhile
 from tests.chaos.maintenance.outages import Attempt, Situation
 from tests.chaos.maintenance.proxy import PORT
 from tests.chaos.maintenance.settings import Settings
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 INTERVAL = 0.1
 TIMEOUT = 0.9

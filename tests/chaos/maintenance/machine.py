@@ -22,8 +22,8 @@ from pyvrrp.observe.control import SOCKET_DIRECTORY
 from tests.chaos.maintenance import proxy
 from tests.chaos.maintenance.outages import Condition
 from tests.chaos.maintenance.settings import Settings
-from tests.topology.daemons import OURS, PROGRAMS, Daemon, show
-from tests.topology.net import Host, Net, inside
+from tests.topology.helpers.daemons import OURS, PROGRAMS, Daemon, show
+from tests.topology.helpers.net import Host, Net, inside
 
 RESTART_SECONDS = 2
 """RestartSec= of the unit. A reboot takes as long."""

@@ -16,13 +16,13 @@ from random import Random
 from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import DAEMON, ControlError, read_status, run_command
 from pyvrrp.units import SECOND
-from tests.chaos.director import LIMIT
+from tests.chaos.helpers.director import LIMIT
+from tests.chaos.helpers.sequences import System
 from tests.chaos.maintenance.client import Client
 from tests.chaos.maintenance.machine import Machine, connect_host
 from tests.chaos.maintenance.outages import Outage, Situation, find_outages, must_serve
 from tests.chaos.maintenance.settings import CHOICES, INSTANCE, PRIORITIES, Settings
-from tests.chaos.sequences import System
-from tests.topology.net import Net
+from tests.topology.helpers.net import Net
 from tests.waiting import stretched
 
 STEPS = {

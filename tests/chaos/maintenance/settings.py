@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from tests.topology.lab import URGENT, VIP, instance, master_down
+from tests.topology.helpers.lab import URGENT, VIP, instance, master_down
 
 INSTANCE = "web"
 PRIORITIES = {"d1": 150, "d2": 100}

@@ -15,7 +15,7 @@ from pyroute2 import netns
 
 from pyvrrp.cli import compat
 from pyvrrp.kernel import child
-from tests.topology.net import Host
+from tests.topology.helpers.net import Host
 
 _MODULES = ("start", "main_process", "supervisor", "worker", "checkers.role", "vrrp.role", "vrrp.trackers")
 _MODULES += ("commands.reload", "reload.dry_run", "processes.kernel_cleanup", "checkers.ip_forwarding")

@@ -16,8 +16,8 @@ from typer import echo
 from tests.chaos.pools import guest
 from tests.chaos.pools.setups import MASTER, SERVER, Setup
 from tests.chaos.pools.site import Site
-from tests.topology.findings import conf, doctor
-from tests.topology.net import Net, inside
+from tests.topology.helpers.findings import conf, doctor
+from tests.topology.helpers.net import Net, inside
 
 
 def transfer(site: Site) -> str:

@@ -22,7 +22,7 @@ from tests.chaos.pools import steps
 from tests.chaos.pools.daemons import fork_daemon
 from tests.chaos.pools.setups import BACK, BACKUP, DIRECTORS, FRONT, MASTER, NUMBERS, OFFICE, OUTSIDE, ROUTER, Setup
 from tests.chaos.pools.traffic import answered_ports, request_of_stranger, serving
-from tests.topology.net import Host, Net, inside
+from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
 Finding = dict[str, Any]

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager, suppress
 
 from tests.chaos.pools.setups import Setup
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 _REQUEST = bytes.fromhex("1234 0100 0001 0000 0000 0000 00 0002 0001")
 """A DNS query. The other services take it as any data."""

@@ -28,9 +28,9 @@ from pyvrrp.observe.control import NoDaemonError, read_status, socket_path
 from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.status import Status
 from tests.chaos.reloads.edits import STOP, Settings
-from tests.topology.daemons import OURS, Daemon
-from tests.topology.net import Host, Net
-from tests.unit.config.files import source
+from tests.topology.helpers.daemons import OURS, Daemon
+from tests.topology.helpers.net import Host, Net
+from tests.unit.config.helpers.files import source
 from tests.waiting import WITHIN, stretched, until
 
 

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from random import Random
 
-from tests.chaos.sequences import JUDGE
+from tests.chaos.helpers.sequences import JUDGE
 
 STOP = "stop"
 Choices = Mapping[str, Sequence[str]]

@@ -12,8 +12,8 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from random import Random
 
+from tests.chaos.helpers.sequences import JUDGE
 from tests.chaos.reloads.edits import STOP, Editor, Settings, block, braces, choices_of, defaults, listed
-from tests.chaos.sequences import JUDGE
 
 ROLES = ("master", "backup", "fault", "mixed")
 """In `mixed`, two instances are MASTER and two BACKUP. `fault` begins without cables, or with a failed tracker."""

@@ -20,7 +20,7 @@ from pyvrrp.wire.vrrp import AdvertV2, AdvertV3, encode_v2, encode_v3
 from tests.chaos.reloads.comparison import Comparison, Outcome, Reload
 from tests.chaos.reloads.edits import defaults
 from tests.chaos.reloads.instance_files import CHOICES, FIXED, SLOW, STATIC, Instance, InstanceFile, lan
-from tests.topology.net import Host, inside, monitored
+from tests.topology.helpers.net import Host, inside, monitored
 from tests.waiting import until
 
 DEVICES = ("eth0", "eth1", "eth2", "eth3")

@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from random import Random
 
+from tests.chaos.helpers.sequences import JUDGE
 from tests.chaos.reloads.edits import STOP, Editor, Settings, block, braces, choices_of
-from tests.chaos.sequences import JUDGE
 
 SERVICES = ("p0", "p1", "p2")
 SERVERS = (1, 2, 3, 4)

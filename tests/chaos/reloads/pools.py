@@ -17,7 +17,7 @@ from pyvrrp.observe.status import Status
 from tests.chaos.reloads.comparison import Comparison, Outcome, Reload
 from tests.chaos.reloads.edits import defaults
 from tests.chaos.reloads.pool_files import CHOICES, HEALTHY, OPEN, SERVERS, SORRY, PoolFile, server_address
-from tests.topology.net import Host, inside
+from tests.topology.helpers.net import Host, inside
 
 _ALL_PROTOCOLS = 3
 _NETLINK_GENERIC = 16

@@ -11,10 +11,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from random import Random
 
+from tests.chaos.helpers.sequences import JUDGE
 from tests.chaos.reloads import instance_files
 from tests.chaos.reloads.edits import STOP, Editor, Settings, block, choices_of, defaults
 from tests.chaos.reloads.instance_files import ROUTES, RULES, STATIC, Entry, InstanceFile, lan
-from tests.chaos.sequences import JUDGE
 
 FOREIGN = tuple(f"machine.f{number}" for number in range(6))
 DESTINATIONS = {4: "0.0.0.0/0", 6: "fd40::/64"}

@@ -25,9 +25,9 @@ from typer import echo
 
 from examples.lab.tracebacks import find_tracebacks
 from tests.chaos.reloads.edits import braces, listed
-from tests.topology.daemons import KEEPALIVED, OURS, PROGRAMS, Daemon
-from tests.topology.lab import VIP, instance
-from tests.topology.net import Host, Net
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, PROGRAMS, Daemon
+from tests.topology.helpers.lab import VIP, instance
+from tests.topology.helpers.net import Host, Net
 from tests.waiting import until
 
 LENGTH = 20

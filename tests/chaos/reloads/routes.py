@@ -10,7 +10,7 @@ from tests.chaos.reloads.edits import STOP
 from tests.chaos.reloads.instance_files import InstanceFile, lan
 from tests.chaos.reloads.instances import Instances
 from tests.chaos.reloads.route_files import DEFAULTS, DESTINATIONS, FOREIGN, PEERS, RouteFile, foreign_route
-from tests.topology.net import Host
+from tests.topology.helpers.net import Host
 from tests.waiting import until
 
 

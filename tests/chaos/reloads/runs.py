@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from itertools import pairwise
 
+from tests.chaos.helpers.sequences import JUDGE, Failure, replay, shorten
 from tests.chaos.reloads import instance_files, pool_files, route_files
 from tests.chaos.reloads.edits import STOP
-from tests.chaos.sequences import JUDGE, Failure, replay, shorten
 
 _SEQUENCES = {"instances": instance_files.sequence, "pools": pool_files.sequence, "routes": route_files.sequence}
 

@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 from pyvrrp import __version__
 from pyvrrp.record.release_rules import rules_of
-from tests.property.pools.fault_histories import SITES, Generator, History
-from tests.property.pools.scores import Run, Score
+from tests.property.pools.helpers.fault_histories import SITES, Generator, History
+from tests.property.pools.helpers.scores import Run, Score
 
 TOLERANCE = 1
 """A history is better or worse if its outage differs by more seconds than this."""

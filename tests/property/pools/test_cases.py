@@ -16,9 +16,9 @@ from pyvrrp.observe.prometheus import render, vrrp_families
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import MINUTE
-from tests.property.pools.cluster import Cluster, Director, Server, Settings
-from tests.property.pools.overload import overload
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.property.pools.helpers.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.helpers.overload import overload
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 LOST = "no quorum for 192.0.2.100:80"
 

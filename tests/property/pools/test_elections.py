@@ -13,8 +13,8 @@ import pytest
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 from pyvrrp.record.release_rules import rules_of
 from tests.property.pools.__main__ import compare, last_release, replay_command
-from tests.property.pools.fault_histories import SITES, Generator, History
-from tests.property.pools.scores import Property, Run
+from tests.property.pools.helpers.fault_histories import SITES, Generator, History
+from tests.property.pools.helpers.scores import Property, Run
 
 pytestmark = pytest.mark.slow
 

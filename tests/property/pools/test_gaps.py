@@ -10,8 +10,8 @@ import pytest
 from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
 from pyvrrp.model.tracked_pools import Health, PoolResult
 from pyvrrp.model.vrrp import Failover
-from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server
-from tests.property.pools.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
+from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, Director, Server
+from tests.property.pools.helpers.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
 
 SITES = {
     "pair": (PLAIN, (150, 100)),

@@ -16,7 +16,7 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros
-from tests.property.pools.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
+from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)
 PREEMPT_DELAY = 3

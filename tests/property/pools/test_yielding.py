@@ -11,9 +11,9 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.observe.pool_tracker import describe_pools
 from pyvrrp.units import MINUTE
-from tests.property.pools.cluster import Cluster, Director, Fault, Server
-from tests.property.pools.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
-from tests.property.pools.overload import overload
+from tests.property.pools.helpers.cluster import Cluster, Director, Fault, Server
+from tests.property.pools.helpers.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
+from tests.property.pools.helpers.overload import overload
 
 NEW_WORKERS = [Director.restart, Director.replace_vrrp_worker]
 

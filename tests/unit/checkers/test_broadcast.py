@@ -22,7 +22,7 @@ from pyvrrp.model.checkers import (
 )
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import SECOND
-from tests.unit.checkers.single_check import run_check
+from tests.unit.checkers.helpers.single_check import run_check
 
 PAGES = {"urls": (Url(path="/"),)}
 

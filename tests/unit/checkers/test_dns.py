@@ -16,7 +16,7 @@ from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, WrongAnswer
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.ports import closed_udp_port
+from tests.unit.helpers.ports import closed_udp_port
 
 Answer = Callable[[bytes], list[bytes]]
 

@@ -15,7 +15,7 @@ from pyvrrp.kernel import processes
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.checkers.single_check import run_check, spawn
+from tests.unit.checkers.helpers.single_check import run_check, spawn
 from tests.waiting import eventually, lives
 
 

@@ -15,7 +15,7 @@ from pyvrrp.checkers.outcome import CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, SmtpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.checkers.single_check import listening
+from tests.unit.checkers.helpers.single_check import listening
 
 GOOD = (b"220 mx.example ESMTP\r\n", b"250 mx.example\r\n", b"221 bye\r\n")
 

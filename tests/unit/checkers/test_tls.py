@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.topology.servers import accepts
-from tests.unit.ports import reserved_port
+from tests.topology.helpers.servers import accepts
+from tests.unit.helpers.ports import reserved_port
 from tests.waiting import until
 
 STRICT = """openssl_conf = all

@@ -20,7 +20,7 @@ from pyvrrp.checkers.outcome import CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.ports import closed_udp_port
+from tests.unit.helpers.ports import closed_udp_port
 
 
 def checker(port: int, host: str = "127.0.0.1", *, timeout: int = 200 * MILLISECOND, **options: Any) -> UdpCheck:

@@ -22,7 +22,7 @@ from pyvrrp.model.checkers import (
     Url,
 )
 from pyvrrp.model.endpoint import Endpoint
-from tests.unit.checkers.single_check import run_check, spawn
+from tests.unit.checkers.helpers.single_check import run_check, spawn
 from tests.waiting import eventually
 
 NO_PORT = ConnectOptions(target=Endpoint(ip_address("127.0.0.1"), 0))

@@ -14,8 +14,8 @@ from pyvrrp.cli.complete import (
     complete_virtual_servers,
 )
 from pyvrrp.observe.selection import PARTS
-from tests.unit.cli.commands import PYVRRP
-from tests.unit.observe.example_status import WORST, serving
+from tests.unit.cli.helpers.commands import PYVRRP
+from tests.unit.observe.helpers.example_status import WORST, serving
 from tests.waiting import until
 
 

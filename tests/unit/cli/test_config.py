@@ -7,7 +7,7 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.kernel.config_files import expand_pattern
-from tests.unit.cli.commands import PYVRRP, run
+from tests.unit.cli.helpers.commands import PYVRRP, run
 
 CONFIG = """\
 vrrp_instance V {

@@ -17,7 +17,7 @@ from pyvrrp.daemon.commands import run_command
 from pyvrrp.daemon.options import Options
 from pyvrrp.daemon.reload.running_config import RunningConfig
 from pyvrrp.observe.control import BadRequestError, CommandRequest, done_line, error_line, read_request, status_line
-from tests.unit.observe.example_status import EXAMPLE_STATUS, FakeDaemon
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, FakeDaemon
 
 
 def pool(address):

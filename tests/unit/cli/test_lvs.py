@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.lvs import diff, differences
-from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST, serving
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, WORST, serving
 
 
 @pytest.fixture

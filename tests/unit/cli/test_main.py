@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp import __version__
 from tests.releases import ROOT, git
-from tests.unit.cli.commands import run
+from tests.unit.cli.helpers.commands import run
 
 CONFIG = """\
 global_defs {

@@ -1,4 +1,4 @@
-"""``pyvrrp reload`` with a daemon that only answers. `tests/topology/test_reload_command.py` has a real one."""
+"""``pyvrrp reload`` with a daemon that only answers. `tests/topology/reload/test_reload_command.py` has a real one."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from pyvrrp.observe.reload_changes import compare
 from pyvrrp.observe.reload_plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
 from pyvrrp.observe.status import Status
 from pyvrrp.units import SECOND
-from tests.topology import lab
-from tests.unit.config.files import source
-from tests.unit.observe.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WORST, FakeDaemon
+from tests.topology.helpers import lab
+from tests.unit.config.helpers.files import source
+from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WORST, FakeDaemon
 
 CHANGE = Change(what="virtual_server", name="TCP 192.0.2.10:15000", how=How.REMOVED)
 KEPT = (Kept(what="vrrp_instance", number=3), Kept(what="address", number=1))

@@ -11,7 +11,7 @@ import typer
 from pyvrrp.cli import compat
 from pyvrrp.cli.parser import app
 from pyvrrp.tools import genhash
-from tests.unit.cli.commands import VIP, init
+from tests.unit.cli.helpers.commands import VIP, init
 
 
 @pytest.mark.slow

@@ -17,8 +17,8 @@ from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import SilentError
 from pyvrrp.observe.server_report import Reading, ServerReport, UdpCounter, report_on
 from pyvrrp.units import SECOND
-from tests.unit.config.files import loaded
-from tests.unit.lvs.samples import Driver
+from tests.unit.config.helpers.files import loaded
+from tests.unit.core.lvs.helpers.samples import Driver
 
 SERVER = "10.0.0.1:80"
 TCP = "TCP_CHECK {\nretry 3\n}\n"

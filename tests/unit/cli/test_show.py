@@ -21,8 +21,8 @@ from pyvrrp.observe.daemon_snapshot import WorkerSnapshot
 from pyvrrp.observe.json_times import status_with_times
 from pyvrrp.observe.selection import AmbiguousError, find_daemon
 from pyvrrp.observe.status import Status
-from tests.unit.cli.commands import PYVRRP, run
-from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, MASTER, PAIR, WORST, envelope, serving
+from tests.unit.cli.helpers.commands import PYVRRP, run
+from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, MASTER, PAIR, WORST, envelope, serving
 
 NOBODY = 65534
 

@@ -13,8 +13,8 @@ from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.server_report import Reading, report_on
 from pyvrrp.units import SECOND
-from tests.unit.lvs.samples import RS1, RS3
-from tests.unit.lvs.slow_pools import DURATION, A, B, C, Director, pool
+from tests.unit.core.lvs.helpers.samples import RS1, RS3
+from tests.unit.core.lvs.helpers.slow_pools import DURATION, A, B, C, Director, pool
 
 SERVER = str(RS3)
 LIMIT = 10

@@ -6,8 +6,8 @@ import pytest
 
 from pyvrrp.config.agreement import compare_settings, settings_of_instance, settings_of_server
 from pyvrrp.config.language.schema import schema
-from tests.unit.config.keyword_samples import BASE, WITHOUT_EFFECT, config, text
-from tests.unit.config.keyword_table import known
+from tests.unit.config.helpers.keyword_samples import BASE, WITHOUT_EFFECT, config, text
+from tests.unit.config.helpers.keyword_table import known
 
 SHARED = [
     (block, word)

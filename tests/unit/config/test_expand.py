@@ -8,7 +8,7 @@ import pytest
 from pyvrrp.config import expand
 from pyvrrp.config.expand import DEPTH_MAX, REPEATED_MAX, expand_braces
 from pyvrrp.errors import ForbiddenError, ProblemClass, Severity
-from tests.unit.config.files import MAIN, MemoryFiles, lines, loaded, only, reported, source
+from tests.unit.config.helpers.files import MAIN, MemoryFiles, lines, loaded, only, reported, source
 
 
 @pytest.mark.parametrize("separator", ["\u2028", "\u2029", "\u0085"])

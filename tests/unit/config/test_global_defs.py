@@ -12,7 +12,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.config import FlushOnStop, GlobalDefs
 from pyvrrp.model.vrrp import Garp
 from pyvrrp.units import SECOND
-from tests.unit.config.files import only, source
+from tests.unit.config.helpers.files import only, source
 
 
 def build(text: str) -> tuple[GlobalDefs, Defaults, list[ConfigProblem]]:

@@ -8,7 +8,7 @@ from collections.abc import Callable
 import pytest
 
 from pyvrrp.config.load import load
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 FEW, MANY = 40, 160
 INSTANCE = "vrrp_instance V%d {\ninterface eth%d\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n%s\n}\n}\n"

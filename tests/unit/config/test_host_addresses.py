@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.config.host_names import HostUse, unknown_hosts
 from pyvrrp.errors import Severity, Span
-from tests.unit.config.files import loaded, reported
+from tests.unit.config.helpers.files import loaded, reported
 
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n%s\n}\n}\n"
 SERVER = "virtual_server 10.0.0.1 80 {\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n%s\n}\n"

@@ -12,7 +12,7 @@ from pyvrrp.config.expand import LONGEST
 from pyvrrp.config.language.problems import SHOWN_MAX
 from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 EXPAND = import_module("pyvrrp.config.expand")
 MEGABYTE = 1_000_000

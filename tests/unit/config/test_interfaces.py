@@ -4,7 +4,7 @@ import pytest
 
 from pyvrrp.config.interfaces import absent_interfaces
 from pyvrrp.errors import ProblemClass, Severity
-from tests.unit.config.files import loaded, only
+from tests.unit.config.helpers.files import loaded, only
 
 TEXT = """\
 vrrp_instance V {

@@ -6,9 +6,9 @@ import pytest
 
 from pyvrrp.config import exit_status
 from pyvrrp.errors import ProblemClass, Severity
-from tests.unit.config.files import loaded
-from tests.unit.config.layouts import LAYOUTS
-from tests.unit.config.reference import CONFIG, TEXT
+from tests.unit.config.helpers.files import loaded
+from tests.unit.config.helpers.layouts import LAYOUTS
+from tests.unit.config.helpers.reference import CONFIG, TEXT
 
 
 @pytest.mark.parametrize("layout", LAYOUTS)

@@ -10,10 +10,10 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.config.render import render
 from pyvrrp.errors import Severity
-from tests.unit.config.files import MAIN, source
-from tests.unit.config.layouts import LAYOUTS
-from tests.unit.config.reference import TEXT
-from tests.unit.config.rendering import AROUND, INSTANCE, SERVER, same_again
+from tests.unit.config.helpers.files import MAIN, source
+from tests.unit.config.helpers.layouts import LAYOUTS
+from tests.unit.config.helpers.reference import TEXT
+from tests.unit.config.helpers.rendering import AROUND, INSTANCE, SERVER, same_again
 
 TESTS = Path(__file__).parents[2]
 

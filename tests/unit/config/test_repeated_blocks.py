@@ -6,8 +6,8 @@ import pytest
 
 from pyvrrp.config.language.parser import Parser
 from pyvrrp.config.loaded import Loaded
-from tests.unit.config.files import loaded
-from tests.unit.config.repeated_blocks import SERVERS, text
+from tests.unit.config.helpers.files import loaded
+from tests.unit.config.helpers.repeated_blocks import SERVERS, text
 
 
 def line_by_line(text: str, monkeypatch: pytest.MonkeyPatch) -> Loaded:

@@ -8,7 +8,7 @@ import pytest
 from pyvrrp.config.load import load
 from pyvrrp.config.scripts import Finding, ScriptKind, Weakness, script_problems
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n10.0.0.1\n}\n}\n"
 TRACKED = 'vrrp_script chk {\nscript "/prog"\n%s\n}\n' + INSTANCE % "track_script {\nchk\n}"

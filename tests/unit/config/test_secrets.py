@@ -1,6 +1,7 @@
 """No output has the value of a keyword with the option `secret`, or the password of a URL.
 
-The cases come from the schema, so they include a new keyword. tests/topology/test_secrets.py tests a running daemon.
+The cases come from the schema, so they include a new keyword.
+tests/topology/observe/test_secrets.py tests a running daemon.
 """
 
 from __future__ import annotations
@@ -23,9 +24,9 @@ from pyvrrp.record.object_json import to_graph
 from pyvrrp.record.secrets import SecretMask
 from pyvrrp.url_passwords import hide_url_passwords
 from tests.markers import leaks, secret, secret_line, url
-from tests.unit.config.files import loaded, source
-from tests.unit.config.keyword_samples import ELSEWHERE, PLACES, SERVER
-from tests.unit.config.keyword_table import known
+from tests.unit.config.helpers.files import loaded, source
+from tests.unit.config.helpers.keyword_samples import ELSEWHERE, PLACES, SERVER
+from tests.unit.config.helpers.keyword_table import known
 
 KEYWORDS = known()
 SECRET = [place for place, row in KEYWORDS.items() if row.secret]

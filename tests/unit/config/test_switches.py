@@ -9,10 +9,10 @@ import pytest
 
 from pyvrrp.config.effective_values import effective_lines
 from pyvrrp.model.packed_servers import RealServers
-from tests.unit.config.files import loaded
-from tests.unit.config.keyword_samples import ELSEWHERE, PLACES, config
-from tests.unit.config.keyword_table import known
-from tests.unit.lvs.samples import virtual_server
+from tests.unit.config.helpers.files import loaded
+from tests.unit.config.helpers.keyword_samples import ELSEWHERE, PLACES, config
+from tests.unit.config.helpers.keyword_table import known
+from tests.unit.core.lvs.helpers.samples import virtual_server
 
 SWITCHES = [
     place

@@ -27,7 +27,7 @@ from pyvrrp.observe.control import (
     socket_path,
     status_line,
 )
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.root

@@ -14,7 +14,7 @@ from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.daemon import dump_files
 from pyvrrp.daemon.dump_files import VrrpDumpFiles
 from pyvrrp.daemon.signals import Request
-from tests.conformance.play import Director, director, instance, vip
+from tests.conformance.helpers.play import Director, director, instance, vip
 from tests.waiting import eventually
 
 

@@ -18,8 +18,8 @@ from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.summary import summarize
 from tests.fakes.worker import FakeWorker
-from tests.unit.config.files import source
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.unit.config.helpers.files import source
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 V = VrrpInstance(name="V", interface="eth0", virtual_router_id=1)
 FALSE = Command(("/bin/false",))

@@ -22,8 +22,8 @@ from pyvrrp.daemon.configuration import check_fips_mode
 from pyvrrp.model.checkers import Url
 from pyvrrp.wire import md5
 from pyvrrp.wire.http import Response
-from tests.unit.cli.examined import examine
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
+from tests.unit.tools.diagnosis.helpers.examined import examine
 
 OPENSSL = "openssl_conf = init\n[init]\nalg_section = algorithms\n[algorithms]\ndefault_properties = fips=yes\n"
 INSTANCES = """\

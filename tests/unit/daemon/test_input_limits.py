@@ -19,6 +19,6 @@ from tests.limited import limited
     ],
 )
 def test_endless_input_is_refused(source: str, memory: int, message: str) -> None:
-    done = limited(sys.executable, "-m", "tests.unit.daemon.endless", source, memory=memory)
+    done = limited(sys.executable, "-m", "tests.unit.daemon.helpers.endless", source, memory=memory)
     assert done.returncode == 0, done.stderr
     assert message in done.stdout

@@ -26,9 +26,9 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.tools.diagnosis import ipvs_buckets, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers
 from pyvrrp.units import MINUTE
-from tests.unit.cli.examined import case_of
-from tests.unit.cli.hosts import HOST
-from tests.unit.kernel.connection_table import fake_connections
+from tests.unit.kernel.helpers.connection_table import fake_connections
+from tests.unit.tools.diagnosis.helpers.examined import case_of
+from tests.unit.tools.diagnosis.helpers.hosts import HOST
 
 VIP = ip_address("192.0.2.10")
 SERVER = Destination(endpoint=Endpoint.parse("10.0.0.1:80"), forwarding=Forwarding.DR, weight=1)

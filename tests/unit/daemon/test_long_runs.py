@@ -28,9 +28,9 @@ from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.known_directors import FILE, KnownDirector, read_known_directors
 from pyvrrp.observe.timeline import read_timeline
 from pyvrrp.units import SECOND
-from tests.unit.daemon.directors import B
-from tests.unit.observe.example_status import DAEMON
-from tests.unit.observe.samples import change
+from tests.unit.daemon.connections.helpers.directors import B
+from tests.unit.observe.helpers.example_status import DAEMON
+from tests.unit.observe.helpers.samples import change
 
 
 class Master:

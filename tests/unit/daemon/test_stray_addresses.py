@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.daemon.stray_addresses import describe_removal
-from tests.conformance.play import instance, vip
+from tests.conformance.helpers.play import instance, vip
 
 
 def devices(*addresses: str) -> dict[str, InterfaceFacts]:

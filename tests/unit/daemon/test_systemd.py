@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.daemon.systemd import notify, reloading, status_line, take_socket, watchdog_interval
 from pyvrrp.observe.codec import to_json_text
-from tests.unit.observe.example_status import ACTIVE_SORRY, EXAMPLE_STATUS, SERVICE, WORST
+from tests.unit.observe.helpers.example_status import ACTIVE_SORRY, EXAMPLE_STATUS, SERVICE, WORST
 
 
 @pytest.mark.parametrize("abstract", [False, True])

@@ -13,7 +13,7 @@ from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewri
 from tests.bench.results import Result, Row, measured, result
 from tests.bench.usage import memory_files
 from tests.releases import ROOT
-from tests.topology.daemons import OURS
+from tests.topology.helpers.daemons import OURS
 
 ROWS = (
     Row(name="stop", what="time of a stop", unit="ms", ratio=1.5),

@@ -11,7 +11,7 @@ import pytest
 from typer.testing import CliRunner
 
 from pyvrrp.cli.parser import app
-from tests.unit.docs.pages import FENCE
+from tests.unit.docs.helpers.pages import FENCE
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGE = (DOCS / "how-a-failover-works.md").read_text()

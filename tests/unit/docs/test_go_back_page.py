@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from pathlib import Path
 
-from tests.unit.config.keyword_table import known
+from tests.unit.config.helpers.keyword_table import known
 
 TABLE = (Path(__file__).parents[3] / "docs/replace-keepalived.md").read_text().partition("### What you lose")[2]
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.commands import VIP, init, run
-from tests.unit.docs.pages import FENCE
+from tests.unit.cli.helpers.commands import VIP, init, run
+from tests.unit.docs.helpers.pages import FENCE
 
 ROOT = Path(__file__).parents[3]
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]

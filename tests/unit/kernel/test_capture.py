@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.capture import program
 from pyvrrp.wire.frames import decode
-from tests.golden.pcap import CAPTURES, frames
+from tests.golden.helpers.pcap import CAPTURES, frames
 
 NAMES = sorted(path.stem for path in CAPTURES.glob("*.pcap"))
 

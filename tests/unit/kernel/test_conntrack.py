@@ -6,7 +6,7 @@ from math import inf
 
 from pyvrrp.kernel.conntrack import name, parse, remaining
 from pyvrrp.wire.connections import Way
-from tests.unit.kernel.samples import ESTABLISHED, MARK, STATUS, TIMEOUT, WAYS
+from tests.unit.kernel.helpers.samples import ESTABLISHED, MARK, STATUS, TIMEOUT, WAYS
 
 CLOSING = ESTABLISHED.replace("0500010003", "0500010007")
 

@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
-from tests.unit.kernel.connection_table import fake_connections
+from tests.unit.kernel.helpers.connection_table import fake_connections
 
 CLIENT, DIRECTOR = 99, 1
 WAITING = 3 * [("SYN_RECV", 55, CLIENT, 4000)]

@@ -28,10 +28,10 @@ from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.wire import ipvs_connections as wire
 from tests.fakes.ipvs import FakeIpvs
 from tests.fakes.ipvs_cases import BINDINGS, COPIES, KEY, LISTINGS, OPERATIONS, TRAFFIC, Case
-from tests.kernel.packet_director import CLIENT, SERVER, VIP, PacketDirector
-from tests.topology.net import inside
-from tests.unit.daemon.simulated_ipvs import BackupTable, Kernel, mark_template, record, row
-from tests.unit.kernel.connection_table import fake_connections
+from tests.kernel.helpers.packet_host import CLIENT, SERVER, VIP, PacketDirector
+from tests.topology.helpers.net import inside
+from tests.unit.daemon.connections.helpers.simulated_ipvs import BackupTable, Kernel, mark_template, record, row
+from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.waiting import until
 
 COST = 10

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.daemon.processes.own_program import memory_file
 from pyvrrp.kernel.processes import Identity, spawn, start
 from pyvrrp.model.scripts import Command
-from tests.topology.process_limit import USER
+from tests.topology.helpers.process_limit import USER
 
 
 def status(*words: str) -> int:

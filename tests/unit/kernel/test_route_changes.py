@@ -1,6 +1,6 @@
 """The comparison of routes and rules with the kernel's, and the requests that follow from it.
 
-`tests/topology/test_foreign_routes.py` shows what a real kernel does with them.
+`tests/topology/routes/test_foreign_routes.py` shows what a real kernel does with them.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from pyvrrp.kernel.route_changes import Configured, Phase, Step, gateway_changes
 from pyvrrp.kernel.route_comparison import Stored, contains, decode
 from pyvrrp.kernel.rtnetlink import U32
 from pyvrrp.kernel.tuned_routes import TunedRoutes
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 WORDS = {
     4: {"A": "via 192.0.2.7 dev eth0", "B": "via 192.0.2.8 dev eth0", "a": "via 192.0.2.7", "src": "src 192.0.2.1"},

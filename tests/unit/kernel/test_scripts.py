@@ -13,7 +13,7 @@ import pytest
 from pyvrrp.config.scripts import Finding, script_problems
 from pyvrrp.kernel.file_access import FileUser
 from pyvrrp.kernel.scripts import ScriptFiles
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.files import loaded
 
 pytestmark = pytest.mark.root
 NOBODY = 65534

@@ -33,7 +33,7 @@ from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.notify import scripts
 from pyvrrp.trackers.scripts import ScriptTracker
 from pyvrrp.units import SECOND
-from tests.topology.silent_disk import EXECUTION, silent
+from tests.topology.helpers.silent_disk import EXECUTION, silent
 from tests.waiting import WITHIN, eventually, lives, stretched
 
 CHILD = "sh -c 'echo $$ >{}/child; exec sleep 600'"

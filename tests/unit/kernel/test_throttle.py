@@ -16,7 +16,7 @@ from pyvrrp.daemon.snmp import agent
 from pyvrrp.daemon.web.program import Service
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.control import METRICS, ControlError, status_line
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 BUSY = "import time\ninput()\nend = time.process_time() + 0.2\nwhile time.process_time() < end: pass\nprint()\ninput()"
 

@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.in_order import ScriptQueues
 from pyvrrp.units import MINUTE, SECOND
-from tests.unit.notify.bed import Bed
+from tests.unit.notify.helpers.script_log import Bed
 from tests.waiting import eventually
 
 

@@ -15,7 +15,7 @@ from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.codec import MismatchError, from_json, to_json, to_json_chunks
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.status import Status
-from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, WORST
 
 
 class Number(IntEnum):

@@ -31,7 +31,7 @@ from pyvrrp.observe.control import (
     sockets,
     status_line,
 )
-from tests.unit.observe.example_status import EXAMPLE_STATUS, WORST, envelope, serving
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, WORST, envelope, serving
 
 
 def test_read_the_status_through_the_socket(tmp_path: Path) -> None:

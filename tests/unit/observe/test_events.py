@@ -12,7 +12,7 @@ from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.control import NoDaemonError, VersionError
 from pyvrrp.observe.events import OWNER_FILE, Event, EventReader, find_events, last_events
 from pyvrrp.observe.selection import AmbiguousError, own_namespace
-from tests.unit.observe.example_status import DAEMON
+from tests.unit.observe.helpers.example_status import DAEMON
 
 HEAD = '{"format":1,"pyvrrp":"0.1.0"}\n'
 

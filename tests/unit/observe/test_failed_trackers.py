@@ -26,9 +26,9 @@ from pyvrrp.tools.diagnosis.finding import finding, merged
 from pyvrrp.tools.diagnosis.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
 from pyvrrp.units import MINUTE, SECOND
-from tests.unit.config.files import source
-from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW, OTHER, READY
-from tests.unit.observe.samples import ALONE, HEARD, of
+from tests.unit.config.helpers.files import source
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, NOW, OTHER, READY
+from tests.unit.observe.helpers.samples import ALONE, HEARD, of
 
 GOOD = InstanceTracker(kind="track_script", name="chk", weight=2)
 BAD = replace(GOOD, failure="fails", detail="exit status 1")

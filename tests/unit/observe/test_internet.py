@@ -10,7 +10,7 @@ from pyvrrp.core.notes import Level
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.status import InternetSnapshot
 from pyvrrp.observe.summary import Sentence, summarize
-from tests.unit.observe.example_status import NOW, WORST
+from tests.unit.observe.helpers.example_status import NOW, WORST
 
 MASTER = InternetSnapshot(
     instance="VI_6",

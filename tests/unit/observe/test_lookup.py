@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.selection import Part, UnknownNameError, names, select_part
 from pyvrrp.observe.status import Status
-from tests.unit.observe.example_status import ANNOUNCING, BACKUP, EXAMPLE_STATUS, FAULT, GROUP, MASTER, WORST
+from tests.unit.observe.helpers.example_status import ANNOUNCING, BACKUP, EXAMPLE_STATUS, FAULT, GROUP, MASTER, WORST
 
 
 def parts(status: Status) -> list[str]:

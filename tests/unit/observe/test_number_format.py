@@ -10,7 +10,7 @@ from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.observe.layout import Rates, short_number
 from pyvrrp.observe.status import Status
 from pyvrrp.units import SECOND
-from tests.unit.observe.example_status import EXAMPLE_STATUS, NOW
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, NOW
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.observe.others import closed_port_failures, describe_failures
 from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
 from tests.linear import Life, assert_linear
-from tests.unit.observe.listeners import VIP, configuration, listener, program
+from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 
 CHECK = "/usr/bin/killall -0 haproxy"
 HAPROXY = program("haproxy")

@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.kernel.listeners import Listener, read_sockets
 from pyvrrp.observe.ports import find_ports
-from tests.unit.observe.listeners import VIP, configuration, listener, program
+from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 
 HAPROXY = "/usr/bin/killall -0 haproxy"
 

@@ -15,8 +15,8 @@ from pyvrrp.observe.reload_changes import compare
 from pyvrrp.observe.reload_forecast import Situation, dry_run
 from pyvrrp.observe.reload_plan import ReloadReport, side_effects, with_effects
 from pyvrrp.units import SECOND
-from tests.unit.config.files import loaded
-from tests.unit.observe.example_status import EXAMPLE_STATUS
+from tests.unit.config.helpers.files import loaded
+from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 DEVICES = {
     "eth0": InterfaceFacts(2, True, bytes(6), (ip_address("192.0.2.1"),)),

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.observe.replaced_python import python_problem
-from tests.unit.observe.example_status import DAEMON
+from tests.unit.observe.helpers.example_status import DAEMON
 
 
 @pytest.mark.parametrize(

@@ -21,7 +21,7 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.selection import AmbiguousError, find_daemon, own_namespace
 from pyvrrp.observe.status import Status
-from tests.unit.observe.example_status import DAEMON, EXAMPLE_STATUS, FakeDaemon, serving
+from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, FakeDaemon, serving
 from tests.waiting import WITHIN
 
 

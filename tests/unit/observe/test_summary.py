@@ -14,8 +14,8 @@ from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, C
 from pyvrrp.observe.summary import summarize
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND
-from tests.unit.observe.example_status import DEAD, EXAMPLE_STATUS, FAULT, NOW, OTHER, SERVER, SERVICE
-from tests.unit.observe.samples import ABSENT, ADDRESS, ALONE, HEARD, of
+from tests.unit.observe.helpers.example_status import DEAD, EXAMPLE_STATUS, FAULT, NOW, OTHER, SERVER, SERVICE
+from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of
 
 
 def test_a_backup_shares_its_addresses_with_nobody() -> None:

@@ -15,8 +15,8 @@ from pyvrrp.observe.layout import plain
 from pyvrrp.observe.timeline import HERE, Timeline, make_timeline, read_timeline, with_present_names
 from pyvrrp.observe.view_timeline import view
 from pyvrrp.units import SECOND
-from tests.unit.observe.example_status import EPOCH
-from tests.unit.observe.samples import ALONE, change
+from tests.unit.observe.helpers.example_status import EPOCH
+from tests.unit.observe.helpers.samples import ALONE, change
 
 B = "192.0.2.2"
 SILENT = "no advertisement from the master: the last one came 3.61 s before, from 192.0.2.1 (priority 100)"

@@ -11,7 +11,7 @@ from pyvrrp.record.recorder import SIZE, Recorder
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
 from pyvrrp.units import SECOND
-from tests.unit.bfd.link import connected, pair
+from tests.unit.core.bfd.helpers.link import connected, pair
 
 
 def record(host, path):

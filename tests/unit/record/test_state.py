@@ -18,14 +18,14 @@ from pyvrrp.tools.replay.format_1 import handle
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
-from tests.property.pools.cluster import Cluster, Server, Settings
-from tests.unit.bfd.link import connected
-from tests.unit.lvs.announcing import OTHER_PORT, Announcing, announced
-from tests.unit.lvs.samples import RS1, RS2, RS3, Driver, config, real_server, virtual_server
-from tests.unit.record.restored import check, differences
-from tests.unit.record.samples import KINDS, SECRETS
-from tests.unit.simulate.stage import config as vrrp_config
-from tests.unit.simulate.stage import instance, steps
+from tests.property.pools.helpers.cluster import Cluster, Server, Settings
+from tests.unit.core.bfd.helpers.link import connected
+from tests.unit.core.lvs.helpers.announcing import OTHER_PORT, Announcing, announced
+from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, Driver, config, real_server, virtual_server
+from tests.unit.record.helpers.restored import check, differences
+from tests.unit.record.helpers.samples import KINDS, SECRETS
+from tests.unit.tools.simulate.helpers.stage import config as vrrp_config
+from tests.unit.tools.simulate.helpers.stage import instance, steps
 
 RECORDINGS = sorted((Path(__file__).parents[1] / "released" / "recordings").iterdir())
 

@@ -21,7 +21,7 @@ from typer.testing import CliRunner
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.status import Status
 from tests.releases import ROOT
-from tests.unit.config.files import loaded, source
+from tests.unit.config.helpers.files import loaded, source
 
 PAIR = """
 vrrp_instance VI_1 {

@@ -17,7 +17,7 @@ from pyvrrp.record.release_rules import rules_of
 from pyvrrp.released import ATTRIBUTES, class_rows, present_name
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
-from tests.unit.released.attributes import attributes, classes
+from tests.unit.released.helpers.attributes import attributes, classes
 
 HERE = Path(__file__).parent
 RECORDINGS = sorted((HERE / "recordings").iterdir())

@@ -12,7 +12,7 @@ from types import ModuleType
 import pytest
 
 from tests.releases import RELEASES, VERSIONS
-from tests.unit.released import names
+from tests.unit.released.helpers import names
 
 HERE = Path(__file__).parent
 EARLY = ["8a9fe8d", "287b4ef", "d37dff1", "1cddff1", "b85d49cd", "9b3d5c53"]

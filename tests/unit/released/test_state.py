@@ -14,7 +14,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.events import find_events, last_events, merged_events
 from pyvrrp.observe.known_directors import read_known_directors
-from tests.unit.released.documents import contains
+from tests.unit.released.helpers.documents import contains
 
 DIRECTORIES = sorted(Path(__file__).parent.glob("*/state/*"))
 

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.frames import Advert, Announcement, Carp, TruncatedPacket, decode, is_virtual_mac
-from tests.golden.pcap import CAPTURES, frames, gratuitous_arps, vrrp4, vrrp6
-from tests.unit.wire.samples import carp
+from tests.golden.helpers.pcap import CAPTURES, frames, gratuitous_arps, vrrp4, vrrp6
+from tests.unit.wire.helpers.samples import carp
 
 NAMES = sorted(path.stem for path in CAPTURES.glob("*.pcap"))
 

@@ -10,7 +10,7 @@ from scapy.layers.l2 import ARP, Ether
 
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.wire import neighbors
-from tests.golden.pcap import frames
+from tests.golden.helpers.pcap import frames
 
 MAC = bytes.fromhex("02000000000a")
 ADDRESS = IPv4Address("192.0.2.100")

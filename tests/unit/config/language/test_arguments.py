@@ -9,8 +9,8 @@ from pyvrrp.config.language.commands import decode, parse_command, split_command
 from pyvrrp.errors import ProblemClass
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
-from tests.unit.config.command_spellings import SPELLINGS
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.command_spellings import SPELLINGS
+from tests.unit.config.helpers.files import loaded
 
 NUMBER = ProblemClass.INVALID_NUMBER
 GENERAL = ProblemClass.GENERAL

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.errors import Severity
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.files import loaded
 
 MAIL = "global_defs {\nnotification_email a@example.org\nrouter_id one\n}\n"
 

@@ -8,7 +8,7 @@ from pyvrrp.config.language.parser import parse
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
-from tests.unit.config.files import loaded, only, reported, source
+from tests.unit.config.helpers.files import loaded, only, reported, source
 
 V = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n10.0.0.1\n}\n}\n"
 

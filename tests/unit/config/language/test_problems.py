@@ -8,7 +8,7 @@ from pyvrrp.config.language.decoding import decode_file
 from pyvrrp.config.language.misspellings import distance, nearest
 from pyvrrp.config.language.schema import schema
 from pyvrrp.errors import ConfigProblem, Severity
-from tests.unit.config.files import loaded, only, source
+from tests.unit.config.helpers.files import loaded, only, source
 
 
 @pytest.mark.parametrize(

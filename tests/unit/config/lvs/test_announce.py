@@ -10,8 +10,8 @@ from pyvrrp.config.load import ReloadCache, load
 from pyvrrp.errors import Severity
 from pyvrrp.model.lvs import AnnouncedAddress, VirtualServer
 from pyvrrp.units import SECOND
-from tests.unit.cli.examined import examine
-from tests.unit.config.files import loaded, source
+from tests.unit.config.helpers.files import loaded, source
+from tests.unit.tools.diagnosis.helpers.examined import examine
 
 SERVERS = "lb_algo mh\nlb_kind DR\n%s\nreal_server 10.0.0.2 {\n}\n}\n"
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.9/24\n}\n}\n"

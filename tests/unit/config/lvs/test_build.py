@@ -10,7 +10,7 @@ from pyvrrp.errors import Severity
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AddressRange, GroupMark, Protocol, ServiceKey, VirtualServer, VirtualServerGroup
 from pyvrrp.net import AF_INET, AF_INET6
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.files import loaded
 
 HEAD = "lb_algo rr\nlb_kind NAT\nprotocol TCP\n"
 RS = "real_server 10.0.0.2 80 {\n}\n"

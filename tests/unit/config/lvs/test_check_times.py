@@ -6,7 +6,7 @@ import pytest
 
 from pyvrrp.config.exit_status import exit_status
 from pyvrrp.errors import ConfigProblem
-from tests.unit.config.files import loaded, only
+from tests.unit.config.helpers.files import loaded, only
 
 
 def problems_of(kind: str, lines: str, inherited: str = "", servers: int = 1) -> tuple[ConfigProblem, ...]:

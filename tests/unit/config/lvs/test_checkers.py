@@ -25,7 +25,7 @@ from pyvrrp.model.checkers import (
 )
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.units import SECOND
-from tests.unit.config.files import loaded, only
+from tests.unit.config.helpers.files import loaded, only
 
 SERVER = Endpoint(IPv4Address("10.0.0.2"), 80)
 PLAIN = TcpCheck(timing=CheckTiming(), connect=ConnectOptions(target=SERVER))

@@ -10,8 +10,8 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.lvs.forwarding import Method, is_server_address, read_forwarding
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelChecksum, TunnelType
-from tests.unit.config.files import loaded, only, source
-from tests.unit.config.lvs.samples import ADDRESSES, THRESHOLDS
+from tests.unit.config.helpers.files import loaded, only, source
+from tests.unit.config.lvs.helpers.samples import ADDRESSES, THRESHOLDS
 
 
 def read(text: str) -> tuple[Method | None, list[ConfigProblem]]:

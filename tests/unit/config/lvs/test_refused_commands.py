@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tests.unit.config.files import loaded as load
+from tests.unit.config.helpers.files import loaded as load
 
 POOL = "virtual_server 192.0.2.10 80 {\nprotocol TCP\nlb_algo rr\nlb_kind NAT\n%s}\n"
 PLAIN = "real_server 10.0.0.%d 80 {\nTCP_CHECK {\n}\n}\n"

@@ -6,7 +6,7 @@ import pytest
 
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.config.lvs.server_changes import format_change, parse_change
-from tests.unit.config.files import loaded as load
+from tests.unit.config.helpers.files import loaded as load
 
 CHECK = "TCP_CHECK {\nconnect_port 81\n}\nHTTP_GET {\nurl {\npath /\n}\n}\n"
 POOL = (

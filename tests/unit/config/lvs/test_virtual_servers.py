@@ -10,7 +10,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, SorryServer, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer, Tunnel, TunnelType
 from pyvrrp.net import AF_INET, AF_INET6
-from tests.unit.config.files import loaded, only, reported
+from tests.unit.config.helpers.files import loaded, only, reported
 
 HEAD = "lb_algo rr\nlb_kind NAT\nprotocol TCP\n"
 RS = "real_server 10.0.0.2 80 {\n}\n"

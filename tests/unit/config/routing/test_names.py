@@ -10,7 +10,7 @@ from pyvrrp.config import expand, load
 from pyvrrp.config.load import ReloadCache
 from pyvrrp.config.routing.names import TABLES, Names
 from pyvrrp.kernel.config_files import expand_pattern
-from tests.unit.config.files import MAIN, MemoryFiles, loaded
+from tests.unit.config.helpers.files import MAIN, MemoryFiles, loaded
 
 ROUTE = "static_routes {\n10.9.0.0/16 dev eth0 no_track %s\n}\n"
 INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n10.0.0.1\n}\n}\n"

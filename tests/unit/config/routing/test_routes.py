@@ -10,7 +10,7 @@ from pyvrrp.config.expand import expand
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.routing import Encap, EncapType, Metrics, Nexthop, Route, Rule, RuleAction
-from tests.unit.config.files import MAIN, MemoryFiles, only
+from tests.unit.config.helpers.files import MAIN, MemoryFiles, only
 
 FILES = {
     "/etc/iproute2/rt_tables": "# made up\n254 main\n0x64\thundred # a hundred\nbad line here\n",

@@ -10,7 +10,7 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.vrrp.addresses import read_virtual_address
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.addresses import Scope, VirtualAddress
-from tests.unit.config.files import loaded, only, source
+from tests.unit.config.helpers.files import loaded, only, source
 
 
 def read(text: str) -> tuple[VirtualAddress | None, list[ConfigProblem]]:

@@ -11,7 +11,7 @@ from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.model.auth_hmac import Hmac, HmacMode
 from pyvrrp.model.vrrp import AuthType, State, VrrpInstance
-from tests.unit.config.files import loaded
+from tests.unit.config.helpers.files import loaded
 
 KEY = "0123456789abcdef0123456789abcdef"
 HEX = "hex:" + bytes(range(32)).hex()

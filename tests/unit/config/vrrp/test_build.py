@@ -8,7 +8,7 @@ from pyvrrp.errors import ProblemClass, Severity
 from pyvrrp.model.tracked import BfdInstance, Tracked
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.config.files import loaded, only, reported
+from tests.unit.config.helpers.files import loaded, only, reported
 
 
 def instance(name: str, vrid: int, more: str = "", address: str = "") -> str:

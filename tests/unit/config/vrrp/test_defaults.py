@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.errors import Severity
 from pyvrrp.model.vrrp import State, UnicastChecksum, VrrpInstance
-from tests.unit.config.files import loaded, only
+from tests.unit.config.helpers.files import loaded, only
 
 VIP = "virtual_ipaddress {\n10.0.0.1/24\n}\n"
 KEY = "key 1 0123456789abcdef0123456789abcdef\nactive_key 1"

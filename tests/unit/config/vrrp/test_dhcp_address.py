@@ -8,7 +8,7 @@ from pyvrrp.config import load
 from pyvrrp.errors import Severity
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.units import SECOND
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 MAC = "52:54:00:12:34:56"
 

@@ -20,7 +20,7 @@ from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.model.tracked import InitFile, LinkBeat, LinkDelay, Tracked, TrackFile, TrackProcess
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.unit.config.files import loaded, only, source
+from tests.unit.config.helpers.files import loaded, only, source
 
 
 def read(*lines: str, own: str | None = "eth0") -> tuple[tuple[Tracked, ...], list[ConfigProblem]]:

@@ -8,7 +8,7 @@ from pyvrrp.config.load import load
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, virtual_mac
 from pyvrrp.model.vrrp import VrrpInstance
-from tests.unit.config.files import source
+from tests.unit.config.helpers.files import source
 
 
 def read(*instances: str, globals_: str = "") -> Loaded:

@@ -16,7 +16,7 @@ from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.model.globals import IpvsTimeouts
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.net import AF_INET6
-from tests.unit.lvs.samples import VIP
+from tests.unit.core.lvs.helpers.samples import VIP
 
 MARK = ServiceKey(AF_INET6, None, None, 7)
 FORMER = IpvsTimeouts(tcp=900, tcpfin=120, udp=300)

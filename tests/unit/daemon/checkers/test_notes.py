@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.core.lvs.messages import ReportRealServer
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.daemon.checkers.notes import notes_of
-from tests.unit.lvs.samples import RS1, VIP
+from tests.unit.core.lvs.helpers.samples import RS1, VIP
 
 NAME = "[10.0.0.1]:tcp:80"
 

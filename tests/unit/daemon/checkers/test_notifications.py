@@ -28,7 +28,7 @@ from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.units import MINUTE, SECOND
 from tests.fakes.worker import WorkerWithScripts, open_fifos_at_once
-from tests.unit.lvs.samples import RS1, RS2, VIP, Driver, real_server, target_of, virtual_server
+from tests.unit.core.lvs.helpers.samples import RS1, RS2, VIP, Driver, real_server, target_of, virtual_server
 
 MAIL = Mail(notification_email=("a@x.org",), smtp_server=("127.0.0.1",))
 VS = "[192.0.2.10]:tcp:80"

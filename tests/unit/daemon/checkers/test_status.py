@@ -18,8 +18,8 @@ from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.observe.control import DIFFERENCES, METRICS, OVERVIEW, SERVICES, named
 from pyvrrp.observe.prometheus import lvs_families, render
 from tests.fakes.ipvs import FakeIpvs
-from tests.unit.lvs.groups import addresses, group, served
-from tests.unit.lvs.samples import SORRY, Driver, config, endpoint, real_server, virtual_server
+from tests.unit.core.lvs.helpers.groups import addresses, group, served
+from tests.unit.core.lvs.helpers.samples import SORRY, Driver, config, endpoint, real_server, virtual_server
 
 BIGGEST = 34
 """Servers and services in one step: a few dozen."""

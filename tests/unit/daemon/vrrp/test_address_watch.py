@@ -17,9 +17,9 @@ from pyvrrp.kernel.addresses import promoting
 from pyvrrp.record import vrrp
 from pyvrrp.record.object_json import from_graph, to_graph
 from pyvrrp.tools.replay.descriptions import vrrp_event
-from tests.conformance.play import vip
+from tests.conformance.helpers.play import vip
 from tests.fakes.kernel import Segment, Verb
-from tests.unit.daemon.vrrp.hosted import FAST, VIP, Hosted
+from tests.unit.daemon.vrrp.helpers.hosted import FAST, VIP, Hosted
 from tests.waiting import eventually
 
 OWN = IPv4Address("192.0.2.1")

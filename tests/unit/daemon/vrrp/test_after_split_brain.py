@@ -11,11 +11,11 @@ from pyvrrp.core.notes import Log
 from pyvrrp.core.vrrp.messages import SendGratuitousArps, TimePassed
 from pyvrrp.daemon.vrrp.reports import Reports
 from pyvrrp.kernel.timer import monotonic
-from tests.conformance.play import instance, us, vip
+from tests.conformance.helpers.play import instance, us, vip
 from tests.fakes.kernel import Segment
 from tests.fakes.worker import FakeWorker
-from tests.unit.daemon.vrrp.hosted import Hosted
-from tests.unit.vrrp.dated_site import Site, signed
+from tests.unit.core.vrrp.helpers.dated_site import Site, signed
+from tests.unit.daemon.vrrp.helpers.hosted import Hosted
 
 
 def test_a_raised_number_reaches_the_supervisor_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -10,9 +10,9 @@ import pytest
 from pyvrrp.core.vrrp.messages import InterfaceChanged, TimePassed
 from pyvrrp.daemon.vrrp import role
 from pyvrrp.kernel.timer import monotonic
-from tests.conformance.play import instance, master, us, vip
+from tests.conformance.helpers.play import instance, master, us, vip
 from tests.fakes.kernel import Segment
-from tests.unit.daemon.vrrp.hosted import Hosted
+from tests.unit.daemon.vrrp.helpers.hosted import Hosted
 
 VIPS = tuple(vip(f"10.0.0.{number}/32") for number in range(1, 31))
 

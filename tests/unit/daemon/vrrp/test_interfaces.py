@@ -8,10 +8,10 @@ from dataclasses import replace
 
 import pytest
 
-from tests.conformance.play import instance, vip
+from tests.conformance.helpers.play import instance, vip
 from tests.fakes.kernel import Segment
 from tests.linear import Life, assert_linear
-from tests.unit.daemon.vrrp.hosted import Hosted
+from tests.unit.daemon.vrrp.helpers.hosted import Hosted
 
 
 def life(number: int) -> Life:

@@ -15,9 +15,9 @@ from pyvrrp.kernel.rtnetlink import FOREVER
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, SyncGroup, VirtualAddress
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.conformance.play import vip
+from tests.conformance.helpers.play import vip
 from tests.fakes.kernel import FakeKernel, Segment, Verb
-from tests.unit.daemon.vrrp.hosted import FAST, VIP, Hosted
+from tests.unit.daemon.vrrp.helpers.hosted import FAST, VIP, Hosted
 from tests.waiting import eventually
 
 OTHER = vip("192.0.2.101/24")

@@ -18,7 +18,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.routing import Route
 from tests.fakes.worker import FakeWorker
 from tests.linear import Life, assert_linear
-from tests.unit.vrrp.samples import addresses
+from tests.unit.core.vrrp.helpers.samples import addresses
 
 REFUSED = KernelError(1, "add it", KernelFault.DENIED, "no")
 

@@ -1,4 +1,4 @@
-"""The requests of a reload, and their order. `tests/topology/test_reconciler.py` has a real kernel."""
+"""The requests of a reload, and their order. `tests/topology/reload/test_reconciler.py` has a real kernel."""
 
 from __future__ import annotations
 

@@ -12,7 +12,7 @@ from pyvrrp.core.vrrp.messages import AddAddresses, RemoveAddresses
 from pyvrrp.daemon.vrrp import resource_record
 from pyvrrp.daemon.vrrp.resource_record import SUFFIX, ResourceRecord, read_description
 from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
-from tests.conformance.play import vip
+from tests.conformance.helpers.play import vip
 
 
 def test_an_address_that_may_be_the_machines_own_is_not_recorded(

@@ -1,0 +1,47 @@
+"""Texts, events and statuses for the tests of views."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any
+
+from pyvrrp.core.notes import Histogram
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
+from pyvrrp.observe.events import Event
+from pyvrrp.observe.prometheus import metrics_text
+from pyvrrp.observe.status import ConflictSnapshot, Status
+from pyvrrp.units import SECOND
+from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, EPOCH, EXAMPLE_STATUS, MASTER, NOW, WORST
+
+
+def complete_text() -> str:
+    """All metrics, each with a sample."""
+    histogram = Histogram()
+    histogram.add(1)
+    assert WORST.lvs is not None
+    assert WORST.vrrp is not None
+    workers = tuple(replace(worker, lateness=histogram.snapshot()) for worker in WORST.daemon.workers)
+    lvs = replace(WORST.lvs, check_durations=(("TCP_CHECK", histogram.snapshot()),), announcements=(ANNOUNCED,))
+    instances = tuple(
+        replace(instance, transition_counts=(("MASTER", "startup", 1),)) for instance in WORST.vrrp.instances
+    )
+    daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),))
+    status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
+    status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
+    return metrics_text(status, openmetrics=False).decode()
+
+
+ADDRESS = replace(MASTER.addresses[0], address="192.0.2.10/24")
+ALONE = replace(MASTER, name="web", sync_group=None, addresses=(ADDRESS,))
+ABSENT = (replace(ADDRESS, present=False),)
+HEARD = {"state": "BACKUP", "addresses": ABSENT, "master_address": "192.0.2.1", "last_advert": NOW - SECOND}
+
+
+def of(*instances: InstanceSnapshot, **changes: Any) -> Status:
+    daemon = replace(DAEMON, workers=DAEMON.workers[:1])
+    return replace(EXAMPLE_STATUS, daemon=daemon, lvs=None, vrrp=VrrpSnapshot(instances=instances), **changes)
+
+
+def change(second: float, state: str, *causes: str, name: str = "web", names: tuple[str, ...] = ()) -> Event:
+    at = EPOCH + round(second * SECOND)
+    return Event(at=at, kind="state", subject=name, text=f"to {state}", causes=causes, state=state, names=names)
