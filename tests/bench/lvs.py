@@ -110,7 +110,7 @@ def key(virtual: int) -> ServiceKey:
     return ServiceKey.of(Endpoint(VIRTUAL + virtual, 80), Protocol.TCP)
 
 
-class Director:
+class AnsweringHost:
     """A namespace in which every address of a real server answers."""
 
     def __init__(self) -> None:
@@ -149,7 +149,7 @@ class Running:
 
     def __init__(self, program: str, directory: Path, size: Size) -> None:
         # IPVS keeps removed servers for two minutes, and searches them for each new one.
-        self.director = director = Director()
+        self.director = director = AnsweringHost()
         self.size = size
         last = size.virtual_servers - 1
         began = time.monotonic()

@@ -14,7 +14,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from pathlib import Path
 
-from tests.bench.lvs import REAL, VIRTUAL, Director, until
+from tests.bench.lvs import REAL, VIRTUAL, AnsweringHost, until
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time
 from tests.topology.helpers.daemons import Daemon
@@ -30,12 +30,12 @@ COUNT = "/usr/bin/truncate -s +1"
 
 
 @contextmanager
-def pool(program: str, directory: Path, servers: Sequence[str], delay_loop: int) -> Iterator[Director]:
+def pool(program: str, directory: Path, servers: Sequence[str], delay_loop: int) -> Iterator[AnsweringHost]:
     """Run a virtual server. `servers`: the lines of each real server."""
     blocks = "".join(f"real_server {REAL + number} 80 {{\n{lines}\n}}\n" for number, lines in enumerate(servers))
     options = f"delay_loop {delay_loop}\nlb_algo rr\nlb_kind NAT\nprotocol TCP\n"
     text = f"global_defs {{\nscript_user root\n}}\nvirtual_server {VIRTUAL} 80 {{\n{options}{blocks}}}\n"
-    with closing(Director()) as director:
+    with closing(AnsweringHost()) as director:
         daemon = Daemon(program, director.host, directory, text)
         try:
             until(lambda: director.held(0) == len(servers))

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
-from tests.faults.sites import KINDS, Site
+from tests.faults.sites import KINDS, FaultSite
 
 CGROUPS = Path("/sys/fs/cgroup")
 IS_VERSION_2 = (CGROUPS / "cgroup.controllers").exists()
@@ -61,15 +61,15 @@ class Limits:
 
 
 @contextmanager
-def limited_site() -> Iterator[tuple[Site, dict[str, Limits]]]:
+def limited_site() -> Iterator[tuple[FaultSite, dict[str, Limits]]]:
     with ExitStack() as stack:
         limits = {name: Limits(name, stack) for name in ("d1", "d2")}
-        site = stack.enter_context(closing(Site(KINDS["service"])))
+        site = stack.enter_context(closing(FaultSite(KINDS["service"])))
         site.wrappers = {name: each.wrapper for name, each in limits.items()}
         yield site, limits
 
 
-def crash(site: Site) -> None:
+def crash(site: FaultSite) -> None:
     before = site.states("d1")
     site.kill("d1", "vrrp")
     site.until(lambda: site.states("d1") != before, "a new worker runs", 90)

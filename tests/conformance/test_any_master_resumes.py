@@ -11,7 +11,7 @@ from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.takeover_time import has_decided, read_snapshot, without_expired, without_masters
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.observe.codec import to_json_text
-from tests.conformance.helpers.play import Director, director, hand_over, instance, master, us, vip
+from tests.conformance.helpers.play import SimulatedDirector, director, hand_over, instance, master, us, vip
 
 EMPTY = instance(virtual_ipaddress=())
 TWO = instance("TWO", virtual_router_id=52, virtual_ipaddress=(vip("192.0.2.101/24"),))
@@ -19,7 +19,7 @@ UNTRACKED = replace(vip("192.0.2.100/24"), track=False)
 
 
 @pytest.fixture(params=["no address", "in a group", "address removed", "with an address"])
-def old(request: pytest.FixtureRequest) -> Director:
+def old(request: pytest.FixtureRequest) -> SimulatedDirector:
     if request.param == "in a group":
         return master(EMPTY, TWO, groups=(SyncGroup(name="G", members=("V", "TWO")),))
     d = master(EMPTY if request.param == "no address" else instance(virtual_ipaddress=(UNTRACKED,)))
@@ -28,28 +28,28 @@ def old(request: pytest.FixtureRequest) -> Director:
     return d
 
 
-def after_crash(old: Director, snapshot: VrrpSnapshot | None = None) -> Director:
-    new = Director(old.config)
+def after_crash(old: SimulatedDirector, snapshot: VrrpSnapshot | None = None) -> SimulatedDirector:
+    new = SimulatedDirector(old.config)
     new.start(60, new.router.adopt(snapshot or old.router.snapshot()))
     return new
 
 
-def as_json(d: Director) -> bytes:
+def as_json(d: SimulatedDirector) -> bytes:
     return to_json_text(d.router.snapshot()).encode()
 
 
-def is_soon_master(d: Director) -> bool:
+def is_soon_master(d: SimulatedDirector) -> bool:
     d.run(61)
     return d.state() == "MASTER"
 
 
-def test_a_restart_changes_no_state(old: Director) -> None:
-    lines = hand_over(Director(old.config), old.router.snapshot(), 60)
+def test_a_restart_changes_no_state(old: SimulatedDirector) -> None:
+    lines = hand_over(SimulatedDirector(old.config), old.router.snapshot(), 60)
     assert lines[0] == "V advertises 100"
     assert not [line for line in lines if "->" in line or "removes" in line]
 
 
-def test_it_resumes_after_one_crash_and_after_two(old: Director) -> None:
+def test_it_resumes_after_one_crash_and_after_two(old: SimulatedDirector) -> None:
     second = after_crash(old)
     assert not has_decided(as_json(second))
     assert is_soon_master(after_crash(second))
@@ -57,7 +57,7 @@ def test_it_resumes_after_one_crash_and_after_two(old: Director) -> None:
     assert has_decided(as_json(second))
 
 
-def test_a_late_worker_starts_as_backup(old: Director) -> None:
+def test_a_late_worker_starts_as_backup(old: SimulatedDirector) -> None:
     for dead in (old, after_crash(old)):
         late = without_expired(dead.router.snapshot(), {"V": us(60), "TWO": us(60)}, us(60))
         assert not after_crash(dead, late).view().resuming
@@ -66,7 +66,7 @@ def test_a_late_worker_starts_as_backup(old: Director) -> None:
         assert not after_crash(dead, read_snapshot(text)).view().resuming
 
 
-def test_it_reports_once_that_another_director_has_taken_over(old: Director) -> None:
+def test_it_reports_once_that_another_director_has_taken_over(old: SimulatedDirector) -> None:
     new = after_crash(old)
     new.reported.clear()
     for at in (60.1, 60.2):

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import pytest
 
-from tests.conformance.helpers.play import Director, director, instance
+from tests.conformance.helpers.play import SimulatedDirector, director, instance
 
 MASTER, OTHER = "192.0.2.2", "192.0.2.3"
 
 
-def backup(**changes: object) -> Director:
+def backup(**changes: object) -> SimulatedDirector:
     """BACKUP to a master with priority 200."""
     d = director(instance(version=3, **changes))
     d.start()

@@ -11,19 +11,19 @@ from pyvrrp.core.vrrp.messages import InterfaceChanged
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import LinkDelay
 from pyvrrp.model.vrrp import SyncGroup
-from tests.conformance.helpers.play import SIX, Director, director, instance, master, us, vip
+from tests.conformance.helpers.play import SIX, SimulatedDirector, director, instance, master, us, vip
 
 CANCELED = ["60.1 V advertises 100", "60.12 V advertises 100", "60.14 V advertises 100"]
 UNICAST = {"unicast_peer": (ip_address("192.0.2.2"),)}
 
 
-def leave(d: Director, at: float, *addresses: str) -> list[str]:
+def leave(d: SimulatedDirector, at: float, *addresses: str) -> list[str]:
     """Let eth0 have only these addresses."""
     d.interfaces["eth0"] = replace(d.interfaces["eth0"], addresses=tuple(map(ip_address, addresses)))
     return d.do(InterfaceChanged(us(at), "eth0", d.interfaces["eth0"]))
 
 
-def started(d: Director, *addresses: str) -> Director:
+def started(d: SimulatedDirector, *addresses: str) -> SimulatedDirector:
     leave(d, 0, *addresses)
     d.start()
     d.run(60)
@@ -89,7 +89,7 @@ def test_no_priority_zero_where_it_is_not_safe(settings) -> None:
 @pytest.mark.parametrize(("down", "sent"), [(0, ["V advertises 0"]), (1, [])])
 def test_no_priority_zero_with_a_down_delay(down: int, sent: list[str]) -> None:
     delay = LinkDelay(interface="eth0", down=us(down), up=us(1))
-    d = Director(Config(vrrp_instances=(instance(),), interface_up_down_delays=(delay,)))
+    d = SimulatedDirector(Config(vrrp_instances=(instance(),), interface_up_down_delays=(delay,)))
     assert leave(started(d, "192.0.2.1"), 60) == sent
 
 

@@ -20,7 +20,7 @@ from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.summary import summarize
 from pyvrrp.wire.vrrp import AdvertV3, encode_v3
 from tests.conformance.helpers.gateway import THEIRS, silenced_gateway
-from tests.conformance.helpers.play import SIX, Director, instance, master, us, vip
+from tests.conformance.helpers.play import SIX, SimulatedDirector, instance, master, us, vip
 from tests.conformance.helpers.two_masters import meet, named
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.unit.record.helpers.restored import check
@@ -44,14 +44,14 @@ DIFFERENCES = {
 """Our settings, those of the sender, and the counter of the refusal."""
 
 
-def first_lines(d: Director) -> list[str]:
+def first_lines(d: SimulatedDirector) -> list[str]:
     """The sentences with which `pyvrrp show` begins."""
     daemon = replace(EXAMPLE_STATUS.daemon, workers=())
     status = replace(EXAMPLE_STATUS, taken=d.now, daemon=daemon, vrrp=d.router.snapshot(), lvs=None, bfd=None)
     return [sentence.text for sentence in summarize(status)]
 
 
-def listed_director(d: Director) -> str | None:
+def listed_director(d: SimulatedDirector) -> str | None:
     return other_master(to_json(d.view()))
 
 
@@ -121,7 +121,7 @@ def test_a_split_brain_with_a_slower_master(advert: dict[str, Any]) -> None:
 @pytest.mark.parametrize(("address", "is_reported"), [("fe80::77", False), ("fe80::100", True)])
 def test_ipv6_multicast_reaches_a_unicast_instance(address: str, is_reported: bool) -> None:
     config = Config(vrrp_instances=(instance(**SIX, unicast_peer=(ip_address("fe80::2"),)),))
-    d = Director(config, interfaces={"eth0": InterfaceFacts(2, True, bytes(6), (ip_address("fe80::1"),))})
+    d = SimulatedDirector(config, interfaces={"eth0": InterfaceFacts(2, True, bytes(6), (ip_address("fe80::1"),))})
     d.start()
     source = ip_address("fe80::71")
     advert = AdvertV3(virtual_router_id=51, priority=200, advert_int=100, addresses=(ip_address(address),))

@@ -10,10 +10,10 @@ import pytest
 from pyvrrp.core.vrrp.conditions import without_virtual
 from pyvrrp.core.vrrp.messages import InterfaceChanged, Reconfigured
 from pyvrrp.model.config import Config
-from tests.conformance.helpers.play import SIX, Director, director, instance, us
+from tests.conformance.helpers.play import SIX, SimulatedDirector, director, instance, us
 
 
-def source(d: Director, *addresses: str) -> str | None:
+def source(d: SimulatedDirector, *addresses: str) -> str | None:
     """Give eth0 these addresses, start the director if necessary, and return its source address 5 s later."""
     virtual = {address.address for address in d.config.vrrp_instances[0].addresses}
     facts = replace(d.interfaces["eth0"], addresses=tuple(map(ip_address, addresses)))

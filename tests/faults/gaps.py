@@ -24,7 +24,7 @@ from pathlib import Path
 from tests.faults.catalog import BY_NAME
 from tests.faults.clients import OPEN, Clients
 from tests.faults.handover import ROOT, write
-from tests.faults.sites import KINDS, Kind, Site
+from tests.faults.sites import KINDS, FaultSite, Kind
 from tests.topology.helpers.daemons import OURS
 
 RATE = 10
@@ -40,7 +40,7 @@ FAST_KERNEL = Path(sys.prefix, "kernel")
 @dataclass(frozen=True, slots=True)
 class Fault:
     text: str
-    act: Callable[[Site], object]
+    act: Callable[[FaultSite], object]
     applies_to: Callable[[Kind], bool] = lambda _: True
     master: str = "d1"
     rate: int = RATE
@@ -59,8 +59,8 @@ class Outcome:
         return f"{self.takeovers} / {self.broken} / {self.silence:.1f}"
 
 
-def three_times(act: Callable[[Site, str, float], None], name: str) -> Callable[[Site], None]:
-    def repeat(site: Site) -> None:
+def three_times(act: Callable[[FaultSite, str, float], None], name: str) -> Callable[[FaultSite], None]:
+    def repeat(site: FaultSite) -> None:
         for rest in (2.33, 2.33, 0):  # each at another point between two advertisements
             act(site, name, 2)
             site.wait(rest)
@@ -68,7 +68,7 @@ def three_times(act: Callable[[Site, str, float], None], name: str) -> Callable[
     return repeat
 
 
-def late_port(site: Site, seconds: float, only_bridge: str = "") -> None:
+def late_port(site: FaultSite, seconds: float, only_bridge: str = "") -> None:
     site.stop("d1")
     with site.blocked("d1", only_bridge):
         site.boot("d1")
@@ -76,19 +76,19 @@ def late_port(site: Site, seconds: float, only_bridge: str = "") -> None:
         site.wait(seconds)
 
 
-def pull(site: Site, seconds: float, device: str = "") -> None:
+def pull(site: FaultSite, seconds: float, device: str = "") -> None:
     with site.unplugged("d1", device):
         site.wait(seconds)
 
 
-def hand_over(site: Site) -> None:
+def hand_over(site: FaultSite) -> None:
     if site.program == OURS:
         done = site.pyvrrp("d1", "failover")
         assert done.returncode == 0, f"{done}\n{site.describe()}"
     site.stop("d1")
 
 
-def lose_power(site: Site) -> None:
+def lose_power(site: FaultSite) -> None:
     site.power_off("d1")
     site.until_master("d2")
     site.plug("d1")
@@ -104,13 +104,14 @@ def _has_two_networks(kind: Kind) -> bool:
 
 _OF_CATALOG = "loss-10", "loss-30", "loss-50", "delay", "duplicates", "reordering", "deaf", "mute", "intruder"
 FAULTS = {
-    "pause": Fault("the master pauses three times for 2 s", three_times(Site.pause, "d1")),
-    "gap": Fault("the master's frames are lost three times for 2 s", three_times(Site.gap, "d1")),
-    "pause-backup": Fault("the backup pauses three times for 2 s", three_times(Site.pause, "d2")),
+    "pause": Fault("the master pauses three times for 2 s", three_times(FaultSite.pause, "d1")),
+    "gap": Fault("the master's frames are lost three times for 2 s", three_times(FaultSite.gap, "d1")),
+    "pause-backup": Fault("the backup pauses three times for 2 s", three_times(FaultSite.pause, "d2")),
     "handover": Fault("`pyvrrp failover`, or a stop of keepalived", hand_over, rate=50),
     "pause-higher": Fault("the backup with the higher priority pauses three times for 2 s",
-                          three_times(Site.pause, "d1"), _stays_backup, "d2"),
-    "gap-higher": Fault("its frames are lost three times for 2 s", three_times(Site.gap, "d1"), _stays_backup, "d2"),
+                          three_times(FaultSite.pause, "d1"), _stays_backup, "d2"),
+    "gap-higher": Fault("its frames are lost three times for 2 s",
+                        three_times(FaultSite.gap, "d1"), _stays_backup, "d2"),
     "late-port": Fault("it starts, and its switch port is 2 s late", lambda s: late_port(s, 2), _stays_backup, "d2"),
     "long-pause-higher": Fault("it pauses for 6 s", lambda s: s.pause("d1", 6), _stays_backup, "d2"),
     "later-port": Fault("it starts, and its switch port is 6 s late", lambda s: late_port(s, 6), _stays_backup, "d2"),
@@ -130,7 +131,7 @@ FAULTS = {
 }  # fmt: skip
 
 
-def measure(site: Site, fault: Fault) -> Outcome:
+def measure(site: FaultSite, fault: Fault) -> Outcome:
     """The site must be ready, with the master that the fault needs."""
     with closing(Clients(site.client, site.target, RATE if "UML" in os.environ else fault.rate)) as clients:
         site.until(lambda: clients.served() > 2 * OPEN, "the clients are connected")
@@ -145,7 +146,7 @@ def measure(site: Site, fault: Fault) -> Outcome:
 
 
 def run_pair(kind: str, names: Sequence[str], results: Path) -> None:
-    with closing(Site(KINDS[kind], bonded=FAULTS[names[0]].in_guest)) as site:
+    with closing(FaultSite(KINDS[kind], bonded=FAULTS[names[0]].in_guest)) as site:
         for name in names:
             site.begin(FAULTS[name].master)
             site.wait(4 + random.random())  # a new master announces its VIPs again after 5 s, which could hide a fault

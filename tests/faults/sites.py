@@ -80,7 +80,7 @@ def _real_time() -> Iterator[None]:
         set_scheduler(*before)
 
 
-class Site(Stage):
+class FaultSite(Stage):
     """d1 has the higher priority. eth0 leads to the client, or is the primary member of bond1, beside eth2."""
 
     def __init__(self, kind: Kind, *, bonded: bool = False) -> None:

@@ -73,7 +73,7 @@ def process_tree(pid: int) -> Iterator[tuple[int, Usage]]:
                 yield from process_tree(int(child))
 
 
-class Director:
+class SampledDaemon:
     def __init__(self, name: str, net: Net, directory: Path, stack: ExitStack) -> None:
         self.name, self.directory = name, directory
         self.samples: list[Sample] = []
@@ -159,7 +159,7 @@ class Director:
                     yield f"{name}: {what} grew from {before} to {after}, but the limit is {allowed} more"
 
 
-def play_round(directors: dict[str, Director], number: int, more: str) -> None:
+def play_round(directors: dict[str, SampledDaemon], number: int, more: str) -> None:
     def wait(condition: Callable[[], bool], what: str) -> None:
         def poll() -> bool:
             for director in directors.values():
@@ -183,7 +183,7 @@ def play_round(directors: dict[str, Director], number: int, more: str) -> None:
     wait(lambda: time.monotonic() >= end, "the round ends")
 
 
-def tables(directors: list[Director]) -> Iterator[str]:
+def tables(directors: list[SampledDaemon]) -> Iterator[str]:
     yield "| director | process | memory, KiB | descriptors | children |\n|---|---|---|---|---|"
     for director in directors:
         for name, first, last in director.compare():
@@ -202,7 +202,7 @@ def run(minutes: float, directory: Path, more: str = "") -> tuple[str, list[str]
         net = Net()
         stack.callback(net.close)
         net.add_bridge("br0")
-        directors = {name: Director(name, net, directory / name, stack) for name in DIRECTORS}
+        directors = {name: SampledDaemon(name, net, directory / name, stack) for name in DIRECTORS}
         for daemon in (director.daemon for director in directors.values()):
             until(
                 lambda daemon=daemon: "Startup complete" in daemon.log(), "it starts", within=120, describe=daemon.log

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from tests.kernel.helpers import cold_traffic
-from tests.kernel.helpers.deployment_bed import SERVERS, URGENT, Site
+from tests.kernel.helpers.deployment_bed import SERVERS, URGENT, DeploymentBed
 from tests.kernel.helpers.deployment_loop import Loop
 from tests.waiting import until
 
@@ -25,7 +25,7 @@ RATE = 12
 """Clients in a second. One warm server can serve them all."""
 
 
-class ColdSite(Site):
+class ColdDeploymentBed(DeploymentBed):
     def _run(self, name: str, machine: str, arguments: str) -> None:
         self.spawn(name, machine, f"exec {URGENT} {sys.executable} -IS {cold_traffic.__file__} {arguments}")
 
@@ -49,7 +49,7 @@ class ColdSite(Site):
 def deploy(directory: Path, line: str) -> tuple[int, str]:
     """Run the loop on the backup, with this line in the pool. Returns the number of lost clients, and its output."""
     with ExitStack() as stack:
-        site = ColdSite(directory, stack, "NAT")
+        site = ColdDeploymentBed(directory, stack, "NAT")
         for file in site.files:
             file.write_text(file.read_text().replace("protocol TCP", f"protocol TCP\n{line}"))
         site.start_servers()

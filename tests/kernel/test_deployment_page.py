@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.kernel.helpers.deployment_bed import SERVERS, Site
+from tests.kernel.helpers.deployment_bed import SERVERS, DeploymentBed
 from tests.kernel.helpers.deployment_loop import LOOP, Loop
 from tests.kernel.helpers.web_traffic import Visit
 
@@ -30,7 +30,7 @@ def stack() -> Iterator[ExitStack]:
 
 
 def deploy(
-    site: Site,
+    site: DeploymentBed,
     director: str,
     *,
     during_undrain: Callable[[], None] = lambda: None,
@@ -61,7 +61,7 @@ def deploy(
     site.until(both_serve, "both servers have new clients")
 
 
-def deploy_broken_version(site: Site, director: str) -> None:
+def deploy_broken_version(site: DeploymentBed, director: str) -> None:
     """Only the limit of `undrain --wait` differs from the guide, because it must run out."""
     text, changes = re.subn(r"(undrain .* --wait) \w+", r"\1 6s", LOOP)
     assert changes == 1
@@ -73,7 +73,7 @@ def deploy_broken_version(site: Site, director: str) -> None:
     site.until_in_use("web2")
 
 
-def stop_clients(site: Site) -> list[Visit]:
+def stop_clients(site: DeploymentBed) -> list[Visit]:
     """Let the open connections finish, and return those that have failed."""
     site.stop("visits")
     visits = site.visits()
@@ -95,7 +95,7 @@ def stop_clients(site: Site) -> list[Visit]:
 def test_no_client_fails_despite_failovers_and_a_broken_version(
     tmp_path: Path, stack: ExitStack, method: str, directors: int
 ) -> None:
-    site = Site(tmp_path, stack, method, directors)
+    site = DeploymentBed(tmp_path, stack, method, directors)
     site.start()
     deploy(site, "director1", during_undrain=site.fail_over, during_drain=site.fail_over)
     deploy_broken_version(site, site.directors[-1])
@@ -105,7 +105,7 @@ def test_no_client_fails_despite_failovers_and_a_broken_version(
 @pytest.mark.release
 @pytest.mark.parametrize("method", ["NAT", "DR"])
 def test_the_pasted_step_of_init_starts_the_site(tmp_path: Path, stack: ExitStack, method: str) -> None:
-    site = Site(tmp_path, stack, method)
+    site = DeploymentBed(tmp_path, stack, method)
     site.start_servers()
     blocks = re.findall(r"(?:^ {5}\S.*\n)+", site.steps, re.MULTILINE)
     (start,) = (block for block in blocks if "--now pyvrrp" in block)
@@ -116,7 +116,7 @@ def test_the_pasted_step_of_init_starts_the_site(tmp_path: Path, stack: ExitStac
 
 @pytest.mark.release
 def test_on_a_backup_with_slow_checks(tmp_path: Path, stack: ExitStack) -> None:
-    site = Site(tmp_path, stack, "NAT")
+    site = DeploymentBed(tmp_path, stack, "NAT")
     for file in site.files:
         text, changes = re.subn(r"delay_loop \d+", "delay_loop 6", file.read_text())
         assert changes == 1
@@ -134,7 +134,7 @@ def test_on_a_backup_with_slow_checks(tmp_path: Path, stack: ExitStack) -> None:
 @pytest.mark.parametrize("moment", ["during_undrain", "during_drain"])
 def test_a_power_loss_breaks_only_the_newest_connections(tmp_path: Path, stack: ExitStack, moment: str) -> None:
     """The master has had no time to copy them."""
-    site = Site(tmp_path, stack, "NAT")
+    site = DeploymentBed(tmp_path, stack, "NAT")
     site.start()
     lost_at = 0.0
 

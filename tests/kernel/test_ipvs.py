@@ -34,7 +34,7 @@ from pyvrrp.kernel.netlink import receive_buffers
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
-from tests.kernel.helpers.ipvs_host import VIP, VIP6, Director, at
+from tests.kernel.helpers.ipvs_host import VIP, VIP6, IpvsHost, at
 from tests.topology.helpers.net import inside
 from tests.waiting import until
 
@@ -84,8 +84,8 @@ def test_a_reloaded_module_is_used_again(here: LinuxIpvs) -> None:
 
 
 @pytest.fixture(scope="module")
-def the_director() -> Iterator[Director]:
-    made = Director()
+def the_director() -> Iterator[IpvsHost]:
+    made = IpvsHost()
     made.host.run_ip(
         "link add dummy9 type dummy",
         "link set dummy9 up",
@@ -99,13 +99,13 @@ def the_director() -> Iterator[Director]:
 
 
 @pytest.fixture
-def director(the_director: Director) -> Director:
+def director(the_director: IpvsHost) -> IpvsHost:
     """With an empty table."""
     assert the_director.ipvs.apply([Flush()]) == []
     return the_director
 
 
-def test_a_kernel_that_knows_only_ipip(director: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_kernel_that_knows_only_ipip(director: IpvsHost, monkeypatch: pytest.MonkeyPatch) -> None:
     """Before Linux 5.2, the kernel ignores the attribute with the type, as this one ignores an unknown number."""
     plain = destination("10.71.12.77", 80, Forwarding.TUN)
     gue = replace(plain, endpoint=at("10.71.12.78", 80), tunnel=Tunnel(type=TunnelType.GUE, port=6080))
@@ -120,7 +120,7 @@ def test_a_kernel_that_knows_only_ipip(director: Director, monkeypatch: pytest.M
     assert any("--tun-type gue" in rule for rule in director.rules)
 
 
-def test_the_smallest_receive_buffer(director: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_smallest_receive_buffer(director: IpvsHost, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(receive_buffers, "command", 1)
     keys = [ServiceKey.of(at("10.77.0.1", port), Protocol.TCP) for port in range(1, 151)]
     servers = [destination(f"10.71.12.{number}", 80) for number in range(1, 201)]
@@ -136,7 +136,7 @@ def test_the_smallest_receive_buffer(director: Director, monkeypatch: pytest.Mon
         assert ipvs.settings().daemons == {}
 
 
-def test_nat_direct_routing_and_tunnel(director: Director) -> None:
+def test_nat_direct_routing_and_tunnel(director: IpvsHost) -> None:
     service = Service(key=VIP, scheduler="rr")
     refused = director.ipvs.apply(
         [
@@ -165,7 +165,7 @@ def test_nat_direct_routing_and_tunnel(director: Director) -> None:
     assert "-> 10.71.12.77:80 20 10 0 0" in director.ipvsadm("-L", "-n", "--thresholds")
 
 
-def test_the_kernel_returns_the_same_table(director: Director) -> None:
+def test_the_kernel_returns_the_same_table(director: IpvsHost) -> None:
     wanted: Table = {
         key: (Service(key=key, scheduler="rr"), {real_server.endpoint: real_server for real_server in pool})
         for key, pool in {
@@ -206,7 +206,7 @@ def test_the_kernel_returns_the_same_table(director: Director) -> None:
         ),
     ],
 )
-def test_flags_and_persistence(director: Director, service: Service, rule: str) -> None:
+def test_flags_and_persistence(director: IpvsHost, service: Service, rule: str) -> None:
     assert director.ipvs.apply([AddService(service)]) == []
     assert director.rules == [rule]
     assert director.ipvs.table() == {service.key: (service, {})}
@@ -218,12 +218,12 @@ def test_flags_and_persistence(director: Director, service: Service, rule: str) 
 @pytest.mark.parametrize(
     "scheduler", ["rr", "wrr", "lc", "wlc", "lblc", "lblcr", "sh", "mh", "dh", "fo", "ovf", "nq", "sed"]
 )
-def test_schedulers_load_by_themselves(director: Director, scheduler: str) -> None:
+def test_schedulers_load_by_themselves(director: IpvsHost, scheduler: str) -> None:
     assert director.ipvs.apply([AddService(Service(key=VIP, scheduler=scheduler))]) == []
     assert director.rules == [f"-A -t 10.77.0.1:80 -s {scheduler}"]
 
 
-def test_a_server_is_added_changed_and_removed(director: Director) -> None:
+def test_a_server_is_added_changed_and_removed(director: IpvsHost) -> None:
     director.ipvs.apply(
         [AddService(Service(key=VIP, scheduler="rr")), AddDestination(VIP, destination("10.71.12.69", 80))]
     )
@@ -235,7 +235,7 @@ def test_a_server_is_added_changed_and_removed(director: Director) -> None:
     assert director.rules == []
 
 
-def test_adding_an_existing_service_changes_it_and_removing_a_missing_one_succeeds(director: Director) -> None:
+def test_adding_an_existing_service_changes_it_and_removing_a_missing_one_succeeds(director: IpvsHost) -> None:
     director.ipvsadm("-A", "-t", "10.77.0.1:80", "-s", "lc")
     director.ipvsadm("-a", "-t", "10.77.0.1:80", "-r", "10.71.12.69:80", "-g", "-w", "9")
     again: list[Operation] = [
@@ -249,7 +249,7 @@ def test_adding_an_existing_service_changes_it_and_removing_a_missing_one_succee
     assert director.rules == ["-A -t 10.77.0.1:80 -s rr", "-a -t 10.77.0.1:80 -r 10.71.12.69:80 -m -w 2"]
 
 
-def test_adoption_corrects_own_services_and_keeps_those_of_others(director: Director) -> None:
+def test_adoption_corrects_own_services_and_keeps_those_of_others(director: IpvsHost) -> None:
     director.ipvsadm("-A", "-t", "10.77.0.1:80", "-s", "wlc", "-p", "60")
     director.ipvsadm("-a", "-t", "10.77.0.1:80", "-r", "10.71.12.69:80", "-m", "-w", "9")
     director.ipvsadm("-a", "-t", "10.77.0.1:80", "-r", "10.71.12.99:80", "-g")
@@ -273,7 +273,7 @@ def test_adoption_corrects_own_services_and_keeps_those_of_others(director: Dire
     assert director.rules == []
 
 
-def test_an_error_names_the_operation_and_the_others_are_done(director: Director) -> None:
+def test_an_error_names_the_operation_and_the_others_are_done(director: IpvsHost) -> None:
     bad = Destination(endpoint=at("10.71.12.70", 80), forwarding=Forwarding.NAT, weight=1, lower_threshold=10)
     operations: list[Operation] = [
         AddService(Service(key=VIP, scheduler="rr")),
@@ -302,7 +302,7 @@ def test_an_error_names_the_operation_and_the_others_are_done(director: Director
     assert director.rules == ["-A -t 10.77.0.1:80 -s rr", "-a -t 10.77.0.1:80 -r 10.71.12.69:80 -m -w 1"]
 
 
-def test_large_tables_are_sent_in_batches(director: Director) -> None:
+def test_large_tables_are_sent_in_batches(director: IpvsHost) -> None:
     """Three batches, with more errors than a receive buffer can hold."""
     keys = [ServiceKey.of(at("10.77.0.1", port), Protocol.TCP) for port in range(1, 301)]
     pool = destination("10.71.12.69", 80)
@@ -313,7 +313,7 @@ def test_large_tables_are_sent_in_batches(director: Director) -> None:
     assert [operation for operation, _ in director.ipvs.apply(unknown)] == unknown
 
 
-def test_counters_are_the_same_as_in_ipvsadm(director: Director) -> None:
+def test_counters_are_the_same_as_in_ipvsadm(director: IpvsHost) -> None:
     director.ipvs.apply(
         [AddService(Service(key=VIP, scheduler="rr")), AddDestination(VIP, destination("10.77.0.2", 8080))]
     )
@@ -352,7 +352,7 @@ def test_counters_are_the_same_as_in_ipvsadm(director: Director) -> None:
 @pytest.mark.parametrize("group", [None, "224.0.0.99", "ff02::99"])
 @pytest.mark.parametrize("maxlen", [None, 1, 1023, 1024, 1500, 65507])
 def test_a_synchronisation_daemon_with_the_right_settings_is_not_restarted(
-    director: Director, maxlen: int | None, group: str | None
+    director: IpvsHost, maxlen: int | None, group: str | None
 ) -> None:
     """Also if the kernel changes maxlen."""
     daemon = SyncDaemon(interface="dummy9", maxlen=maxlen, group=None if group is None else ip_address(group))
@@ -367,7 +367,7 @@ def test_a_synchronisation_daemon_with_the_right_settings_is_not_restarted(
         director.ipvs.apply([StopSync(role) for role in SyncRole])
 
 
-def test_the_dump_and_the_decoder_of_early_releases(director: Director) -> None:
+def test_the_dump_and_the_decoder_of_early_releases(director: IpvsHost) -> None:
     from pyvrrp.kernel.ipvs_decoder import Decoder
 
     service, server, ipvs = Service(key=VIP, scheduler="rr"), destination("10.71.12.69", 80), director.ipvs

@@ -9,14 +9,14 @@ import pytest
 from pyvrrp.core.lvs.ipvs_table import AddDestination, AddService, Destination, Flush, Service
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding
-from tests.kernel.helpers.ipvs_host import VIP, VIP6, Director
+from tests.kernel.helpers.ipvs_host import VIP, VIP6, IpvsHost
 from tests.unit.config.lvs.helpers.samples import ADDRESSES, THRESHOLDS
 
 pytestmark = pytest.mark.uml
 
 
 def test_servers() -> None:
-    director = Director()
+    director = IpvsHost()
 
     def takes(address: str, upper: int = 0, lower: int = 0) -> bool:
         key = VIP6 if ":" in address else VIP

@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 
 from tests.kernel.helpers import real_servers
-from tests.kernel.helpers.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, Site, steps
+from tests.kernel.helpers.services_bed import DIRECTORS, DOCS, SERVERS, UNPACKED, ServicesBed, steps
 from tests.topology.helpers.machines import start_readme_pair, stop_second_director
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.release]
@@ -39,7 +39,7 @@ class Recipe:
     upstream: str = ""
     has_answers: bool = True
     is_persistent: bool = False
-    way_out: Callable[[Site, Recipe], None] | None = None
+    way_out: Callable[[ServicesBed, Recipe], None] | None = None
     """Shows a limit that the page states, and plays its way out."""
 
     @property
@@ -48,7 +48,7 @@ class Recipe:
         return block.splitlines()
 
 
-def drain_a_dead_resolver(site: Site, recipe: Recipe) -> None:
+def drain_a_dead_resolver(site: ServicesBed, recipe: Recipe) -> None:
     site.kill("upstream")
     site.kill("server1")
     for director in DIRECTORS:
@@ -63,7 +63,7 @@ def drain_a_dead_resolver(site: Site, recipe: Recipe) -> None:
     site.machines.run("director1", "pyvrrp undrain 192.0.2.21")
 
 
-def move_a_steady_sender(site: Site, recipe: Recipe) -> None:
+def move_a_steady_sender(site: ServicesBed, recipe: Recipe) -> None:
     remove, restore = steps("Move a steady sender")
     start_lasting_client(site, recipe)
     site.machines.play(DIRECTORS, "pyvrrp drain 192.0.2.21")
@@ -73,7 +73,7 @@ def move_a_steady_sender(site: Site, recipe: Recipe) -> None:
     site.machines.play(*restore)
 
 
-def raise_the_idle_timeout(site: Site, recipe: Recipe) -> None:
+def raise_the_idle_timeout(site: ServicesBed, recipe: Recipe) -> None:
     def timeouts() -> str:
         return site.machines.run("director1", "ipvsadm -L --timeout")
 
@@ -136,14 +136,14 @@ if os.environ.get("PYVRRP_ALL_SERVICES"):
 
 
 @pytest.fixture
-def site(recipe: Recipe, tmp_path: Path) -> Iterator[Site]:
+def site(recipe: Recipe, tmp_path: Path) -> Iterator[ServicesBed]:
     if not any(Path(root, "usr/sbin", recipe.program).exists() for root in ("/", UNPACKED)):
         pytest.skip(f"needs {recipe.program}, which tests/run release provides")
     with ExitStack() as stack:
-        yield Site(tmp_path, recipe.setup, stack)
+        yield ServicesBed(tmp_path, recipe.setup, stack)
 
 
-def set_up(site: Site, recipe: Recipe) -> None:
+def set_up(site: ServicesBed, recipe: Recipe) -> None:
     """Follow README, and then the guide for a web service, but with the `init` command of the recipe."""
     start_readme_pair(site.machines)
     stop_second_director(site.machines, (DOCS / "balance-a-web-service.md").read_text())
@@ -171,13 +171,13 @@ def set_up(site: Site, recipe: Recipe) -> None:
         site.machines.play(DIRECTORS, "sysctl -w net.ipv4.vs.expire_quiescent_template=1")
 
 
-def until_healthy(site: Site) -> None:
+def until_healthy(site: ServicesBed) -> None:
     for director in DIRECTORS:
         site.until_shown(director, "real servers are up")
     site.until_shown("director1", "; 192.0.2.2 would take over.")
 
 
-def assert_served(site: Site, recipe: Recipe, *servers: str) -> None:
+def assert_served(site: ServicesBed, recipe: Recipe, *servers: str) -> None:
     """Each client of the page is served twice in a row, and only by these servers."""
     for client in recipe.clients:
         site.forget_served()
@@ -187,7 +187,7 @@ def assert_served(site: Site, recipe: Recipe, *servers: str) -> None:
         assert set(site.served()) <= set(servers)
 
 
-def start_lasting_client(site: Site, recipe: Recipe) -> None:
+def start_lasting_client(site: ServicesBed, recipe: Recipe) -> None:
     """Connect it to the first server."""
     site.machines.run("director1", f"pyvrrp drain {site.address('server2')}")
     site.forget_served()
@@ -197,7 +197,7 @@ def start_lasting_client(site: Site, recipe: Recipe) -> None:
     site.machines.run("director1", f"pyvrrp undrain {site.address('server2')}")
 
 
-def check_drain(site: Site, recipe: Recipe) -> None:
+def check_drain(site: ServicesBed, recipe: Recipe) -> None:
     """`drain --wait` fails while a client uses the server, and succeeds afterwards."""
     server = site.address("server1")
     start_lasting_client(site, recipe)
@@ -209,7 +209,7 @@ def check_drain(site: Site, recipe: Recipe) -> None:
     site.machines.run("director1", f"pyvrrp undrain {server}")
 
 
-def check_doctor(site: Site, recipe: Recipe, *expected: str) -> None:
+def check_doctor(site: ServicesBed, recipe: Recipe, *expected: str) -> None:
     """While clients are served, `doctor` gets answers too. Its only problem is a failed machine."""
     report = json.loads(site.attempt("director2", "pyvrrp doctor --json").stdout)
     problems = {found["check"] for found in report["findings"] if found["severity"] == "problem"}
@@ -219,7 +219,7 @@ def check_doctor(site: Site, recipe: Recipe, *expected: str) -> None:
         assert {port["result"] for port in vip["ports"]} == {"answers"}
 
 
-def check_failover_test(site: Site, recipe: Recipe) -> None:
+def check_failover_test(site: ServicesBed, recipe: Recipe) -> None:
     done = site.attempt("director1", "pyvrrp failover --test")
     if recipe.has_answers:
         assert done.returncode == 0
@@ -228,7 +228,7 @@ def check_failover_test(site: Site, recipe: Recipe) -> None:
 
 
 @pytest.mark.parametrize("recipe", RECIPES.values(), ids=RECIPES)
-def test_the_recipe(site: Site, recipe: Recipe) -> None:
+def test_the_recipe(site: ServicesBed, recipe: Recipe) -> None:
     set_up(site, recipe)
     until_healthy(site)
     assert_served(site, recipe, *SERVERS)

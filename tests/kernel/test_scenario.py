@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.kernel.helpers.nat_bed import GATEWAY, PORT, RATE, SERVERS, VIP, Bed, reference
+from tests.kernel.helpers.nat_bed import GATEWAY, PORT, RATE, SERVERS, VIP, NatBed, reference
 from tests.topology.helpers.daemons import KEEPALIVED, OURS
 from tests.waiting import stretched
 
@@ -26,9 +26,9 @@ FULL = dict.fromkeys(SERVERS.values(), 100)
 
 
 @pytest.fixture(scope="module", params=PROGRAMS)
-def bed(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[Bed]:
+def bed(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest) -> Iterator[NatBed]:
     """d2 is master, because it starts first and both have nopreempt. The client gets answers."""
-    stage = Bed(tmp_path_factory.mktemp(request.param), request.param)
+    stage = NatBed(tmp_path_factory.mktemp(request.param), request.param)
     try:
         stage.start("d2")
         stage.until(lambda: stage.holders() == ["d2"], within=MASTER_DOWN + 30, what="d2 takes the VIP")
@@ -41,7 +41,7 @@ def bed(tmp_path_factory: pytest.TempPathFactory, request: pytest.FixtureRequest
         stage.close()
 
 
-def test_losing_one_link_of_the_bond_changes_nothing(bed: Bed) -> None:
+def test_losing_one_link_of_the_bond_changes_nothing(bed: NatBed) -> None:
     master = bed.master()
     slave = bed.active_slave(master)
     lost = bed.set_cable(master, slave, up=False)
@@ -54,7 +54,7 @@ def test_losing_one_link_of_the_bond_changes_nothing(bed: Bed) -> None:
     bed.set_cable(master, slave, up=True)
 
 
-def test_a_reload_does_not_interrupt_clients(bed: Bed) -> None:
+def test_a_reload_does_not_interrupt_clients(bed: NatBed) -> None:
     master = bed.master()
     entered = bed.daemons[master].log().count("Entering MASTER STATE")
     since = time.monotonic()
@@ -70,7 +70,7 @@ def test_a_reload_does_not_interrupt_clients(bed: Bed) -> None:
     assert bed.pool(master) == FULL
 
 
-def test_show_agrees_with_the_kernel(bed: Bed) -> None:
+def test_show_agrees_with_the_kernel(bed: NatBed) -> None:
     if bed.program != OURS:
         pytest.skip("keepalived has no such command")
     master = bed.master()
@@ -90,7 +90,7 @@ def test_show_agrees_with_the_kernel(bed: Bed) -> None:
         assert server["traffic"]["out_bytes"] > 0
 
 
-def counters(bed: Bed, name: str) -> dict[str, int]:
+def counters(bed: NatBed, name: str) -> dict[str, int]:
     """Number of connections of each real server, from ipvsadm."""
     counted = {}
     for line in bed.directors[name].run("ipvsadm", "-Ln", "--stats", "--exact").splitlines():
@@ -100,7 +100,7 @@ def counters(bed: Bed, name: str) -> dict[str, int]:
     return counted
 
 
-def test_without_nopreempt_the_higher_priority_becomes_master(bed: Bed) -> None:
+def test_without_nopreempt_the_higher_priority_becomes_master(bed: NatBed) -> None:
     since = time.monotonic()
     bed.daemons["d1"].reload(reference("d1").replace("nopreempt\n", ""))
     took = bed.until(lambda: bed.holders() == bed.holders(GATEWAY) == ["d1"], what="d1 takes both addresses")

@@ -16,7 +16,7 @@ import pytest
 import yaml
 
 from tests.packaging.helpers.booted_pair import SYSTEM
-from tests.packaging.helpers.director import CONF, HAS_VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, BootedDirector
 from tests.releases import ROOT
 from tests.topology.helpers.net import Net
 from tests.unit.docs.helpers.pages import FENCE
@@ -65,8 +65,8 @@ class Site:
         (self._directory / name).write_text(text)
         (self._directory / name).chmod(0o755)
 
-    def boot(self, address: str) -> Director:
-        machine = self._stack.enter_context(closing(Director(self._directory / address)))
+    def boot(self, address: str) -> BootedDirector:
+        machine = self._stack.enter_context(closing(BootedDirector(self._directory / address)))
         port = f"port{address.rpartition('.')[2]}"
         machine.move_cable(self._net.switch.namespace, port)
         self._net.switch.run_ip(f"link set {port} master br0 up")
@@ -120,7 +120,7 @@ class Site:
         return re.findall(rf"TASK \[{task}\] \*+\n+changed: \[([^] ]+)", self.output)
 
 
-def fingerprint(director: Director) -> str:
+def fingerprint(director: BootedDirector) -> str:
     """The package, the file, and the running program with its last reload."""
     daemon = json.loads(director("pyvrrp show --json"))["daemon"]
     files = director(f"dpkg-query -W pyvrrp; stat -c '%i %Y' {CONF} /var/cache/pyvrrp.deb")
@@ -135,7 +135,7 @@ def raise_version(site: Site) -> None:
     """)
 
 
-def install(site: Site, first: Director, second: Director) -> None:
+def install(site: Site, first: BootedDirector, second: BootedDirector) -> None:
     """The pool comes later, because doctor would prevent the start on a kernel without IPVS."""
     site.run(block("sh", "pyvrrp init"))
     site.run("sed -i.complete -E '/^virtual_server/,$d; /keep_connections|share_drains|track_virtual/d' *.conf")
@@ -148,7 +148,7 @@ def install(site: Site, first: Director, second: Director) -> None:
     second.until("pyvrrp show | grep -q 'this machine can take over'")
 
 
-def change_and_upgrade(site: Site, directors: list[Director]) -> None:
+def change_and_upgrade(site: Site, directors: list[BootedDirector]) -> None:
     before = list(map(fingerprint, directors))
     assert site.configure() == {"first": 0, "second": 0}
 
@@ -176,7 +176,7 @@ def change_and_upgrade(site: Site, directors: list[Director]) -> None:
     assert site.configure() == {"first": 0, "second": 0}
 
 
-def validate(site: Site, director: Director) -> None:
+def validate(site: Site, director: BootedDirector) -> None:
     """The task of the guide, with a daemon that cannot see the temporary files of Ansible."""
     hardened = (ROOT / "conf/pyvrrp.service.d/hardened.conf").read_text()
     director.write(f"{SYSTEM}/pyvrrp.service.d/hardened.conf", hardened)
@@ -198,7 +198,7 @@ def validate(site: Site, director: Director) -> None:
     assert "run the command as root" in director(f"echo 'include {CONF}' | {as_member} -", status=4)
 
 
-def deploy(site: Site, directors: list[Director], servers: list[Director]) -> None:
+def deploy(site: Site, directors: list[BootedDirector], servers: list[BootedDirector]) -> None:
     def releases() -> list[str]:
         return [server("cat /run/releases 2>/dev/null || true") for server in servers]
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, SHUTDOWN, boot_pair
-from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, BootedDirector
 from tests.releases import ROOT
 from tests.topology.helpers.net import Net
 
@@ -36,7 +36,7 @@ MAIL = "global_defs {\nnotification_email {\nroot@localhost\n}\nsmtp_server 127.
 
 
 @pytest.fixture
-def pair(package: Path, tmp_path: Path) -> Iterator[list[Director]]:
+def pair(package: Path, tmp_path: Path) -> Iterator[list[BootedDirector]]:
     """The master and the backup, with the files of `pyvrrp init`."""
     if shutil.which("micromamba") is None:
         pytest.skip("needs micromamba, for a Python that is not the system's")
@@ -60,12 +60,12 @@ def pair(package: Path, tmp_path: Path) -> Iterator[list[Director]]:
         yield [first, second]
 
 
-def findings(director: Director) -> list[dict[str, str]]:
+def findings(director: BootedDirector) -> list[dict[str, str]]:
     every = json.loads(director("pyvrrp doctor --json --listen 0", None))["findings"]
     return [found for found in every if found["check"] == "replaced-files"]
 
 
-def install_security_updates(director: Director) -> None:
+def install_security_updates(director: BootedDirector) -> None:
     director(f"for file in /usr/bin/python{OLD} /usr/lib/*/libcrypto.so.*; do cp $file /new; mv /new $file; done")
     (found,) = findings(director)
     assert found["severity"] == "notice"
@@ -77,7 +77,7 @@ def install_security_updates(director: Director) -> None:
     director.until_program_is_copied()
 
 
-def replace_python(director: Director, *, removes_old: bool) -> None:
+def replace_python(director: BootedDirector, *, removes_old: bool) -> None:
     """Replace Python, and let the VRRP worker crash afterwards."""
     director(NEXT_PYTHON)
     if removes_old:
@@ -92,7 +92,7 @@ def replace_python(director: Director, *, removes_old: bool) -> None:
 
 
 @pytest.mark.timeout(900)
-def test_the_steps_of_the_manual(pair: list[Director]) -> None:
+def test_the_steps_of_the_manual(pair: list[BootedDirector]) -> None:
     master, backup = pair
     install_security_updates(master)
     for director, other in ((backup, master), (master, backup)):

@@ -13,7 +13,15 @@ import pytest
 from pyvrrp import __version__
 from pyvrrp.tools.installed import RECORD
 from pyvrrp.tools.system_files import RENAMED_PROGRAM, RENAMED_UNIT
-from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, VIP, WITHOUT_KEEPALIVED, Director, install_as_pip
+from tests.packaging.helpers.director import (
+    CONF,
+    HAS_VIP,
+    INSTANCE,
+    VIP,
+    WITHOUT_KEEPALIVED,
+    BootedDirector,
+    install_as_pip,
+)
 from tests.releases import unpack
 
 pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
@@ -24,20 +32,20 @@ ALIAS_RELEASE, SHELL_RELEASE = "3e632a49", "949b8bc4"
 
 
 @pytest.fixture
-def director(tmp_path: Path) -> Iterator[Director]:
+def director(tmp_path: Path) -> Iterator[BootedDirector]:
     """It finds the folder `files` of the test as /tmp/files."""
     (tmp_path / "files").mkdir()
-    with closing(Director(tmp_path / "copy", files=tmp_path / "files")) as director:
+    with closing(BootedDirector(tmp_path / "copy", files=tmp_path / "files")) as director:
         director.write(CONF, INSTANCE)
         yield director
 
 
-def take_name(director: Director) -> None:
+def take_name(director: BootedDirector) -> None:
     install_as_pip(director)
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --as-keepalived --yes")
 
 
-def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director: Director) -> None:
+def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director: BootedDirector) -> None:
     count = f"ip -o address | grep -c {VIP}/"
     oneshot = "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
     waits = "systemctl show --value --property ActiveState pyvrrp"
@@ -86,7 +94,7 @@ def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director
     director(HAS_VIP, 1)
 
 
-def test_a_script_of_the_daemon_stops_it(director: Director) -> None:
+def test_a_script_of_the_daemon_stops_it(director: BootedDirector) -> None:
     director.write("/etc/keepalived/check", "#!/bin/sh\n! rm /run/dead || /etc/init.d/keepalived stop\n")
     head = "global_defs {\n script_user root\n}\nvrrp_script check {\n script /etc/keepalived/check\n timeout 60\n}"
     director.write(CONF, head + INSTANCE.replace("version 3", "version 3\n track_script {\n check\n }"))
@@ -103,7 +111,7 @@ def test_a_script_of_the_daemon_stops_it(director: Director) -> None:
     assert "init.d" not in director("pyvrrp check", None)
 
 
-def add_settings(director: Director) -> None:
+def add_settings(director: BootedDirector) -> None:
     """Drop-ins for both names, and a running unit that keeps keepalived.service loaded."""
     for name in ("pyvrrp", "keepalived"):
         director.write(f"{UNITS}/{name}.service.d/override.conf", f"[Service]\nEnvironment={name}=1\n")
@@ -111,7 +119,7 @@ def add_settings(director: Director) -> None:
     director("systemctl daemon-reload; systemctl start user")
 
 
-def assert_is_renamed(director: Director) -> None:
+def assert_is_renamed(director: BootedDirector) -> None:
     assert director.show("Id") == "keepalived.service"
     assert director.show("MainPID", "keepalived") == director("cat /run/keepalived.pid")
     assert director.show("Environment") == "keepalived=1 pyvrrp=1"
@@ -122,13 +130,13 @@ def assert_is_renamed(director: Director) -> None:
     assert json.loads(director("pyvrrp show --json"))["daemon"]["version"] == __version__
 
 
-def assert_has_no_name(director: Director) -> None:
+def assert_has_no_name(director: BootedDirector) -> None:
     found = director("find /etc/systemd /run/systemd/system* /usr/local/lib -maxdepth 4 -name '*.service'")
     assert "keepalived" not in found
     assert "pyvrrp" not in found
 
 
-def test_a_running_daemon_gets_the_name_and_gives_it_back(director: Director) -> None:
+def test_a_running_daemon_gets_the_name_and_gives_it_back(director: BootedDirector) -> None:
     install_as_pip(director)
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --yes")
     add_settings(director)
@@ -159,7 +167,7 @@ def test_a_running_daemon_gets_the_name_and_gives_it_back(director: Director) ->
 
 
 @pytest.mark.parametrize("release", [ALIAS_RELEASE, SHELL_RELEASE])
-def test_upgrade_with_pip(director: Director, release: str, tmp_path: Path) -> None:
+def test_upgrade_with_pip(director: BootedDirector, release: str, tmp_path: Path) -> None:
     unpack(release, tmp_path / "files", "conf")
     install_as_pip(director, release=True)
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --as-keepalived --yes")
@@ -175,7 +183,7 @@ def test_upgrade_with_pip(director: Director, release: str, tmp_path: Path) -> N
 
 
 @pytest.mark.parametrize("release", [ALIAS_RELEASE, SHELL_RELEASE])
-def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_path: Path) -> None:
+def test_upgrade_with_dpkg(director: BootedDirector, release: str, package: Path, tmp_path: Path) -> None:
     """The earlier package is the present one with the program, the unit and the scripts of the release."""
     unpack(release, tmp_path / "files", "conf")
     shutil.copy(next(package.glob("*.deb")), tmp_path / "files/new.deb")
@@ -212,7 +220,7 @@ def test_upgrade_with_dpkg(director: Director, release: str, package: Path, tmp_
     assert director.show("LoadState", "keepalived") == director.show("LoadState") == "not-found"
 
 
-def test_doctor_finds_a_service_that_would_not_start_pyvrrpd_and_repairs_it(director: Director) -> None:
+def test_doctor_finds_a_service_that_would_not_start_pyvrrpd_and_repairs_it(director: BootedDirector) -> None:
     def findings() -> list[dict[str, str]]:
         found = json.loads(director("pyvrrp doctor --listen 0 --json", None))["findings"]
         return [finding for finding in found if finding["check"] in ("service", "other-program")]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, VIP, BootedDirector
 from tests.releases import ROOT, unpack
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.release, pytest.mark.timeout(1200)]
@@ -53,35 +53,35 @@ WantedBy=multi-user.target
 
 
 @pytest.fixture
-def director(package: Path, tmp_path: Path) -> Iterator[Director]:
+def director(package: Path, tmp_path: Path) -> Iterator[BootedDirector]:
     (tmp_path / "files").mkdir()
     shutil.copy(next(package.glob("*.deb")), tmp_path / "files/pyvrrp.deb")
-    with closing(Director(tmp_path / "copy", files=tmp_path / "files")) as director:
+    with closing(BootedDirector(tmp_path / "copy", files=tmp_path / "files")) as director:
         director(PACKAGES)
         yield director
 
 
-def running_program(director: Director) -> str:
+def running_program(director: BootedDirector) -> str:
     director.until(HAS_VIP)
     pid = director.show("MainPID", "keepalived")
     assert pid == director("cat /run/keepalived.pid")
     return "pyvrrpd" if "python" in director(f"readlink /proc/{pid}/exe") else "keepalived"
 
 
-def start_keepalived(director: Director) -> None:
+def start_keepalived(director: BootedDirector) -> None:
     director.write(CONF, "# Ansible managed" + INSTANCE)
     director.start("keepalived")
     assert running_program(director) == "keepalived"
 
 
-def boot(director: Director) -> None:
+def boot(director: BootedDirector) -> None:
     """systemd reads the units again, and starts those that are enabled."""
     director("systemctl stop keepalived; systemctl daemon-reexec")
     director(HAS_VIP, 1)
     director("systemctl isolate multi-user.target")
 
 
-def assert_keepalived_is_intact(director: Director) -> None:
+def assert_keepalived_is_intact(director: BootedDirector) -> None:
     assert director("dpkg --verify keepalived | grep -v /usr/share", None) == ""
     assert director("dpkg-divert --list '*keepalived*' '*genhash*'") == ""
     assert director("find /usr/local/libexec /usr/local/lib/systemd -name '*keepalived*' 2>/dev/null", None) == ""
@@ -90,7 +90,7 @@ def assert_keepalived_is_intact(director: Director) -> None:
     assert running_program(director) == "keepalived"
 
 
-def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(director: Director) -> None:
+def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(director: BootedDirector) -> None:
     director(f"{DPKG} --install /tmp/files/pyvrrp.deb; timeout 60 systemctl start keepalived")  # no configuration yet
     start_keepalived(director)
     # This unit keeps pyvrrp.service loaded, so systemd could forget the running keepalived.
@@ -128,7 +128,7 @@ def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(dire
     assert_keepalived_is_intact(director)
 
 
-def test_a_role_writes_its_own_unit_and_pyvrrp_is_removed(director: Director) -> None:
+def test_a_role_writes_its_own_unit_and_pyvrrp_is_removed(director: BootedDirector) -> None:
     unit = "/etc/systemd/system/keepalived.service"
     director.write(unit, UNIT_OF_A_ROLE.format(program="/usr/sbin/keepalived"))
     start_keepalived(director)
@@ -154,7 +154,7 @@ def test_a_role_writes_its_own_unit_and_pyvrrp_is_removed(director: Director) ->
     assert_keepalived_is_intact(director)
 
 
-def test_upgrade_from_the_last_release_without_diversions(director: Director, tmp_path: Path) -> None:
+def test_upgrade_from_the_last_release_without_diversions(director: BootedDirector, tmp_path: Path) -> None:
     """It also had keepalived's name for the policy of D-Bus, and wrote a configuration of comments."""
     build = unpack(WITHOUT_DIVERSIONS, tmp_path / "release", ".") / "conf/deb/build"
     subprocess.run([sys.executable, build, tmp_path / "files/old"], check=True, capture_output=True)

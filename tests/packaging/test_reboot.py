@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
-from tests.packaging.helpers.director import CONF, VIP, Director
+from tests.packaging.helpers.director import CONF, VIP, BootedDirector
 from tests.releases import ROOT
 from tests.topology.helpers.net import Net, inside
 from tests.waiting import until
@@ -30,12 +30,12 @@ IS_CONNECTED = "pyvrrp show | grep -F '192.0.2.2 would take over'"
 """`pyvrrp status --takeover` also succeeds on a backup, and a restarted master is one for a moment."""
 
 
-def stop_order(director: Director) -> list[dict[str, str]]:
+def stop_order(director: BootedDirector) -> list[dict[str, str]]:
     findings = json.loads(director("pyvrrp doctor --json --listen 0", None))["findings"]
     return [found for found in findings if found["check"] == "stop-order"]
 
 
-def set_up(first: Director, second: Director) -> None:
+def set_up(first: BootedDirector, second: BootedDirector) -> None:
     first(f"pyvrrp init --force {CONF} /run/second.conf --interface eth0 --vip {VIP}/24 --service haproxy")
     second.write(CONF, first("cat /run/second.conf") + "\n")
     for name, director in (("first", first), ("second", second)):

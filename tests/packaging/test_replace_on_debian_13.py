@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, Director
+from tests.packaging.helpers.director import CONF, HAS_VIP, VIP, BootedDirector
 from tests.releases import ROOT
 from tests.topology.helpers.net import Net
 
@@ -52,14 +52,14 @@ def debian_13() -> Path:
 
 
 @pytest.fixture
-def pair(debian_13: Path, package: Path, tmp_path: Path) -> Iterator[list[Director]]:
+def pair(debian_13: Path, package: Path, tmp_path: Path) -> Iterator[list[BootedDirector]]:
     """The master and the backup. They run keepalived, and have followed the section "Before"."""
     with ExitStack() as stack:
         net = stack.enter_context(closing(Net()))
         net.add_bridge("br0")
         directors = []
         for number, priority in ((1, 150), (2, 100)):
-            director = Director(tmp_path / f"copy{number}", system=debian_13, files=package)
+            director = BootedDirector(tmp_path / f"copy{number}", system=debian_13, files=package)
             directors.append(stack.enter_context(closing(director)))
             director.move_cable(net.switch.namespace, f"d{number}")
             net.switch.run_ip(f"link set d{number} master br0 up")
@@ -74,18 +74,18 @@ def pair(debian_13: Path, package: Path, tmp_path: Path) -> Iterator[list[Direct
         yield directors
 
 
-def runs_pyvrrp(director: Director, unit: str) -> bool:
+def runs_pyvrrp(director: BootedDirector, unit: str) -> bool:
     pid = director.show("MainPID", unit)
     assert pid != "0", director.journal()
     return "python" in director(f"readlink /proc/{pid}/exe")
 
 
-def until_master(master: Director, backup: Director) -> None:
+def until_master(master: BootedDirector, backup: BootedDirector) -> None:
     master.until(HAS_VIP)
     backup.until(f"! {HAS_VIP}")
 
 
-def replace(master: Director, backup: Director, block: str, unit: str) -> None:
+def replace(master: BootedDirector, backup: BootedDirector, block: str, unit: str) -> None:
     backup(block)
     assert runs_pyvrrp(backup, unit)
     backup.until(f"pyvrrp show | grep -F '192.0.2.1 has {VIP}; this machine can take over.'")
@@ -94,7 +94,7 @@ def replace(master: Director, backup: Director, block: str, unit: str) -> None:
     until_master(master, backup)
 
 
-def go_back(master: Director, backup: Director) -> None:
+def go_back(master: BootedDirector, backup: BootedDirector) -> None:
     for director in (master, backup):
         director(COPY)
         assert director(TEST_COPY) == ""
@@ -114,7 +114,7 @@ def go_back(master: Director, backup: Director) -> None:
         assert director("systemctl is-enabled keepalived") == "enabled"
 
 
-def test_replace_keepalived_and_go_back(pair: list[Director]) -> None:
+def test_replace_keepalived_and_go_back(pair: list[BootedDirector]) -> None:
     master, backup = pair
     replace(master, backup, REPLACE, "pyvrrp")
     with master.stays_master():
@@ -124,7 +124,7 @@ def test_replace_keepalived_and_go_back(pair: list[Director]) -> None:
     go_back(master, backup)
 
 
-def test_take_the_name_keepalived_and_go_back(pair: list[Director]) -> None:
+def test_take_the_name_keepalived_and_go_back(pair: list[BootedDirector]) -> None:
     master, backup = pair
     replace(master, backup, TAKE_NAME, "keepalived")
     with master.stays_master():

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director, install_as_pip
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, BootedDirector, install_as_pip
 
 pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
 
@@ -28,15 +28,15 @@ vrrp_script check {
 
 
 @pytest.fixture
-def director(tmp_path: Path) -> Iterator[Director]:
-    with closing(Director(tmp_path / "copy")) as director:
+def director(tmp_path: Path) -> Iterator[BootedDirector]:
+    with closing(BootedDirector(tmp_path / "copy")) as director:
         director(f"{WITHOUT_KEEPALIVED} /etc/os-release")
         director.write("/etc/os-release", 'ID=rocky\nID_LIKE="rhel centos fedora"\n')
         install_as_pip(director)
         yield director
 
 
-def test_a_stop_ends_all_processes_of_the_daemon_and_no_others(director: Director) -> None:
+def test_a_stop_ends_all_processes_of_the_daemon_and_no_others(director: BootedDirector) -> None:
     """Under the name keepalived, the names of the processes do not show whose they are."""
     director.write("/etc/keepalived/check", CHECK)
     director.write(CONF, HEAD + INSTANCE.replace("version 3", "version 3\n track_script {\n check\n }"))
@@ -62,7 +62,7 @@ def test_a_stop_ends_all_processes_of_the_daemon_and_no_others(director: Directo
     director(HAS_VIP, 1)
 
 
-def test_install_and_the_command_of_doctor_give_the_programs_their_type(director: Director) -> None:
+def test_install_and_the_command_of_doctor_give_the_programs_their_type(director: BootedDirector) -> None:
     """Without SELinux, root can still write labels. A file stands in for the mode."""
 
     def set_label(kind: str) -> None:

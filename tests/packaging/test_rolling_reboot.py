@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 
 from tests.packaging.helpers.booted_pair import BOOT, IS_DOWN, PROXY, SHUTDOWN, SYSTEM, ask, boot_pair
-from tests.packaging.helpers.director import CONF, VIP, Director
+from tests.packaging.helpers.director import CONF, VIP, BootedDirector
 from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
@@ -76,7 +76,7 @@ class Clients:
         connection.close()
 
 
-def set_up(directors: dict[str, Director], *, preempt: bool) -> None:
+def set_up(directors: dict[str, BootedDirector], *, preempt: bool) -> None:
     options = f"--interface eth0 --vip {VIP}/24 --vip {VIP6}/64 --service haproxy {'--preempt' if preempt else ''}"
     for number, director in enumerate(directors.values(), 1):
         director("sysctl -q net.ipv6.conf.eth0.keep_addr_on_down=1")

@@ -11,7 +11,7 @@ import pytest
 
 from conf.package.contents import PROGRAMS, SITE_PACKAGES, Build
 from conf.package.rpm import specification
-from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, Director, prepare_for_rpm
+from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, BootedDirector, prepare_for_rpm
 from tests.releases import ROOT
 
 pytestmark = [pytest.mark.release, pytest.mark.timeout(1200)]
@@ -87,12 +87,12 @@ def files(rpm: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
     return files
 
 
-def prepare(director: Director) -> None:
+def prepare(director: BootedDirector) -> None:
     prepare_for_rpm(director)
     assert "/usr/bin/python3.12 is needed" in director("rpm --install /tmp/files/new.rpm", 1)
 
 
-def run_rpm(director: Director, arguments: str) -> str:
+def run_rpm(director: BootedDirector, arguments: str) -> str:
     """rpm ends with status 0 even if a script of the package fails."""
     said = director(f"cd /tmp/files; rpm {arguments}")
     assert "failed" not in said, said
@@ -102,7 +102,7 @@ def run_rpm(director: Director, arguments: str) -> str:
 
 @pytest.mark.root
 def test_install_beside_keepalived_upgrade_and_remove(files: Path, tmp_path: Path) -> None:
-    with closing(Director(tmp_path / "copy", files=files)) as director:
+    with closing(BootedDirector(tmp_path / "copy", files=files)) as director:
         prepare(director)
         run_rpm(director, "--install system.rpm keepalived.rpm")
         director.write(CONF, INSTANCE)
@@ -141,7 +141,7 @@ def test_install_beside_keepalived_upgrade_and_remove(files: Path, tmp_path: Pat
 
 @pytest.mark.root
 def test_keepalived_is_installed_later_and_keeps_the_configuration(files: Path, tmp_path: Path) -> None:
-    with closing(Director(tmp_path / "copy", files=files)) as director:
+    with closing(BootedDirector(tmp_path / "copy", files=files)) as director:
         prepare(director)
         run_rpm(director, "--install system.rpm new.rpm")
         assert director(f"stat -c %a {CONF}") == "640"
@@ -153,7 +153,7 @@ def test_keepalived_is_installed_later_and_keeps_the_configuration(files: Path, 
 
 @pytest.mark.root
 def test_the_name_keepalived_survives_that_package(files: Path, tmp_path: Path) -> None:
-    with closing(Director(tmp_path / "copy", files=files)) as director:
+    with closing(BootedDirector(tmp_path / "copy", files=files)) as director:
         prepare(director)
         run_rpm(director, "--install system.rpm new.rpm")
         director.write(CONF, INSTANCE)

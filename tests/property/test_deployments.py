@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, Site, pool
+from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, SimulatedSite, pool
 
 GUIDE = (Path(__file__).parents[2] / "docs/balance-a-web-service.md").read_text()
 OPTIONS = re.findall(r'pyvrrp drain "\$server" (.*) \|\|', GUIDE)[0].split()
@@ -24,7 +24,7 @@ class History:
         self._machines = random.choice([(A, B), (A, B), (A, B, C)])
         text = pool(*self._machines, lines=random.choice(["", "inhibit_on_failure", "fail_open"]))
         text += random.choice(["", pool(A, B, port=443), pool(A, port=8080)])
-        self.site = Site(monkeypatch, text, directors=random.choice([2, 2, 3]), seed=seed)
+        self.site = SimulatedSite(monkeypatch, text, directors=random.choice([2, 2, 3]), seed=seed)
         self.left_drained: set[str] = set()
         """The machines at which a job has stopped after it had drained them."""
         self.deployed = self.refused = 0

@@ -13,7 +13,7 @@ from pathlib import Path
 from pyvrrp.observe.control import run_command
 from tests.chaos.connections.clients import Clients, Connection
 from tests.chaos.connections.settings import BRIEF_SECONDS, KINDS, Settings
-from tests.chaos.connections.site import Site
+from tests.chaos.connections.site import ConnectionsBed
 from tests.kernel.helpers.traffic_bed import FAMILIES, NAMES, VIP
 from tests.logs import new_tracebacks
 from tests.waiting import stretched, until
@@ -30,7 +30,9 @@ def play(settings: str, histories: Iterable[Sequence[str]]) -> Iterator[tuple[bo
     """Play the histories on one pair, until one fails. Yields whether each holds, and a summary or a report."""
     with (
         tempfile.TemporaryDirectory() as directory,
-        closing(Site(Path(directory), Settings(**dict(word.split("=") for word in settings.split())))) as site,
+        closing(
+            ConnectionsBed(Path(directory), Settings(**dict(word.split("=") for word in settings.split())))
+        ) as site,
         closing(Clients(site.client)) as clients,
     ):
         pair, timeline = Pair(site, clients), []
@@ -49,7 +51,7 @@ def play(settings: str, histories: Iterable[Sequence[str]]) -> Iterator[tuple[bo
 
 
 class Pair:
-    def __init__(self, site: Site, clients: Clients) -> None:
+    def __init__(self, site: ConnectionsBed, clients: Clients) -> None:
         self._site, self._clients = site, clients
         self.master, self._backup = "d1", "d2"
         self._healthy = set(NAMES)

@@ -43,7 +43,7 @@ def _address(text: str) -> str:
     return str(ip_address(bytes.fromhex(text.strip("[]").replace(":", ""))))
 
 
-class Site(TrafficBed):
+class ConnectionsBed(TrafficBed):
     def __init__(self, directory: Path, settings: Settings) -> None:
         super().__init__(directory, directors=2)
         self.settings = settings

@@ -23,7 +23,7 @@ from typing import Any
 
 from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import ControlError
-from tests.chaos.helpers.director import LIMIT, Director
+from tests.chaos.helpers.director import LIMIT, ChaosDirector
 from tests.chaos.helpers.directors import CALM
 from tests.chaos.helpers.sequences import System
 from tests.topology.helpers.net import Net, inside
@@ -143,7 +143,7 @@ class Service:
                 yield f"-a {service} -r 10.1.0.{server}{port} {method} -w {weight}"
 
 
-class Machine(Director):
+class Machine(ChaosDirector):
     """The daemon, and how the steps control it."""
 
     def __init__(self, balancer: Balancer) -> None:  # a director without VRRP

@@ -24,7 +24,7 @@ ORDERLY = 5.0
 """Seconds in which the workers of a killed supervisor must have ended."""
 
 
-class Director:
+class ChaosDirector:
     """One of the three machines."""
 
     def __init__(self, name: str, cluster: Cluster) -> None:

@@ -21,7 +21,7 @@ from random import Random
 from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import find_events
-from tests.chaos.helpers.director import LIMIT, Director
+from tests.chaos.helpers.director import LIMIT, ChaosDirector
 from tests.chaos.helpers.model import DIRECTORS, SEGMENTS, Model
 from tests.chaos.helpers.sequences import System
 from tests.topology.helpers.net import Host, Net
@@ -93,7 +93,7 @@ class Cluster(System):
         self.cuts: set[tuple[str, str, str]] = set()
         for segment in range(len(SEGMENTS)):
             self.net.add_bridge(f"br{segment}")
-        self.directors = {name: Director(name, self) for name in DIRECTORS}
+        self.directors = {name: ChaosDirector(name, self) for name in DIRECTORS}
         for director in self.directors.values():
             director.set_number(0)
 
@@ -347,7 +347,7 @@ class Cluster(System):
             for router in list(director.model.held):
                 director.resume(self.model.command_name(name, router), self.model.group(router))
 
-    def ask_what_is_held(self, director: Director) -> None:
+    def ask_what_is_held(self, director: ChaosDirector) -> None:
         """After a command without an answer, only the daemon knows whether it is in effect."""
         if not director.model.is_unsure or director.daemon is None or not director.runs:
             return

@@ -15,12 +15,12 @@ from typer import echo
 
 from tests.chaos.pools import guest
 from tests.chaos.pools.setups import MASTER, SERVER, Setup
-from tests.chaos.pools.site import Site
+from tests.chaos.pools.site import PoolNetwork
 from tests.topology.helpers.findings import conf, doctor
 from tests.topology.helpers.net import Net, inside
 
 
-def transfer(site: Site) -> str:
+def transfer(site: PoolNetwork) -> str:
     """Plays both ends of a passive transfer, and returns how far the client gets."""
     result = "no login"
     with ExitStack() as stack:
@@ -53,7 +53,7 @@ def main() -> None:
         "sed -i s/^IPV6=yes/IPV6=no/ /etc/default/ufw && ufw --force enable",
     )
     with TemporaryDirectory() as directory, closing(Net()) as net:
-        site, path = Site(setup, net, Path(directory)), conf(Path(directory), pool)
+        site, path = PoolNetwork(setup, net, Path(directory)), conf(Path(directory), pool)
         site.shell(MASTER, " && ".join(steps)).check_returncode()
 
         def problems() -> list[dict[str, str]]:

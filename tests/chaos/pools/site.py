@@ -33,9 +33,9 @@ class StalledError(Exception):
 
 
 @contextmanager
-def running(setup: Setup) -> Iterator[Site]:
+def running(setup: Setup) -> Iterator[PoolNetwork]:
     with tempfile.TemporaryDirectory() as directory, closing(Net()) as net, ExitStack() as stack:
-        site = Site(setup, net, Path(directory))
+        site = PoolNetwork(setup, net, Path(directory))
         for name in DIRECTORS:  # before there is a thread
             stack.enter_context(site.daemon(name))
         stack.enter_context(serving(setup, site.hosts))
@@ -43,7 +43,7 @@ def running(setup: Setup) -> Iterator[Site]:
         yield site
 
 
-class Site:
+class PoolNetwork:
     def __init__(self, setup: Setup, net: Net, directory: Path) -> None:
         self.setup = setup
         self.hosts = {name: net.add_host(name) for name in (*DIRECTORS, *setup.servers, "client")}

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 
 from tests.chaos.pools.results import Verdict
 from tests.chaos.pools.setups import DIRECTORS, MASTER, ROUTER, SERVER, Setup
-from tests.chaos.pools.site import Finding, Site, StalledError, running
+from tests.chaos.pools.site import Finding, PoolNetwork, StalledError, running
 
 _ATTEMPTS = 3
 _SUBJECTS = {
@@ -62,7 +62,7 @@ def _mentions(finding: Finding, step: str) -> bool:
 
 
 class _Trial:
-    def __init__(self, site: Site, transcript: list[str]) -> None:
+    def __init__(self, site: PoolNetwork, transcript: list[str]) -> None:
         self._site = site
         self._setup = site.setup
         self._transcript = transcript

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from tests.conformance.helpers.play import Director, director
+from tests.conformance.helpers.play import SimulatedDirector, director
 
 THEIRS = ("192.0.2.77",)
 
 
-def silenced_gateway() -> Director:
+def silenced_gateway() -> SimulatedDirector:
     d = director()
     d.start()
     d.receive(3, 90, addresses=THEIRS)

@@ -105,7 +105,7 @@ def say(action: Action) -> str:
 
 
 @dataclass
-class Director:
+class SimulatedDirector:
     """One router with its clock."""
 
     config: Config
@@ -210,9 +210,9 @@ class Director:
         return self.view(name).state
 
 
-def director(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = (), **global_defs: Any) -> Director:
+def director(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = (), **global_defs: Any) -> SimulatedDirector:
     """A director with these instances (one plain instance if none is given)."""
-    return Director(
+    return SimulatedDirector(
         Config(
             vrrp_instances=instances or (instance(),),
             vrrp_sync_groups=groups,
@@ -221,7 +221,7 @@ def director(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = (), **glo
     )
 
 
-def master(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = ()) -> Director:
+def master(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = ()) -> SimulatedDirector:
     """A director that has just become MASTER of all of its instances."""
     d = director(*instances, groups=groups)
     d.start()
@@ -230,7 +230,7 @@ def master(*instances: VrrpInstance, groups: tuple[SyncGroup, ...] = ()) -> Dire
     return d
 
 
-def hand_over(successor: Director, snapshot: VrrpSnapshot, at: float) -> list[str]:
+def hand_over(successor: SimulatedDirector, snapshot: VrrpSnapshot, at: float) -> list[str]:
     """The actions of the new worker at its start."""
     masters = successor.router.adopt(snapshot, still_runs=True)
     for name, facts in successor.interfaces.items():

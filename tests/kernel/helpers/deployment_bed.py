@@ -24,7 +24,7 @@ SSH = '#!/bin/sh\necho "ssh $*"\nread answer\n'
 """It waits while the test does the work of the remote command."""
 
 
-class Site:
+class DeploymentBed:
     def __init__(self, directory: Path, stack: ExitStack, method: str, directors: int = 2) -> None:
         self._directory = directory
         self._stack = stack

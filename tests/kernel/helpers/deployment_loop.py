@@ -8,7 +8,7 @@ import sys
 from contextlib import suppress
 from pathlib import Path
 
-from tests.kernel.helpers.deployment_bed import SERVERS, Site
+from tests.kernel.helpers.deployment_bed import SERVERS, DeploymentBed
 
 PAGE = (Path(__file__).parents[3] / "docs/balance-a-web-service.md").read_text()
 SECTION = PAGE.partition("\n## Deploy to a web server\n")[2]
@@ -20,7 +20,7 @@ START_SECONDS = 4
 class Loop:
     """The guide's loop, running on a director."""
 
-    def __init__(self, site: Site, name: str, director: str, text: str = LOOP) -> None:
+    def __init__(self, site: DeploymentBed, name: str, director: str, text: str = LOOP) -> None:
         self._site = site
         self._name = name
         self._process = site.spawn(name, director, text)

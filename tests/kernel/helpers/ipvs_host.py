@@ -19,7 +19,7 @@ VIP = ServiceKey.of(at("10.77.0.1", 80), Protocol.TCP)
 VIP6 = ServiceKey.of(at("fd77::1", 80), Protocol.TCP)
 
 
-class Director:
+class IpvsHost:
     """A network namespace and its IPVS table, as read by pyvrrp and by ipvsadm."""
 
     def __init__(self) -> None:

@@ -48,7 +48,7 @@ class Outage:
     """Connections without an answer."""
 
 
-class Bed:
+class NatBed:
     def __init__(self, directory: Path, program: str) -> None:
         self.directory = directory
         self.program = program

@@ -6,7 +6,7 @@ import socket
 import struct
 from ipaddress import IPv4Address
 
-from tests.kernel.helpers.ipvs_host import Director
+from tests.kernel.helpers.ipvs_host import IpvsHost
 from tests.topology.helpers.net import inside
 
 CLIENT, VIP, SERVER = "198.18.0.1", "192.0.2.10", "192.0.2.21"
@@ -14,7 +14,7 @@ _FLAGS = {"FIN": 0x11, "SYN": 0x02, "RST": 0x04, "ACK": 0x10, "SYN-ACK": 0x12}
 _MAC = "02:00:00:00:00:01"
 
 
-class PacketDirector(Director):
+class PacketHost(IpvsHost):
     """Packets arrive on a veth pair, and leave through a dummy device. Nobody answers them."""
 
     def __init__(self) -> None:

@@ -51,7 +51,7 @@ def steps(heading: str, page: str = "balance-other-services.md") -> list[tuple[S
     return list(commands(text.partition("\n##")[0], ON))
 
 
-class Site:
+class ServicesBed:
     """No machine has a route to the outside, so no query or mail can leave."""
 
     def __init__(self, directory: Path, setup: str, stack: ExitStack) -> None:

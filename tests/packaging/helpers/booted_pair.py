@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing
 from http.client import HTTPConnection
 from pathlib import Path
 
-from tests.packaging.helpers.director import Director, install_as_pip
+from tests.packaging.helpers.director import BootedDirector, install_as_pip
 from tests.topology.helpers.net import Net
 
 SHUTDOWN = "systemctl start --no-block --job-mode=replace-irreversibly down.target"
@@ -34,14 +34,16 @@ def ask(connection: HTTPConnection) -> str:
     return connection.getresponse().read().decode()
 
 
-def boot_pair(stack: ExitStack, net: Net, directory: Path, files: Path | None = None, count: int = 2) -> list[Director]:
+def boot_pair(
+    stack: ExitStack, net: Net, directory: Path, files: Path | None = None, count: int = 2
+) -> list[BootedDirector]:
     """Return 192.0.2.1, 192.0.2.2 and so on, on the bridge br0. pyvrrp is installed, but does not run.
 
     `files`: a directory with the Debian package, which they find as /tmp/files. Without it, they install as pip does.
     """
     directors = []
     for number in range(1, count + 1):
-        director = stack.enter_context(closing(Director(directory / f"copy{number}", files=files)))
+        director = stack.enter_context(closing(BootedDirector(directory / f"copy{number}", files=files)))
         director.move_cable(net.switch.namespace, f"d{number}")
         net.switch.run_ip(f"link set d{number} master br0 up")
         director(f"ip -4 address flush dev eth0; ip address add 192.0.2.{number}/24 dev eth0")

@@ -31,7 +31,7 @@ HAS_VIP = f"ip address | grep -q {VIP}/"
 WITHOUT_KEEPALIVED = "rm -f /usr/sbin/keepalived /usr/bin/genhash /lib/systemd/system/keepalived.service"
 
 
-class Director(BootedCopy):
+class BootedDirector(BootedCopy):
     def write(self, path: str, text: str) -> None:
         self(f'mkdir -p "$(dirname {path})"; printf %s {shlex.quote(text)} >{path}')
 
@@ -67,7 +67,7 @@ class Director(BootedCopy):
         assert not find_tracebacks(journal), journal
 
 
-def prepare_for_rpm(director: Director) -> None:
+def prepare_for_rpm(director: BootedDirector) -> None:
     """Without a Python 3.12 on this machine, that of the system gets its name."""
     found = subprocess.run(["sh", "-c", "python3.12 -c 'import sys; print(sys.executable)'"], capture_output=True)
     python = found.stdout.decode().strip() or "/usr/bin/python3"
@@ -83,7 +83,7 @@ def prepare_for_rpm(director: Director) -> None:
     """)
 
 
-def install_as_pip(director: Director, *, release: bool = False) -> None:
+def install_as_pip(director: BootedDirector, *, release: bool = False) -> None:
     """Install this checkout in /opt/pyvrrp, or the release in /tmp/files. It uses the libraries of the tests."""
     copy = "cp -r /tmp/files/pyvrrp .; cp -r /tmp/files/conf pyvrrp" if release else f"echo {ROOT} >>tests.pth"
     director(f"""

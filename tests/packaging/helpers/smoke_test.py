@@ -17,10 +17,17 @@ import pytest
 
 from pyvrrp import __version__
 from pyvrrp.version import describe, own_commit
-from tests.packaging.helpers.director import CONF, HAS_VIP, INSTANCE, WITHOUT_KEEPALIVED, Director, prepare_for_rpm
+from tests.packaging.helpers.director import (
+    CONF,
+    HAS_VIP,
+    INSTANCE,
+    WITHOUT_KEEPALIVED,
+    BootedDirector,
+    prepare_for_rpm,
+)
 
 
-def install(director: Director, package: str) -> None:
+def install(director: BootedDirector, package: str) -> None:
     director(WITHOUT_KEEPALIVED)
     if package.endswith(".deb"):
         director(f"rm -f /var/lib/man-db/auto-update; dpkg --install {package}")  # man-db would read all man pages
@@ -37,7 +44,7 @@ def install(director: Director, package: str) -> None:
 
 def main(files: Path, name: str) -> None:
     try:
-        with tempfile.TemporaryDirectory() as mounts, closing(Director(Path(mounts), files=files)) as director:
+        with tempfile.TemporaryDirectory() as mounts, closing(BootedDirector(Path(mounts), files=files)) as director:
             install(director, f"/tmp/files/packages/{name}")
             director.write(CONF, INSTANCE)
             director.start()

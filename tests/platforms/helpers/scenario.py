@@ -212,7 +212,7 @@ def echoes(connection: socket.socket) -> bool:
     return connection.recv(1) == b"x"
 
 
-class Director:
+class GuestDirector:
     def __init__(self, number: int, *, has_ipvs: bool) -> None:
         self.number, self.name, self.has_ipvs = number, f"d{number}", has_ipvs
         self.conf = WORK / f"{self.name}.conf"
@@ -273,7 +273,7 @@ class Director:
             return client.makefile().read()
 
 
-def start(d1: Director, d2: Director) -> None:
+def start(d1: GuestDirector, d2: GuestDirector) -> None:
     d1.start()
     step("d1 becomes master", lambda: are_on("d1", *MULTICAST, UNICAST))
     d2.start()
@@ -296,7 +296,7 @@ def start(d1: Director, d2: Director) -> None:
     assert not [finding for finding in findings if finding["check"] == "nftables"], findings
 
 
-def fail_checks(d1: Director, d2: Director, server: network.Server) -> None:
+def fail_checks(d1: GuestDirector, d2: GuestDirector, server: network.Server) -> None:
     if d1.has_ipvs:
         step("IPVS has the servers", lambda: d1.weights() == d2.weights() == [1, 1, 300])
     server.page = b"all is lost"
@@ -314,7 +314,7 @@ def fail_checks(d1: Director, d2: Director, server: network.Server) -> None:
     step("d1 recovers", lambda: are_on("d1", GUARDED, UNICAST))
 
 
-def delay_worker(d1: Director) -> None:
+def delay_worker(d1: GuestDirector) -> None:
     worker, before = d1.pid("vrrp"), len(d1.log())
     os.kill(worker, signal.SIGSTOP)
     time.sleep(2.2)  # a timer becomes due within a second, and is late after another one
@@ -324,7 +324,7 @@ def delay_worker(d1: Director) -> None:
     step("its worker gets a higher priority", lambda: stat.read_text().rpartition(") ")[2].split()[37] == "11")
 
 
-def reload_and_restart(d1: Director, d2: Director) -> None:
+def reload_and_restart(d1: GuestDirector, d2: GuestDirector) -> None:
     for director in (d1, d2):
         director.configure(f"{ADDED}/24")
     d2.process.send_signal(signal.SIGHUP)
@@ -336,7 +336,7 @@ def reload_and_restart(d1: Director, d2: Director) -> None:
     assert "(unicast) Entering MASTER" not in d2.log()[before:]
 
 
-def cut_cables(d1: Director, d2: Director) -> None:
+def cut_cables(d1: GuestDirector, d2: GuestDirector) -> None:
     connections = []
     for address in (SERVER, MAIN) if d1.has_ipvs else (SERVER,):
         connections.append(client := network.new_socket("client", address))
@@ -359,7 +359,7 @@ def cut_cables(d1: Director, d2: Director) -> None:
     assert "MASTER" in d2.command("events")
 
 
-def stop(*directors: Director) -> None:
+def stop(*directors: GuestDirector) -> None:
     for director in directors:
         director.process.terminate()
         assert director.process.wait(PATIENCE) == 0
@@ -384,7 +384,7 @@ def main() -> int:
         has_ipvs = network.has_table("ip_vs")
         if not has_ipvs:
             say("this kernel has no IPVS: no virtual servers")
-        d1, d2 = (Director(number, has_ipvs=has_ipvs) for number in (1, 2))
+        d1, d2 = (GuestDirector(number, has_ipvs=has_ipvs) for number in (1, 2))
         start(d1, d2)
         fail_checks(d1, d2, server)
         delay_worker(d1)

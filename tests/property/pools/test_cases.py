@@ -16,23 +16,23 @@ from pyvrrp.observe.prometheus import render, vrrp_families
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import MINUTE
-from tests.property.pools.helpers.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Server, Settings
 from tests.property.pools.helpers.overload import overload
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 LOST = "no quorum for 192.0.2.100:80"
 
 
-def pair(**settings: object) -> tuple[Cluster, Director, Director]:
+def pair(**settings: object) -> tuple[Cluster, ClusterMember, ClusterMember]:
     cluster = Cluster(Settings(**settings))
     return cluster, *cluster.directors
 
 
-def status(director: Director) -> Status:
+def status(director: ClusterMember) -> Status:
     return replace(EXAMPLE_STATUS, taken=director.cluster.now, vrrp=director.router.snapshot(), lvs=None)
 
 
-def metrics(director: Director) -> str:
+def metrics(director: ClusterMember) -> str:
     return render(vrrp_families(director.router.snapshot(), status(director)), openmetrics=False).decode()
 
 

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.core.vrrp.messages import PoolsChanged, Reconfigured
 from pyvrrp.model.tracked_pools import Health, PoolResult
 from pyvrrp.model.vrrp import Failover
-from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, Director, Server
+from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, ClusterMember, Server
 from tests.property.pools.helpers.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
 
 SITES = {
@@ -27,7 +27,7 @@ def cluster(request: pytest.FixtureRequest) -> Cluster:
     return Cluster(*SITES[request.param])
 
 
-def has_changed_state(director: Director) -> bool:
+def has_changed_state(director: ClusterMember) -> bool:
     return any(who is director for who, _ in director.cluster.transitions)
 
 
@@ -195,15 +195,16 @@ def test_a_second_master_without_servers_does_not_end_the_hold_time() -> None:
     assert a.view.effective_priority == 150
 
 
-def add_the_keyword(director: Director) -> None:
+def add_the_keyword(director: ClusterMember) -> None:
     for config in (replace(director.config, tracked_pools=()), director.config):
         director.to_router(Reconfigured(director.cluster.now, config))
 
 
 @pytest.mark.parametrize(
-    "change", [Director.restart, Director.replace_vrrp_worker, Director.replace_checkers_worker, add_the_keyword]
+    "change",
+    [ClusterMember.restart, ClusterMember.replace_vrrp_worker, ClusterMember.replace_checkers_worker, add_the_keyword],
 )
-def test_a_master_that_has_served_keeps_its_hold_time(change: Callable[[Director], None]) -> None:
+def test_a_master_that_has_served_keeps_its_hold_time(change: Callable[[ClusterMember], None]) -> None:
     cluster = Cluster(PLAIN)
     a = cluster.master
     a.set_servers(Server.REFUSES)
@@ -239,8 +240,8 @@ def test_a_third_director_ignores_a_backup_that_returns_without_servers(timers: 
     assert not has_changed_state(c)
 
 
-@pytest.mark.parametrize("change", [Director.restart, add_the_keyword])
-def test_a_new_pool_tracker_knows_of_a_takeover_in_a_gap(change: Callable[[Director], None]) -> None:
+@pytest.mark.parametrize("change", [ClusterMember.restart, add_the_keyword])
+def test_a_new_pool_tracker_knows_of_a_takeover_in_a_gap(change: Callable[[ClusterMember], None]) -> None:
     cluster = Cluster(PLAIN)
     a, b = cluster.directors
     a.is_running = False

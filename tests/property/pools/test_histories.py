@@ -16,7 +16,7 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros
-from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, Director, Server, Settings
+from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, ClusterMember, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)
 PREEMPT_DELAY = 3
@@ -44,20 +44,20 @@ class History:
         priorities = random.choice(((100, 100), (150, 100), (100, 150), (150, 125, 100), (100, 150, 125)))
         self.cluster = Cluster(self.settings, priorities)
         self.directors = self.cluster.directors
-        self.takeovers: dict[Director, Micros] = {}
+        self.takeovers: dict[ClusterMember, Micros] = {}
         self.counts: Counter[str] = Counter()
 
-    def can_serve(self, director: Director) -> bool:
+    def can_serve(self, director: ClusterMember) -> bool:
         working = (sum(director.servers[number] is Server.WORKS for number in pool) for pool in self.settings.pools)
         return max(working) >= self.settings.quorum
 
-    def weighted(self, director: Director) -> int:
+    def weighted(self, director: ClusterMember) -> int:
         return director.priority + self.settings.weight * director.tracker_fails
 
-    def valid_moves(self) -> set[tuple[Director, Director]]:
+    def valid_moves(self) -> set[tuple[ClusterMember, ClusterMember]]:
         """From which director the VIP may move to which one, by the real state of servers and trackers."""
 
-        def is_valid(old: Director, new: Director) -> bool:
+        def is_valid(old: ClusterMember, new: ClusterMember) -> bool:
             if self.can_serve(old) != self.can_serve(new):
                 return self.can_serve(new)
             if self.can_serve(old):
@@ -132,9 +132,9 @@ class History:
 
     # Properties.
 
-    def check_moves(self) -> Director:
+    def check_moves(self) -> ClusterMember:
         """Each move has a reason, keeps the backoff, and comes before the old master lets go. Returns the master."""
-        replaced: tuple[Director, Micros] | None = None  # a master that has not yielded yet, and since when
+        replaced: tuple[ClusterMember, Micros] | None = None  # a master that has not yielded yet, and since when
         for director, transition in self.cluster.transitions:
             if transition.cause is Cause.CANNOT_SERVE:
                 assert transition.at >= self.takeovers.get(director, -2 * MINUTE) + 2 * MINUTE

@@ -11,14 +11,14 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.observe.pool_tracker import describe_pools
 from pyvrrp.units import MINUTE
-from tests.property.pools.helpers.cluster import Cluster, Director, Fault, Server
+from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Fault, Server
 from tests.property.pools.helpers.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
 from tests.property.pools.helpers.overload import overload
 
-NEW_WORKERS = [Director.restart, Director.replace_vrrp_worker]
+NEW_WORKERS = [ClusterMember.restart, ClusterMember.replace_vrrp_worker]
 
 
-def split_brain(**settings: object) -> tuple[Cluster, Director, Director]:
+def split_brain(**settings: object) -> tuple[Cluster, ClusterMember, ClusterMember]:
     """A pair whose backup has long been a second master, because of its firewall."""
     cluster = Cluster(replace(PLAIN, **settings))
     a, b = cluster.directors
@@ -27,12 +27,12 @@ def split_brain(**settings: object) -> tuple[Cluster, Director, Director]:
     return cluster, a, b
 
 
-def lose_servers_and_yield(director: Director) -> None:
+def lose_servers_and_yield(director: ClusterMember) -> None:
     director.set_servers(Server.REFUSES)
     run_until(director.cluster, lambda: not director.is_master)
 
 
-def recover(director: Director) -> None:
+def recover(director: ClusterMember) -> None:
     """Let its checks pass, and wait for one master down interval."""
     director.set_servers(Server.WORKS)
     run_until(director.cluster, lambda: not is_lost(director))
@@ -54,7 +54,7 @@ def test_it_reclaims_the_vip_after_each_failure_in_a_split_brain(instance: str, 
 
 
 @pytest.mark.parametrize("change", NEW_WORKERS)
-def test_a_new_worker_reclaims_the_vip_too(change: Callable[[Director], None]) -> None:
+def test_a_new_worker_reclaims_the_vip_too(change: Callable[[ClusterMember], None]) -> None:
     cluster, a, _ = split_brain()
     lose_servers_and_yield(a)
     change(a)
@@ -136,7 +136,7 @@ def test_the_end_of_a_gap_does_not_wait_for_the_backoff(members: int) -> None:
     assert b.view.track_virtual_servers.backoff_until == backoff_until
 
 
-def minutes_between_takeovers(director: Director) -> list[int]:
+def minutes_between_takeovers(director: ClusterMember) -> list[int]:
     own = (change for who, change in director.cluster.transitions if who is director)
     times = [change.at for change in own if change.instance == "V0" and change.new == "MASTER"]
     return [(later - earlier) // MINUTE for earlier, later in pairwise(times)]

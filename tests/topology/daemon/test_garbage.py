@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.faults.lasting_errors import STEADY
-from tests.faults.soak import Director
+from tests.faults.soak import SampledDaemon
 from tests.topology.helpers.net import Net
 from tests.waiting import until
 
@@ -75,7 +75,7 @@ def test_each_process_collects_garbage_and_survives_an_unread_exception_in_it(
     monkeypatch.setenv("PYTHONPATH", str(directory), prepend=":")
     with closing(Net()) as net, ExitStack() as stack:
         net.add_bridge("br0")
-        daemon = Director(STEADY, net, directory / STEADY, stack).daemon
+        daemon = SampledDaemon(STEADY, net, directory / STEADY, stack).daemon
 
         def processes() -> dict[str, int]:
             started = re.findall(r"Starting (\w+) worker, pid=(\d+)", daemon.log())

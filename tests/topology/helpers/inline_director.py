@@ -54,7 +54,7 @@ def block(name: str, *lines: str) -> str:
     return "\n".join((f"{name} {{", *lines, "}\n")) if lines else ""
 
 
-class Director:
+class InlineDirector:
     """A vrrp worker without sockets and timers."""
 
     def __init__(self, host: Host, folder: Path, stack: ExitStack) -> None:
@@ -130,7 +130,7 @@ def host() -> Iterator[Host]:
 
 
 @pytest.fixture
-def director(host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Director]:
+def director(host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[InlineDirector]:
     """eth0 has addresses of its own. eth1 and eth2 have none, and promote_secondaries is off."""
     monkeypatch.setattr(resource_record, "SavedSettings", partial(SavedSettings, str(tmp_path)))
     commands = ["sysctl -qw net.ipv4.conf.all.promote_secondaries=0 net.ipv4.conf.default.promote_secondaries=0"]
@@ -140,6 +140,6 @@ def director(host: Host, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Ite
     commands += ["ip addr add 192.0.2.1/24 dev eth0", "ip addr add 2001:db8::1/64 dev eth0 nodad"]
     host.run("sh", "-ec", "\n".join(commands))
     with inside(host.namespace), ExitStack() as stack:
-        made = Director(host, tmp_path, stack)
+        made = InlineDirector(host, tmp_path, stack)
         until(lambda: all(facts.up for name, facts in made.links.dump().items() if "eth" in name), "links are up")
         yield made

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pyvrrp.core.vrrp.messages import InterfaceChanged, TimePassed
 from pyvrrp.units import SECOND
-from tests.topology.helpers.inline_director import Director
+from tests.topology.helpers.inline_director import InlineDirector
 from tests.waiting import eventually
 
 NET, NET6 = "10.9.0.0/16", "2001:db8:9::/64"
@@ -13,12 +13,12 @@ VIA6, OTHER6 = "via 2001:db8::7 dev eth0", "via 2001:db8::8 dev eth0"
 SRC = "src 192.0.2.1"
 
 
-def routes(director: Director, to: str = NET) -> list[str]:
+def routes(director: InlineDirector, to: str = NET) -> list[str]:
     lines = director.host.run("ip", "-6" if ":" in to else "-4", "-o", "route", "show", to).splitlines()
     return [line.removeprefix(to).replace(" proto keepalived", "").strip() for line in lines]
 
 
-async def try_each_repair(director: Director) -> None:
+async def try_each_repair(director: InlineDirector) -> None:
     """Wait until the kernel's messages are handled. Then let a device come up, and let the retry timer expire."""
     watch = director.performer.repairs._watch
     assert watch is not None

@@ -23,7 +23,7 @@ from pyvrrp.kernel.route_messages import RTM_DELROUTE, RTM_DELRULE
 from pyvrrp.kernel.routing import LinuxRouting
 from pyvrrp.kernel.rtnetlink import RTM_DELADDR
 from pyvrrp.kernel.saved_settings import read_saved
-from tests.topology.helpers.inline_director import Director, block, director, host, master
+from tests.topology.helpers.inline_director import InlineDirector, block, director, host, master
 from tests.waiting import eventually
 
 __all__ = ["director", "host"]
@@ -46,7 +46,7 @@ def removals() -> Iterator[list[str]]:
                 found.append(f"rule {int.from_bytes(fields[6], sys.byteorder)}")
 
 
-def try_edits(director: Director, texts: list[str], may_go: set[str]) -> None:
+def try_edits(director: InlineDirector, texts: list[str], may_go: set[str]) -> None:
     """Reload from the first text to each other one, and back. `may_go`: what the kernel may report as removed."""
     empty, fresh = director.kernel(), {}
     for text in texts:
@@ -82,7 +82,7 @@ OPTIONS = (
         ("2001:db8:9::/64 via 2001:db8::9 dev eth0", ("src 2001:db8::1", "pref high", "expires 5000")),
     ],
 )
-async def test_options_of_a_route_change_in_place(director: Director, route: str, more: tuple[str, ...]) -> None:
+async def test_options_of_a_route_change_in_place(director: InlineDirector, route: str, more: tuple[str, ...]) -> None:
     try_edits(director, [master(routes=(f"{route} {option}",)) for option in ("", *OPTIONS, *more)], set())
 
 
@@ -93,7 +93,7 @@ async def test_options_of_a_route_change_in_place(director: Director, route: str
         ("2001:db8:9::/64", "2001:db8::7", "2001:db8::8", "2001:db8::9"),
     ],
 )
-async def test_next_hops_change(director: Director, destination: str, one: str, two: str, three: str) -> None:
+async def test_next_hops_change(director: InlineDirector, destination: str, one: str, two: str, three: str) -> None:
     def routes(*lines: str) -> str:
         return block("static_routes", *(f"{destination} {line}" for line in lines))
 
@@ -106,7 +106,7 @@ async def test_next_hops_change(director: Director, destination: str, one: str, 
     try_edits(director, [*map(routes, others), *several], {f"route {destination.partition('/')[0]}"})
 
 
-async def test_options_of_a_rule_change(director: Director) -> None:
+async def test_options_of_a_rule_change(director: InlineDirector) -> None:
     options = ("", "not", "from 10.3.0.0/16", "to 10.4.0.0/16", "tos 8", "fwmark 5", "fwmark 5/7", "iif eth0")
     options += ("oif eth1", "suppress_prefixlength 0", "suppress_ifgroup 5", "uidrange 0-9", "ipproto tcp")
     options += ("sport 10-19", "dport 80", "tunnel-id 7", "protocol 77 no_track", "from 2001:db8::/32", "from all")
@@ -114,7 +114,7 @@ async def test_options_of_a_rule_change(director: Director) -> None:
     try_edits(director, [master(rules=lines) for lines in rules], {"rule 9"})
 
 
-async def test_routes_stay_while_the_only_address_of_their_device_changes(director: Director) -> None:
+async def test_routes_stay_while_the_only_address_of_their_device_changes(director: InlineDirector) -> None:
     """They belong to the instance, to another one, to static_routes, and to another program."""
 
     def text(address: str) -> str:
@@ -142,7 +142,7 @@ async def test_routes_stay_while_the_only_address_of_their_device_changes(direct
     try_edits(director, texts, {"address 203.0.113.2", "address 203.0.113.3"})
 
 
-async def test_secondary_addresses_and_their_routes_stay(director: Director) -> None:
+async def test_secondary_addresses_and_their_routes_stay(director: InlineDirector) -> None:
     other = master(
         "203.0.113.9/24 dev eth1", routes=("10.8.0.0/16 dev eth1 src 203.0.113.9",), vrid=2, more="priority 50"
     )
@@ -153,7 +153,7 @@ async def test_secondary_addresses_and_their_routes_stay(director: Director) -> 
     assert director.host.run("sysctl", "-n", "net.ipv4.conf.eth1.promote_secondaries").strip() == "0"
 
 
-async def test_options_of_an_ipv6_address_change(director: Director) -> None:
+async def test_options_of_an_ipv6_address_change(director: InlineDirector) -> None:
     def text(edit: str) -> str:
         return master(f"2001:db8:1::2{edit} dev eth1", routes=("2001:db8:9::/64 dev eth1 src 2001:db8:1::2",))
 
@@ -161,13 +161,13 @@ async def test_options_of_an_ipv6_address_change(director: Director) -> None:
     try_edits(director, list(map(text, ("/64", "/80", "", " peer 2001:db8:1::3"))), {"address 2001:db8:1::2"})
 
 
-async def test_a_route_follows_its_gateway_to_another_device(director: Director) -> None:
+async def test_a_route_follows_its_gateway_to_another_device(director: InlineDirector) -> None:
     director.host.run("ip", "addr", "add", "10.1.1.1/24", "dev", "eth1")
     texts = [master(f"203.0.113.2/24 dev {dev}", routes=("default via 203.0.113.1",)) for dev in ("eth1", "eth2")]
     try_edits(director, texts, {"address 203.0.113.2"})
 
 
-async def test_resources_move_between_owners_without_a_gap(director: Director) -> None:
+async def test_resources_move_between_owners_without_a_gap(director: InlineDirector) -> None:
     address, route, rule = "203.0.113.2/29 dev eth1", "default via 203.0.113.1 dev eth1", "table 7 preference 9"
     static = block("static_ipaddress", address) + block("static_routes", route) + block("static_rules", rule)
     first, second = (master(address, routes=(route,), rules=(rule,), vrid=vrid) for vrid in (1, 2))
@@ -176,7 +176,7 @@ async def test_resources_move_between_owners_without_a_gap(director: Director) -
     try_edits(director, texts[1:], set())
 
 
-async def test_an_instance_removes_its_own_route_and_not_a_similar_one(director: Director) -> None:
+async def test_an_instance_removes_its_own_route_and_not_a_similar_one(director: InlineDirector) -> None:
     route = "10.9.0.0/16 via 192.0.2.9 dev eth0"
     first = master(routes=(route,), more="priority 200\ntrack_interface {\neth2\n}")
     director.start(first + master(routes=(f"{route} mtu 1400", f"{route} metric 5"), vrid=2))
@@ -190,7 +190,7 @@ async def test_an_instance_removes_its_own_route_and_not_a_similar_one(director:
 
 
 @pytest.mark.parametrize("others", [0, 150], ids=["at once", "in steps"])
-async def test_an_unchanged_reload_repairs_what_differs(director: Director, others: int) -> None:
+async def test_an_unchanged_reload_repairs_what_differs(director: InlineDirector, others: int) -> None:
     routes = (
         "10.9.0.0/16 via 192.0.2.9 mtu 1400",
         "10.8.0.0/16 dev eth1 no_track",
@@ -214,7 +214,7 @@ async def test_an_unchanged_reload_repairs_what_differs(director: Director, othe
 
 @pytest.mark.parametrize(("address", "route"), [("10.1.1.1", "10.9.0.0/16"), ("2001:db8:1::1", "2001:db8:9::/64")])
 async def test_no_other_program_is_blamed_for_a_route_that_lost_its_source(
-    director: Director, address: str, route: str
+    director: InlineDirector, address: str, route: str
 ) -> None:
     other = master(routes=(f"{route} dev eth0 src {address}",), vrid=2, more="priority 50")
     director.start(master(address) + other)
@@ -229,7 +229,7 @@ async def test_no_other_program_is_blamed_for_a_route_that_lost_its_source(
 
 
 async def test_the_kernel_is_named_if_it_removes_a_route_with_the_address_of_another_instance(
-    director: Director,
+    director: InlineDirector,
 ) -> None:
     first = master("10.1.1.1", more="priority 200\ntrack_interface {\neth2\n}")
     director.start(first + master(routes=("10.9.0.0/16 dev eth0 src 10.1.1.1",), vrid=2))
@@ -239,7 +239,7 @@ async def test_the_kernel_is_named_if_it_removes_a_route_with_the_address_of_ano
 
 
 async def test_resources_are_recorded_before_the_kernel_gets_them(
-    director: Director, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+    director: InlineDirector, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Otherwise, nothing would remove them after a kill."""
     recorded = []
@@ -257,7 +257,7 @@ async def test_resources_are_recorded_before_the_kernel_gets_them(
     assert recorded == [["192.0.2.101/32"], ["192.0.2.101/32", "route", "rule"]], "no VIP waits for the routes"
 
 
-async def test_the_record_of_the_last_worker_does_not_remove_an_edited_route(director: Director) -> None:
+async def test_the_record_of_the_last_worker_does_not_remove_an_edited_route(director: InlineDirector) -> None:
     """A reload that needs more privileges replaces the worker, and the old one ends after the reload."""
     routes = ("10.9.0.0/16 dev eth0", "2001:db8:9::/64 dev eth0")
     director.start(master(routes=routes))

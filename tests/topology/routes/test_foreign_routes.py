@@ -7,7 +7,7 @@ from contextlib import closing
 import pytest
 
 from pyvrrp.kernel.routing import LinuxRouting
-from tests.topology.helpers.inline_director import Director, block, director, host, master
+from tests.topology.helpers.inline_director import InlineDirector, block, director, host, master
 from tests.topology.helpers.sample_routes import NET, NET6, OTHER, OTHER6, SRC, VIA, VIA6, routes
 from tests.waiting import eventually
 
@@ -33,7 +33,7 @@ CASES = [
 
 @pytest.mark.parametrize("others", [0, 4000], ids=["small table", "large table"])
 @pytest.mark.parametrize("when", ["before", "prepend", "append"])
-async def test_the_route_of_another_program_stays(director: Director, when: str, others: int) -> None:
+async def test_the_route_of_another_program_stays(director: InlineDirector, when: str, others: int) -> None:
     run = director.host.run_ip
     run(*(f"route add 10.20.{n // 256}.{n % 256} {VIA}" for n in range(others)))
     run(*(f"route add 2001:db8:20::{n} {VIA6}" for n in range(others // 2)))
@@ -56,7 +56,7 @@ async def test_the_route_of_another_program_stays(director: Director, when: str,
 
 
 @pytest.mark.parametrize("order", ["prepend", "append"])
-async def test_an_edit_of_options_keeps_the_order(director: Director, order: str) -> None:
+async def test_an_edit_of_options_keeps_the_order(director: InlineDirector, order: str) -> None:
     director.start(master(routes=(f"{NET} {VIA}",)))
     director.host.run_ip(f"route {order} {NET} {OTHER}")
     director.reload(master(routes=(f"{NET} {VIA} {SRC}",)))
@@ -64,7 +64,9 @@ async def test_an_edit_of_options_keeps_the_order(director: Director, order: str
 
 
 @pytest.mark.parametrize("is_read", [False, True], ids=["message waits", "message was read"])
-async def test_a_failover_notices_a_similar_route_that_came_after_the_start(director: Director, is_read: bool) -> None:
+async def test_a_failover_notices_a_similar_route_that_came_after_the_start(
+    director: InlineDirector, is_read: bool
+) -> None:
     director.start(master(routes=(f"{NET} {VIA}",)))
     director.host.run_ip(f"route prepend {NET} {VIA} proto 18 mtu 1300")
     if is_read:
@@ -73,7 +75,7 @@ async def test_a_failover_notices_a_similar_route_that_came_after_the_start(dire
     assert routes(director) == [f"{VIA} mtu 1300"]
 
 
-async def test_a_route_that_cannot_be_told_apart_goes_after_the_other_one(director: Director) -> None:
+async def test_a_route_that_cannot_be_told_apart_goes_after_the_other_one(director: InlineDirector) -> None:
     director.start(master(routes=(f"{NET} {VIA}",)))
     director.host.run_ip(f"route prepend {NET} {VIA} {SRC} proto 18")
     director.reload(master())
@@ -84,7 +86,9 @@ async def test_a_route_that_cannot_be_told_apart_goes_after_the_other_one(direct
 
 
 @pytest.mark.parametrize(("to", "via"), [(NET, VIA), (NET6, VIA6)])
-async def test_the_record_of_a_killed_worker_removes_only_its_route(director: Director, to: str, via: str) -> None:
+async def test_the_record_of_a_killed_worker_removes_only_its_route(
+    director: InlineDirector, to: str, via: str
+) -> None:
     director.start(master(routes=(f"{to} {via}",)))
     director.host.run_ip(f"route add {to} {via} proto 18 metric 7")
     with closing(LinuxRouting()) as routing:
@@ -95,7 +99,7 @@ async def test_the_record_of_a_killed_worker_removes_only_its_route(director: Di
 
 @pytest.mark.parametrize("is_static", [False, True], ids=["virtual", "static"])
 @pytest.mark.parametrize("way", ["via 203.0.113.1 dev eth1", "via 203.0.113.1 no_track", "dev eth0 src 203.0.113.2"])
-async def test_a_route_returns_with_its_network(director: Director, way: str, is_static: bool) -> None:
+async def test_a_route_returns_with_its_network(director: InlineDirector, way: str, is_static: bool) -> None:
     add, remove = (f"address {verb} 203.0.113.2/24 dev eth1" for verb in ("add", "del"))
     director.start(block("static_routes", f"{NET} {way}") if is_static else master(routes=(f"{NET} {way}",)))
 
@@ -113,13 +117,13 @@ async def test_a_route_returns_with_its_network(director: Director, way: str, is
         await eventually(lambda: routes(director) and is_shown())
 
 
-async def test_an_ipv6_route_gets_its_source_address_back(director: Director) -> None:
+async def test_an_ipv6_route_gets_its_source_address_back(director: InlineDirector) -> None:
     director.start(master(routes=(f"{NET6} {VIA6} src 2001:db8::1",)))
     director.host.run_ip("address del 2001:db8::1/64 dev eth0", "address add 2001:db8::1/64 dev eth0 nodad")
     await eventually(lambda: "src" in str(routes(director, NET6)))
 
 
-async def test_a_change_of_the_network_does_not_undo_what_a_script_did(director: Director) -> None:
+async def test_a_change_of_the_network_does_not_undo_what_a_script_did(director: InlineDirector) -> None:
     witness = "10.7.0.0/16"
     director.host.run_ip("address add 203.0.113.2/24 dev eth1")
     director.start(master(routes=(f"{NET} {VIA}", f"10.8.0.0/16 {VIA} no_track", f"{witness} dev eth1")))
@@ -132,7 +136,7 @@ async def test_a_change_of_the_network_does_not_undo_what_a_script_did(director:
 @pytest.mark.parametrize("has_foreign", [False, True], ids=["alone", "behind another"])
 @pytest.mark.parametrize(("to", "gateway", "other"), [(NET, "203.0.113.1", OTHER), (NET6, "2001:db8:1::1", OTHER6)])
 async def test_a_route_without_a_device_follows_its_gateway(
-    director: Director, to: str, gateway: str, other: str, has_foreign: bool
+    director: InlineDirector, to: str, gateway: str, other: str, has_foreign: bool
 ) -> None:
     def text(device: str) -> str:
         return master(routes=(f"{gateway} dev {device} {'scope link' * (to == NET)} metric 9", f"{to} via {gateway}"))

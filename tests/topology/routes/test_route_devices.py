@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.topology.helpers.inline_director import Director, block, director, host, master
+from tests.topology.helpers.inline_director import InlineDirector, block, director, host, master
 from tests.topology.helpers.sample_routes import try_each_repair
 from tests.waiting import eventually
 
@@ -32,7 +32,7 @@ IPV6 = Family("fd09::/64", "2001:db8:1::1", "2001:db8:1::2/64 nodad", "2001:db8:
 both_families = pytest.mark.parametrize("family", [IPV4, IPV6], ids=["IPv4", "IPv6"])
 
 
-def devices(director: Director, family: Family) -> list[str]:
+def devices(director: InlineDirector, family: Family) -> list[str]:
     shown = director.host.run(
         "ip", "-4" if family is IPV4 else "-6", "route", "show", "table", "all", family.destination
     )
@@ -41,7 +41,7 @@ def devices(director: Director, family: Family) -> list[str]:
 
 @both_families
 @pytest.mark.parametrize("kind", ["virtual", "static", "nexthop", "table", "rule", "same prefix"])
-async def test_a_route_waits_for_its_network(director: Director, family: Family, kind: str) -> None:
+async def test_a_route_waits_for_its_network(director: InlineDirector, family: Family, kind: str) -> None:
     run, address = director.host.run_ip, f"address replace {family.address} dev eth1"
     lines = {"nexthop": f"{family.destination} nexthop via {family.gateway}", "table": f"{family.route} table 7"}
     run(address)
@@ -64,7 +64,7 @@ async def test_a_route_waits_for_its_network(director: Director, family: Family,
 @both_families
 @pytest.mark.parametrize("when", ["takeover", "reload", "earlier worker"])
 async def test_a_route_returns_to_the_uplink_that_the_kernel_chose(
-    director: Director, family: Family, when: str
+    director: InlineDirector, family: Family, when: str
 ) -> None:
     run = director.host.run_ip
     connect = "link add ppp0 up type veth peer name line", "link set line up", f"route add {family.default} dev ppp0"
@@ -86,7 +86,7 @@ async def test_a_route_returns_to_the_uplink_that_the_kernel_chose(
 
 @both_families
 @pytest.mark.parametrize("way", ["network", "noprefixroute", "host route", "host route in its table"])
-async def test_a_gateway_from_a_reload_is_watched(director: Director, family: Family, way: str) -> None:
+async def test_a_gateway_from_a_reload_is_watched(director: InlineDirector, family: Family, way: str) -> None:
     director.start(master(routes=(f"{IPV4.destination} via 192.0.2.7",)))
     director.reload(master(routes=(f"{family.route} table 7",)))
     commands = {
@@ -104,7 +104,9 @@ async def test_a_gateway_from_a_reload_is_watched(director: Director, family: Fa
 
 @both_families
 @pytest.mark.parametrize("kind", ["virtual", "static", "nexthop", "table"])
-async def test_a_route_that_was_never_added_waits_for_a_vpn(director: Director, family: Family, kind: str) -> None:
+async def test_a_route_that_was_never_added_waits_for_a_vpn(
+    director: InlineDirector, family: Family, kind: str
+) -> None:
     lines = {"nexthop": f"{family.destination} nexthop via {family.gateway}", "table": f"{family.route} table 7"}
     line, table = lines.get(kind, family.route), 7 if kind == "table" else "main"
     director.start(block("static_routes", line) if kind == "static" else master(routes=(line,)))

@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.daemon.vrrp.resource_record import SUFFIX
 from pyvrrp.kernel.saved_settings import read_saved
 from tests.topology.helpers.daemons import OURS, crash, pyvrrp
-from tests.topology.helpers.inline_director import Director, director, host, master
+from tests.topology.helpers.inline_director import InlineDirector, director, host, master
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.net import inside
 from tests.topology.helpers.sample_routes import NET, NET6, OTHER, SRC, VIA, VIA6, routes, try_each_repair
@@ -30,7 +30,7 @@ CASES = [
 
 @pytest.mark.parametrize("is_read", [False, True], ids=["message waits", "message was read"])
 @pytest.mark.parametrize("then", ["stop", "reload", "reload without it"])
-async def test_a_tuned_route_is_ours(director: Director, then: str, is_read: bool) -> None:
+async def test_a_tuned_route_is_ours(director: InlineDirector, then: str, is_read: bool) -> None:
     for to, configured, tuned in CASES:
         director.start(text := master(routes=(f"{to} {configured}",)))
         before = routes(director, to)
@@ -45,7 +45,7 @@ async def test_a_tuned_route_is_ours(director: Director, then: str, is_read: boo
 
 
 @pytest.mark.parametrize("command", [f"change {NET} {VIA} {SRC} proto 18", f"del {NET}"], ids=["tuned", "deleted"])
-async def test_a_similar_route_that_was_beside_ours_stays(director: Director, command: str) -> None:
+async def test_a_similar_route_that_was_beside_ours_stays(director: InlineDirector, command: str) -> None:
     director.host.run_ip(f"route add {NET} {VIA} proto 18 mtu 1300")
     director.start(master(routes=(f"{NET} {VIA} no_track",)))
     director.host.run_ip(f"route {command}")
@@ -53,7 +53,7 @@ async def test_a_similar_route_that_was_beside_ours_stays(director: Director, co
     assert routes(director) == [f"{VIA} mtu 1300"]
 
 
-async def test_a_similar_route_that_kept_ours_out_stays(director: Director) -> None:
+async def test_a_similar_route_that_kept_ours_out_stays(director: InlineDirector) -> None:
     director.host.run_ip(f"route add {NET} {VIA} proto 18 mtu 1300")
     director.start(master(routes=(f"{NET} {VIA} add",)))
     director.host.run_ip(f"route change {NET} {VIA} proto 18 mtu 1200")
@@ -61,7 +61,7 @@ async def test_a_similar_route_that_kept_ours_out_stays(director: Director) -> N
     assert routes(director) == [f"{VIA} mtu 1200"]
 
 
-async def test_repairs_keep_a_tuned_route_until_the_kernel_drops_it(director: Director) -> None:
+async def test_repairs_keep_a_tuned_route_until_the_kernel_drops_it(director: InlineDirector) -> None:
     run, address, via = director.host.run_ip, "203.0.113.2/24 dev eth1", "via 203.0.113.1"
     run(f"address add {address}")
     director.start(master(routes=(f"{NET} {via}",)))
@@ -73,7 +73,7 @@ async def test_repairs_keep_a_tuned_route_until_the_kernel_drops_it(director: Di
     await eventually(lambda: routes(director) == [f"{via} dev eth1"])
 
 
-async def test_repairs_keep_a_tuned_ipv6_route(director: Director) -> None:
+async def test_repairs_keep_a_tuned_ipv6_route(director: InlineDirector) -> None:
     director.start(master(routes=(f"{NET6} via 2001:db8::7",)))
     for command in (f"route change {NET6} {VIA6} proto 18 initcwnd 20", "route add 2001:db8::7 dev eth2"):
         director.host.run_ip(command)

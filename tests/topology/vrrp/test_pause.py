@@ -8,12 +8,12 @@ from contextlib import closing, suppress
 import pytest
 
 from tests.faults.gaps import Fault, measure
-from tests.faults.sites import KINDS, Site
+from tests.faults.sites import KINDS, FaultSite
 
 pytestmark = pytest.mark.root
 
 
-def pause_each(site: Site) -> None:
+def pause_each(site: FaultSite) -> None:
     with suppress(PermissionError):  # a busy machine must not make the pause longer
         for pid in (*site.pids("d1", "vrrp"), *site.pids("d2", "vrrp")):
             os.sched_setscheduler(pid, os.SCHED_RR, os.sched_param(10))  # noqa: TID251
@@ -24,7 +24,7 @@ def pause_each(site: Site) -> None:
 
 @pytest.mark.parametrize("kind", [pytest.param("plain", marks=pytest.mark.release), "service"])
 def test_a_pause_of_two_seconds_breaks_no_connection(kind: str) -> None:
-    with closing(Site(KINDS[kind])) as site:
+    with closing(FaultSite(KINDS[kind])) as site:
         site.begin()
         outcome = measure(site, Fault("the master pauses, and then the backup", pause_each))
         assert outcome.takeovers == 0, site.describe()

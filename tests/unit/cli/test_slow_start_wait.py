@@ -14,7 +14,7 @@ from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.server_report import Reading, report_on
 from pyvrrp.units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS3
-from tests.unit.core.lvs.helpers.slow_pools import DURATION, A, B, C, Director, pool
+from tests.unit.core.lvs.helpers.slow_pools import DURATION, A, B, BalancerWithKernel, C, pool
 
 SERVER = str(RS3)
 LIMIT = 10
@@ -29,7 +29,7 @@ class Master:
     def __init__(self, capsys: pytest.CaptureFixture[str]) -> None:
         self._capsys = capsys
         self.file = pool()
-        self.director = Director(with_drain(self.file))
+        self.director = BalancerWithKernel(with_drain(self.file))
         self.plan: dict[int, Callable[[], object]] = {0: self.apply_order}
         """What happens how many seconds after the daemon has got the command."""
         self.undrained_at: int | None = None
@@ -99,7 +99,7 @@ def test_without_the_option_it_returns_at_once(master: Master) -> None:
 
 @pytest.mark.parametrize("file", [pool(seconds=0), pool(C)], ids=["no keyword", "no warm server"])
 def test_without_a_slow_start_it_returns_at_once(master: Master, file: Config) -> None:
-    master.file, master.director = file, Director(with_drain(file))
+    master.file, master.director = file, BalancerWithKernel(with_drain(file))
     assert "slow start" not in master.undrain(0)
     assert master.waited == 0
 

@@ -14,11 +14,11 @@ from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.daemon import dump_files
 from pyvrrp.daemon.dump_files import VrrpDumpFiles
 from pyvrrp.daemon.signals import Request
-from tests.conformance.helpers.play import Director, director, instance, vip
+from tests.conformance.helpers.play import SimulatedDirector, director, instance, vip
 from tests.waiting import eventually
 
 
-def dump_files_of(d: Director, lines: list[str]) -> VrrpDumpFiles:
+def dump_files_of(d: SimulatedDirector, lines: list[str]) -> VrrpDumpFiles:
     return VrrpDumpFiles(
         lambda level, text: lines.append(text),
         lambda: d.config,

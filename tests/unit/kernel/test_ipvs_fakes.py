@@ -28,7 +28,7 @@ from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.wire import ipvs_connections as wire
 from tests.fakes.ipvs import FakeIpvs
 from tests.fakes.ipvs_cases import BINDINGS, COPIES, KEY, LISTINGS, OPERATIONS, TRAFFIC, Case
-from tests.kernel.helpers.packet_host import CLIENT, SERVER, VIP, PacketDirector
+from tests.kernel.helpers.packet_host import CLIENT, SERVER, VIP, PacketHost
 from tests.topology.helpers.net import inside
 from tests.unit.daemon.connections.helpers.simulated_ipvs import BackupTable, Kernel, mark_template, record, row
 from tests.unit.kernel.helpers.connection_table import fake_connections
@@ -44,8 +44,8 @@ def real(test):
 
 
 @pytest.fixture
-def director() -> Iterator[PacketDirector]:
-    with closing(PacketDirector()) as made, inside(made.host.namespace):
+def director() -> Iterator[PacketHost]:
+    with closing(PacketHost()) as made, inside(made.host.namespace):
         yield made
 
 
@@ -95,7 +95,7 @@ def test_traffic_in_the_fake(name: str, monkeypatch: pytest.MonkeyPatch) -> None
 
 @real
 @pytest.mark.parametrize("name", TRAFFIC)
-def test_traffic_in_the_kernel(name: str, director: PacketDirector, tmp_path: Path) -> None:
+def test_traffic_in_the_kernel(name: str, director: PacketHost, tmp_path: Path) -> None:
     def apply(*operations: Operation) -> None:
         assert director.ipvs.apply(operations) == []
 
@@ -183,7 +183,7 @@ def test_bindings_in_the_fake(name: str) -> None:
 
 @real
 @pytest.mark.parametrize("name", BINDINGS)
-def test_bindings_in_the_kernel(name: str, director: PacketDirector) -> None:
+def test_bindings_in_the_kernel(name: str, director: PacketHost) -> None:
     port, steps, is_bound = BINDINGS[name]
     director.ipvsadm("-A", "-f", "7", "-s", "rr", "-p")
     director.ipvsadm("-a", "-f", "7", "-r", f"{SERVER}:{port}", "-m")
@@ -236,5 +236,5 @@ def test_operations_on_the_fake(name: str) -> None:
 
 @real
 @pytest.mark.parametrize("name", OPERATIONS)
-def test_operations_on_the_kernel(name: str, director: PacketDirector) -> None:
+def test_operations_on_the_kernel(name: str, director: PacketHost) -> None:
     check_operations(director.ipvs, name)

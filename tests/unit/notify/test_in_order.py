@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.in_order import ScriptQueues
 from pyvrrp.units import MINUTE, SECOND
-from tests.unit.notify.helpers.script_log import Bed
+from tests.unit.notify.helpers.script_log import ScriptLog
 from tests.waiting import eventually
 
 
@@ -18,7 +18,7 @@ class Queues:
 
     def __init__(self, directory: Path) -> None:
         self.directory = directory
-        self.bed = Bed(directory)
+        self.bed = ScriptLog(directory)
         self.queues = ScriptQueues(self.bed.notifier, self.bed.log)
         self.queues.limit = MINUTE
 

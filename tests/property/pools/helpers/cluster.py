@@ -113,7 +113,7 @@ def load_config(settings: Settings, priority: int) -> Config:
     return loaded(settings.text(priority)).config
 
 
-class Director:
+class ClusterMember:
     def __init__(self, cluster: Cluster, number: int, priority: int) -> None:
         self.cluster, self.priority, self.address = cluster, priority, IPv4Address(f"192.0.2.{number}")
         self.config = load_config(cluster.settings, priority)
@@ -300,9 +300,9 @@ class Client:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.arp_entry: Director | None = None
+        self.arp_entry: ClusterMember | None = None
 
-    def learn(self, director: Director) -> None:
+    def learn(self, director: ClusterMember) -> None:
         if director is not self.arp_entry:
             self.arp_entry = director
             self.cluster.has_changed = True
@@ -331,8 +331,8 @@ class Cluster:
         self.has_changed = False
         """Whether the current event may have changed what the client sees."""
         self.on_change: Callable[[], None] = lambda: None
-        self.trace: Callable[[Director, str], None] = lambda director, text: None
-        self.transitions: list[tuple[Director, Transition]] = []
+        self.trace: Callable[[ClusterMember, str], None] = lambda director, text: None
+        self.transitions: list[tuple[ClusterMember, Transition]] = []
         self._calls: list[tuple[Micros, int, Callable[[], None]]] = []
         self._order = count()
         random = Random(seed)
@@ -340,7 +340,7 @@ class Cluster:
         if seed is not None:
             random.shuffle(numbers)
         places = zip(numbers, priorities, strict=True)
-        self.directors = [Director(self, number, priority) for number, priority in places]
+        self.directors = [ClusterMember(self, number, priority) for number, priority in places]
         self.hold = self.directors[0].config.tracked_pools[0].hold / SECOND
         for director in self.directors:
             director.start()
@@ -349,7 +349,7 @@ class Cluster:
         self.transitions.clear()
 
     @property
-    def master(self) -> Director:
+    def master(self) -> ClusterMember:
         (master,) = (director for director in self.directors if director.is_master)
         return master
 

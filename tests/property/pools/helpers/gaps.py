@@ -7,7 +7,7 @@ from collections.abc import Callable
 import pytest
 
 from pyvrrp.model.tracked_pools import Health
-from tests.property.pools.helpers.cluster import Cluster, Director, Server, Settings
+from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Server, Settings
 
 CHECKS = "delay_loop 3\nconnect_timeout 2\nretry 1\ndelay_before_retry 1"
 PLAIN = Settings(virtual=CHECKS)
@@ -21,11 +21,11 @@ def run_until(cluster: Cluster, condition: Callable[[], bool], step: float = 0.1
     pytest.fail("the condition is still false after 30 s")
 
 
-def is_lost(director: Director) -> bool:
+def is_lost(director: ClusterMember) -> bool:
     return director.view.track_virtual_servers.health is Health.LOST
 
 
-def cut_off(director: Director, *, is_deaf: bool = True) -> None:
+def cut_off(director: ClusterMember, *, is_deaf: bool = True) -> None:
     """Disconnect a director, and wait until it is a master without servers."""
     director.is_mute, director.is_deaf = True, is_deaf
     director.set_servers(Server.SILENT)
@@ -33,7 +33,7 @@ def cut_off(director: Director, *, is_deaf: bool = True) -> None:
     director.cluster.transitions.clear()
 
 
-def reconnect_before_advert(director: Director, first: Director) -> None:
+def reconnect_before_advert(director: ClusterMember, first: ClusterMember) -> None:
     """End the gap of a director, so that the next advertisement is that of `first`."""
     cluster = director.cluster
     due = min(machine.master.advert_at for machine in first.router.machines)

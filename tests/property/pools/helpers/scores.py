@@ -10,7 +10,7 @@ from math import inf
 
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 from pyvrrp.units import SECOND
-from tests.property.pools.helpers.cluster import Cluster, Director, Fault
+from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Fault
 from tests.property.pools.helpers.fault_histories import ALL, OF_SERVERS, ONE_WAY, SITES, History, Step
 
 RECOVERY_TIMEOUT = 150
@@ -62,7 +62,7 @@ class Run:
         self._is_outage = self._has_two_masters = False
         self._current_outage = 0.0
         self._arp_entry = cluster.master
-        self._last_serving: Director | None = cluster.master
+        self._last_serving: ClusterMember | None = cluster.master
         cluster.on_change = self._observe
         cluster.trace = lambda director, text: self._trace(self._names[director], text)
         self._play()

@@ -42,20 +42,31 @@ from tests.unit.core.lvs.helpers.samples import (
     real_server,
     virtual_server,
 )
-from tests.unit.core.lvs.helpers.slow_pools import DURATION, RS4, A, B, C, Director, drained, pool, server, slow
+from tests.unit.core.lvs.helpers.slow_pools import (
+    DURATION,
+    RS4,
+    A,
+    B,
+    BalancerWithKernel,
+    C,
+    drained,
+    pool,
+    server,
+    slow,
+)
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.unit.record.helpers.restored import check as check_recording
 
 
-def with_c_returning(configuration: Config | None = None) -> Director:
-    director = Director(configuration or pool())
+def with_c_returning(configuration: Config | None = None) -> BalancerWithKernel:
+    director = BalancerWithKernel(configuration or pool())
     director.only_down(RS3)
     director.only_down()
     return director
 
 
 def test_a_server_that_returns_rises_in_ten_steps() -> None:
-    director = Director(pool(A, replace(B, weight=2), replace(C, weight=3)))
+    director = BalancerWithKernel(pool(A, replace(B, weight=2), replace(C, weight=3)))
     assert director.in_kernel() == [10, 20, 30]
     director.only_down(RS3)
     director.dead.clear()
@@ -71,7 +82,7 @@ def test_a_server_that_returns_rises_in_ten_steps() -> None:
 @pytest.mark.parametrize("before", [(A, B), (A, B, drained(C)), (A, B, replace(C, weight=0))])
 @pytest.mark.parametrize("how", ["load", "restart"])
 def test_an_added_or_undrained_server_and_one_that_gets_a_weight(before: tuple[RealServer, ...], how: str) -> None:
-    director = Director(pool(*before))
+    director = BalancerWithKernel(pool(*before))
     assert getattr(director, how)(pool()) == [10, 10, 1]
     assert director.wait(DURATION) == [10, 10, 10]
 
@@ -80,7 +91,7 @@ def test_a_file_check_begins_a_slow_start_and_changes_the_weight_during_it() -> 
     text = "track_file f {\nfile /run/f\n}\nvirtual_server 192.0.2.10 80 {\nprotocol TCP\nlb_kind NAT\nlb_algo wrr\n"
     text += "slow_start 90\nreal_server 10.0.0.1 80 {\n}\n"
     text += "real_server 10.0.0.2 80 {\nweight 0\nFILE_CHECK {\ntrack_file f\nweight 1\n}\n}\n}\n"
-    director = Director(loaded(text).config)
+    director = BalancerWithKernel(loaded(text).config)
     director.handle(TrackedValueChanged(director.at, "/run/f", 1))
     assert director.wait(10) == [10, 2]
     director.handle(TrackedValueChanged(director.at, "/run/f", 4))
@@ -89,7 +100,7 @@ def test_a_file_check_begins_a_slow_start_and_changes_the_weight_during_it() -> 
 
 
 def test_another_weight_of_a_warm_server_applies_at_once() -> None:
-    assert Director(pool()).load(pool(A, B, replace(C, weight=7))) == [10, 10, 70]
+    assert BalancerWithKernel(pool()).load(pool(A, B, replace(C, weight=7))) == [10, 10, 70]
 
 
 def test_a_server_that_fails_again_begins_again() -> None:
@@ -100,13 +111,13 @@ def test_a_server_that_fails_again_begins_again() -> None:
 
 
 def test_servers_share_the_clients_after_a_start_with_alpha() -> None:
-    director = Director(pool(*(server(place, alpha=True) for place in (RS1, RS2, RS3))))
+    director = BalancerWithKernel(pool(*(server(place, alpha=True) for place in (RS1, RS2, RS3))))
     assert director.wait(3) == [10, 10, 10]
 
 
 @pytest.mark.parametrize("options", [{}, {"fail_open": True}, {"sorry_server": SORRY}])
 def test_servers_share_the_clients_after_an_outage_of_all(options: dict[str, Any]) -> None:
-    director = Director(pool(**options))
+    director = BalancerWithKernel(pool(**options))
     assert set(director.only_down(RS1, RS2, RS3)) <= {10}
     assert director.only_down(RS2, RS3) == [10]
     assert director.only_down(RS3) == [10, 10]
@@ -117,7 +128,7 @@ def test_servers_share_the_clients_after_an_outage_of_all(options: dict[str, Any
 
 
 def test_a_quorum_of_two_needs_two_warm_servers() -> None:
-    director = Director(pool(quorum=2))
+    director = BalancerWithKernel(pool(quorum=2))
     director.only_down(RS2, RS3)
     assert director.only_down(RS3) == [10, 10]
     director.wait(DURATION)
@@ -126,7 +137,7 @@ def test_a_quorum_of_two_needs_two_warm_servers() -> None:
 
 
 def test_a_server_does_not_warm_up_while_the_sorry_server_replaces_it() -> None:
-    director = Director(pool(quorum=2, hysteresis=1, sorry_server=SORRY))
+    director = BalancerWithKernel(pool(quorum=2, hysteresis=1, sorry_server=SORRY))
     director.only_down(RS1, RS2, RS3)
     director.only_down(RS3)
     director.wait(2 * DURATION)
@@ -134,7 +145,7 @@ def test_a_server_does_not_warm_up_while_the_sorry_server_replaces_it() -> None:
 
 
 def test_the_failure_of_a_warm_server_ends_all_slow_starts_and_prevents_new_ones() -> None:
-    director = Director(pool(A, B, C, server(RS4)))
+    director = BalancerWithKernel(pool(A, B, C, server(RS4)))
     director.only_down(RS3, RS4)
     assert director.only_down() == [10, 10, 1, 1]
     assert director.only_down(RS1) == [10, 10, 10]
@@ -149,7 +160,7 @@ def test_the_failure_of_a_warm_server_ends_all_slow_starts_and_prevents_new_ones
 
 
 def test_other_slow_starts_continue_if_a_cold_server_fails_or_a_warm_one_is_drained() -> None:
-    director = Director(pool(A, B, C, server(RS4)))
+    director = BalancerWithKernel(pool(A, B, C, server(RS4)))
     director.only_down(RS3, RS4)
     director.only_down()
     assert director.only_down(RS4) == [10, 10, 1]
@@ -209,7 +220,7 @@ def test_another_duration_can_only_shorten_a_slow_start() -> None:
 @pytest.mark.parametrize("how", ["load", "restart"])
 def test_the_last_server_of_an_announced_pool_follows_the_keyword(how: str) -> None:
     virtual = announced(A, replace(B, weight=3))
-    director = Director(config(slow(virtual)))
+    director = BalancerWithKernel(config(slow(virtual)))
     director.only_down(RS1)
     assert director.only_down(RS1, RS2) == [30]
     assert getattr(director, how)(config(slow(virtual, 0))) == [3]
@@ -226,7 +237,7 @@ def test_each_service_of_overlapping_groups_gets_the_steps() -> None:
 
 def test_a_backup_that_is_a_real_server_counts_too() -> None:
     direct = [replace(real, forwarding=Forwarding.DR) for real in (A, B, C)]
-    director = Director(pool(*direct, vrrp_dev="eth0"))
+    director = BalancerWithKernel(pool(*direct, vrrp_dev="eth0"))
     director.handle(AddressesChanged(director.at, (RS1.address,), {"eth0": (RS1.address,)}))
     director.only_down(RS3)
     director.only_down()
@@ -237,7 +248,7 @@ def test_a_backup_that_is_a_real_server_counts_too() -> None:
 
 
 def test_a_weight_stays_in_the_range_of_ipvs() -> None:
-    assert Director(pool(replace(A, weight=WEIGHT_MAX))).in_kernel() == [WEIGHT_MAX]
+    assert BalancerWithKernel(pool(replace(A, weight=WEIGHT_MAX))).in_kernel() == [WEIGHT_MAX]
 
 
 def many_pools(number: int, seconds: int, *servers: RealServer) -> Config:
@@ -266,7 +277,7 @@ def test_2500_pools_have_one_timer_and_none_without_the_keyword(seconds: int, wa
 
 @pytest.mark.slow
 def test_a_recording_can_begin_at_any_moment() -> None:
-    director = Director(pool(A, B, C, server(RS4)))
+    director = BalancerWithKernel(pool(A, B, C, server(RS4)))
     for dead in [(RS3,), (), (RS1,), (), (RS1, RS2, RS3, RS4), (RS1,)]:
         director.only_down(*dead)
         check_recording("checkers", director.balancer)
@@ -277,7 +288,7 @@ def test_a_recording_can_begin_at_any_moment() -> None:
 
 
 def test_show_and_the_log_tell_a_slow_start() -> None:
-    director = Director(pool(A, B))
+    director = BalancerWithKernel(pool(A, B))
     director.load(pool())
     assert director.logs == [f"Service [10.0.0.3]:tcp:80 of VS {NAME}: slow start of 90 s begins"]
     director.wait(20)

@@ -14,7 +14,7 @@ from pyvrrp.observe.prometheus import all_families, render
 from pyvrrp.observe.summary import summarize
 from pyvrrp.record import vrrp as recording
 from pyvrrp.record.object_json import to_graph
-from tests.conformance.helpers.play import Director, director, instance, master, us, vip
+from tests.conformance.helpers.play import SimulatedDirector, director, instance, master, us, vip
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 HMAC = Hmac(keys=(HmacKey(number=1, value=bytes(32)),), active_key=1, time_window=5)
@@ -26,24 +26,26 @@ def fast(name: str = "V", **changes: Any) -> VrrpInstance:
     return instance(name, **{"version": 3, "advert_int": us(0.2)} | changes)
 
 
-def hear(d: Director, at: float, priority: int = 150, source: str = "192.0.2.2", interval: float = 0.2) -> None:
+def hear(
+    d: SimulatedDirector, at: float, priority: int = 150, source: str = "192.0.2.2", interval: float = 0.2
+) -> None:
     d.run(at)
     d.receive(at, priority, source, version=3, interval=interval)
 
 
-def backup(**changes: Any) -> Director:
+def backup(**changes: Any) -> SimulatedDirector:
     d = director(fast(**changes))
     d.start()
     hear(d, 0.1)
     return d
 
 
-def change(d: Director, at: float, **changes: Any) -> None:
+def change(d: SimulatedDirector, at: float, **changes: Any) -> None:
     d.config = replace(d.config, vrrp_instances=tuple(replace(each, **changes) for each in d.config.vrrp_instances))
     d.actions(Reconfigured(us(at), d.config))
 
 
-def next_packet(d: Director, delay: int = 0) -> DatagramReceived:
+def next_packet(d: SimulatedDirector, delay: int = 0) -> DatagramReceived:
     """The next advertisement of a master, whose timer is late by `delay` microseconds."""
     at = d.router.deadline() + delay
     (sent,) = (action for action in d.actions(TimePassed(at)) if isinstance(action, SendAdvert))
@@ -131,7 +133,7 @@ def test_a_failover_waits_for_a_slow_network_and_a_reload_does_not_extend_that(a
 )
 def test_a_signed_duplicate_is_no_error_and_restarts_no_timer(settings: dict[str, Any]) -> None:
     sender = master(instance(priority=150, **settings))
-    d = Director(director(instance(**settings)).config, "192.0.2.2")
+    d = SimulatedDirector(director(instance(**settings)).config, "192.0.2.2")
     d.start(60)
     packets = [next_packet(sender) for _ in range(9)]
     for packet in packets:

@@ -19,7 +19,7 @@ from pyvrrp.model.routing import Route, Rule, RuleAction
 from pyvrrp.model.tracked import Tracked, TrackFile
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.codec import to_json_text
-from tests.conformance.helpers.play import Director, instance, us
+from tests.conformance.helpers.play import SimulatedDirector, instance, us
 from tests.linear import Life, assert_linear
 from tests.unit.core.vrrp.helpers.samples import addresses, texts
 
@@ -88,7 +88,7 @@ LISTS: dict[str, Callable[[int], Config]] = {
 
 def life(config: Config) -> Life:
     """The steps of a director with this configuration, and their names."""
-    director = Director(config)
+    director = SimulatedDirector(config)
     router, vrrp = director.router, config.vrrp_instances
     virtual = [
         (configured.name, entry)

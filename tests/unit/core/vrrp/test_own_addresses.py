@@ -11,7 +11,7 @@ from pyvrrp.core.vrrp.messages import AddressAdded, AddressesListed, AddressRemo
 from pyvrrp.core.vrrp.own_addresses import with_own_addresses
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracked
-from tests.conformance.helpers.play import Director, director, instance, master, us, vip
+from tests.conformance.helpers.play import SimulatedDirector, director, instance, master, us, vip
 
 HOST, FIRST, SECOND = map(ip_address, ("192.0.2.1", "192.0.2.100", "192.0.2.101"))
 
@@ -55,7 +55,7 @@ REMOVAL = f"V removes {DOUBTFUL.interface}"
 IS_OWN = f"(V) {DOUBTFUL.address} is this machine's own address on eth1"
 
 
-def started(listed: AddressesListed = LISTED, **changes: object) -> Director:
+def started(listed: AddressesListed = LISTED, **changes: object) -> SimulatedDirector:
     d = director(replace(WITH_DOUBTFUL, **changes))
     d.do(listed)
     assert not [line for line in d.start() if str(DOUBTFUL.address) in line]
@@ -66,7 +66,7 @@ def removals(lines: list[str]) -> list[str]:
     return [line for line in lines if "removes" in line]
 
 
-def logged(d: Director, text: str) -> int:
+def logged(d: SimulatedDirector, text: str) -> int:
     return sum(line.startswith(text) for line in d.logs)
 
 

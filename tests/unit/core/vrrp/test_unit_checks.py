@@ -15,7 +15,7 @@ from pyvrrp.model.vrrp import Failover, InstanceOptions, State
 from pyvrrp.tools.simulate.steps import Reload, Track
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import MILLISECOND, SECOND
-from tests.conformance.helpers.play import Director, instance, us
+from tests.conformance.helpers.play import SimulatedDirector, instance, us
 from tests.unit.config.helpers.files import source
 from tests.unit.tools.simulate.helpers.stage import steps
 
@@ -148,7 +148,7 @@ def test_a_unit_that_a_reload_adds_has_time_to_start() -> None:
 def test_an_address_owner_keeps_its_only_address(own: str, states: set[str]) -> None:
     """Without it, it could not advertise, and not take the address back."""
     owner = instance(priority=255, track_script=(Tracked(name="chk"),), unit_checks=((Tracker.SCRIPT, "chk"),))
-    director = Director(Config(vrrp_instances=(owner,)), address=own)
+    director = SimulatedDirector(Config(vrrp_instances=(owner,)), address=own)
     director.start()
     for at, works in ((1, True), (2, False)):
         director.do(TrackerChanged(us(at), Tracker.SCRIPT, "chk", works))
@@ -158,7 +158,7 @@ def test_an_address_owner_keeps_its_only_address(own: str, states: set[str]) -> 
 def test_a_check_without_the_name_of_the_unit() -> None:
     """It keeps each director in FAULT. The status names the cure."""
     web = instance(track_script=(Tracked(name="chk"),), options=InstanceOptions(run_unit=("vpn@home.service",)))
-    director = Director(Config(vrrp_instances=(web,)))
+    director = SimulatedDirector(Config(vrrp_instances=(web,)))
     director.start()
     director.do(TrackerChanged(us(1), Tracker.SCRIPT, "chk", False))
     (found,) = director.router.snapshot().instances
@@ -185,7 +185,9 @@ def test_a_device_that_the_unit_makes(weight: int) -> None:
     """It is missing on a backup, and down at first. A device that exists at the start counts always."""
     tracked = Tracked(name="wg0", weight=weight), Tracked(name="eth1")
     up = InterfaceFacts(9, True, bytes(6))
-    director = Director(Config(vrrp_instances=(replace(TUNNEL, track_interface=tracked),)), interfaces={"eth1": up})
+    director = SimulatedDirector(
+        Config(vrrp_instances=(replace(TUNNEL, track_interface=tracked),)), interfaces={"eth1": up}
+    )
 
     def status() -> tuple[str, int]:
         (found,) = director.router.snapshot().instances

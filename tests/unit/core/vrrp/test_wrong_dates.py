@@ -19,7 +19,7 @@ from pyvrrp.record import vrrp as recording
 from pyvrrp.record.object_json import to_graph
 from pyvrrp.units import SECOND
 from tests.conformance.helpers.play import SIX, vip
-from tests.unit.core.vrrp.helpers.dated_site import MONOTONIC, TIME, TODAY, Site, signed
+from tests.unit.core.vrrp.helpers.dated_site import MONOTONIC, TIME, TODAY, DatedSite, signed
 from tests.unit.tools.simulate.helpers.stage import config
 
 HOUR, YEAR = 3600, 365 * 86400
@@ -42,7 +42,7 @@ DATES = {
 )
 def test_a_reboot_with_an_earlier_date(dates: str, intervals: tuple[float, float]) -> None:
     before, after, other = DATES[dates]
-    site = Site(signed(150, intervals[0]), signed(100, intervals[1]), a=before, b=other)
+    site = DatedSite(signed(150, intervals[0]), signed(100, intervals[1]), a=before, b=other)
     site.reboot("a", after)
     assert site.view("b").stats.auth_ext_replay > 0
     site.assert_settled("a")
@@ -58,7 +58,7 @@ def test_other_settings(dates: str, settings: dict[str, Any]) -> None:
     if "unicast" in settings:
         pairs = permutations(map(ip_address, ("192.0.2.1", "192.0.2.2")))
         both = [{"mcast_src_ip": own, "unicast_peer": (peer,)} for own, peer in pairs]
-    site = Site(signed(150, **both[0]), signed(100, **both[1]), a=DATES[dates][0])
+    site = DatedSite(signed(150, **both[0]), signed(100, **both[1]), a=DATES[dates][0])
     site.reboot("a", DATES[dates][1])
     assert site.view("b").stats.auth_ext_replay > 0
     site.assert_settled("a")
@@ -71,7 +71,9 @@ def test_other_settings(dates: str, settings: dict[str, Any]) -> None:
 def test_each_director_fails_and_returns_after_the_reboot(priorities: tuple[int, ...]) -> None:
     for (before, after, other), preempt in product(DATES.values(), (True, False)):
         others = "bc"[: len(priorities) - 1]
-        site = Site(*(signed(each, preempt=preempt) for each in priorities), a=before, **dict.fromkeys(others, other))
+        site = DatedSite(
+            *(signed(each, preempt=preempt) for each in priorities), a=before, **dict.fromkeys(others, other)
+        )
         for is_rebooted in (False, True):
             for names, state in product((others, "a", *others), ("down", "up")):
                 site.play(*(f"link {name} eth0 {state}" for name in names))
@@ -84,7 +86,7 @@ def test_each_director_fails_and_returns_after_the_reboot(priorities: tuple[int,
 
 @pytest.mark.parametrize("cure", ["none", "correct the clock", "stop all daemons"])
 def test_each_start_after_a_raised_number_is_refused_until_the_cure(cure: str) -> None:
-    site = Site(signed(150), signed(100))
+    site = DatedSite(signed(150), signed(100))
     site.reboot("a", TODAY - HOUR)
     if cure == "correct the clock":
         site.set_date("a", TODAY)
@@ -100,7 +102,7 @@ def test_each_start_after_a_raised_number_is_refused_until_the_cure(cure: str) -
 
 
 def test_three_masters_at_once() -> None:
-    site = Site(signed(150), signed(100), signed(50), a=TODAY + YEAR)
+    site = DatedSite(signed(150), signed(100), signed(50), a=TODAY + YEAR)
     site.play("crash a")
     site.play("crash b")
     site.dates |= {"a": 0, "b": HOUR}
@@ -120,7 +122,7 @@ def test_a_sync_group(dates: str, interval: int) -> None:
         second = replace(first, name="W", virtual_router_id=52, virtual_ipaddress=vips, advert_int=SECOND)
         return config(first, second, groups=(SyncGroup(name="G", members=("V", "W")),))
 
-    site = Site(group(150), group(100), a=DATES[dates][0])
+    site = DatedSite(group(150), group(100), a=DATES[dates][0])
     site.reboot("a", DATES[dates][1])
     since = site.view("b").since
     site.play()
@@ -131,7 +133,7 @@ def test_a_sync_group(dates: str, interval: int) -> None:
 
 @pytest.mark.parametrize(("interval", "network"), [(1, "duplicate 100%"), (0.05, "delay 120ms")])
 def test_repeated_partitions_raise_no_number(interval: float, network: str) -> None:
-    site = Site(signed(150, interval), signed(100, interval), a=TODAY - HOUR)
+    site = DatedSite(signed(150, interval), signed(100, interval), a=TODAY - HOUR)
     for _ in range(5):
         site.play(network, "partition a | b")
         assert site.holders == "ab"
@@ -140,7 +142,7 @@ def test_repeated_partitions_raise_no_number(interval: float, network: str) -> N
 
 
 def test_a_raised_number_survives_a_reload_a_crash_and_a_recording() -> None:
-    site = Site(signed(150), signed(100))
+    site = DatedSite(signed(150), signed(100))
     site.reboot("a", 0)
     a, refused = site.directors["a"], site.view("b").stats.auth_ext_replay
     written = json.dumps(recording.write(a.router, to_graph))
@@ -161,7 +163,7 @@ def test_a_raised_number_survives_a_reload_a_crash_and_a_recording() -> None:
 @pytest.mark.parametrize("link", ["up", "down"])
 def test_a_new_worker_that_does_not_resume_skips_the_used_numbers(link: str) -> None:
     """It comes too late to keep the addresses, and starts as BACKUP or in FAULT."""
-    site = Site(signed(150), signed(100))
+    site = DatedSite(signed(150), signed(100))
     site.reboot("a", 0)
     a, refused = site.directors["a"], site.view("b").stats.auth_ext_replay
     outdated = without_expired(a.router.snapshot(), {"V": 0}, site._local(a))
@@ -176,13 +178,13 @@ def test_a_new_worker_that_does_not_resume_skips_the_used_numbers(link: str) -> 
 
 @pytest.mark.parametrize(("before", "after"), [(0, TODAY + 20 * YEAR), (2**32 - 15, 2**32 - 15), (TODAY, 0)])
 def test_the_clock_of_a_running_master_jumps_or_overflows(before: int, after: int) -> None:
-    site = Site(signed(150), signed(100), a=before)
+    site = DatedSite(signed(150), signed(100), a=before)
     site.set_date("a", after)
     site.assert_settled("a")
 
 
 def test_the_number_overflows() -> None:
-    site = Site(signed(150), signed(100), a=2**32 - 15)
+    site = DatedSite(signed(150), signed(100), a=2**32 - 15)
     next(iter(site.directors["a"].router.machines)).instance.receiver.restore(2**64 - 8, ())
     site.assert_settled("a")
     assert site.view("a").auth_number >> 32 < HOUR
@@ -190,7 +192,7 @@ def test_the_number_overflows() -> None:
 
 @pytest.mark.parametrize(("different", "raised"), [(1, ""), (6, "b")])
 def test_replayed_advertisements_move_no_address(different: int, raised: str) -> None:
-    site = Site(signed(150), signed(100), signed(50), a=TODAY + HOUR)
+    site = DatedSite(signed(150), signed(100), signed(50), a=TODAY + HOUR)
     site.play("link a eth0 down")
     for second in range(9):
         site.inject(site.now + second * SECOND, "b", site.sent["a"][second % different])
@@ -210,13 +212,13 @@ def test_replayed_advertisements_move_no_address(different: int, raised: str) ->
     ids=["another key", "another cluster"],
 )
 def test_a_stranger_raises_no_number(settings: dict[str, Any]) -> None:
-    site = Site(signed(150), signed(100, **settings), b=TODAY + YEAR)
+    site = DatedSite(signed(150), signed(100, **settings), b=TODAY + YEAR)
     site.play()
     assert (site.holders, site.raised) == ("ab", "")
 
 
 def test_anti_replay_time_needs_the_right_date() -> None:
-    site = Site(signed(150, auth_hmac=TIME), signed(100, auth_hmac=TIME))
+    site = DatedSite(signed(150, auth_hmac=TIME), signed(100, auth_hmac=TIME))
     site.reboot("a", TODAY - HOUR)
     assert (site.holders, site.raised) == ("ab", "")
     assert "its clock is 3600 s behind ours" in site.view("b").last_reject

@@ -12,7 +12,7 @@ from pyvrrp.core.notes import Level
 from pyvrrp.daemon.real_servers.drains import saved
 from pyvrrp.observe.control import RefusedError
 from tests.unit.config.helpers.files import loaded
-from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, Director, Site, pool
+from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, SimulatedSite, SimulatedSupervisor, pool
 
 WEB = pool(A, B)
 ON_EACH_DIRECTOR = pytest.mark.parametrize("where", [0, 1], ids=["master", "backup"])
@@ -23,19 +23,19 @@ def play(monkeypatch: pytest.MonkeyPatch):
     """A decorator that plays a story at once. The story gets the site and its directors."""
 
     def with_site(text: str = WEB, **options: int):
-        site = Site(monkeypatch, text, **options)
+        site = SimulatedSite(monkeypatch, text, **options)
         return lambda story: site.run(story(site, *site.directors))
 
     return with_site
 
 
-def assert_drained(site: Site, *drains: tuple[str, int]) -> None:
+def assert_drained(site: SimulatedSite, *drains: tuple[str, int]) -> None:
     for director in site.directors:
         assert director.drained() == set(drains), director.address
         assert director.waiting_orders() == set(), director.address
 
 
-def skip_the_question(director: Director) -> None:
+def skip_the_question(director: SimulatedSupervisor) -> None:
     """Like release 0.10.0, it says nothing about a drain before it gets the order."""
     answer = director.shared.queries._answer
     director.shared.queries._answer = lambda query: answer(replace(query, unless_last=False))

@@ -14,13 +14,13 @@ from pyvrrp.kernel.timer import monotonic
 from tests.conformance.helpers.play import instance, us, vip
 from tests.fakes.kernel import Segment
 from tests.fakes.worker import FakeWorker
-from tests.unit.core.vrrp.helpers.dated_site import Site, signed
+from tests.unit.core.vrrp.helpers.dated_site import DatedSite, signed
 from tests.unit.daemon.vrrp.helpers.hosted import Hosted
 
 
 def test_a_raised_number_reaches_the_supervisor_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
     """The director that refuses reports nothing else at this moment, and its next worker needs the number."""
-    site, actions = Site(signed(150), signed(100), b=0), []
+    site, actions = DatedSite(signed(150), signed(100), b=0), []
     router = site.directors["b"].router
     handle = router.handle
     monkeypatch.setattr(router, "handle", lambda event: actions.extend(found := handle(event)) or found)

@@ -10,7 +10,7 @@ from pyvrrp.model.scripts import Command
 from pyvrrp.notify.scripts import Notifier
 
 
-class Bed:
+class ScriptLog:
     def __init__(self, directory: Path) -> None:
         self.lines: list[str] = []
         self.notes = directory / "notes"

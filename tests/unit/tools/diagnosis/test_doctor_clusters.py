@@ -17,7 +17,7 @@ from pyvrrp.tools.diagnosis.network import NETWORK, hear
 from pyvrrp.tools.sniff.validation import Validator
 from pyvrrp.wire.frames import Advert
 from tests.conformance.helpers.gateway import THEIRS, silenced_gateway
-from tests.conformance.helpers.play import Director
+from tests.conformance.helpers.play import SimulatedDirector
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.unit.tools.diagnosis.helpers.clusters import Network, advert, block
 from tests.unit.tools.diagnosis.helpers.examined import case_of
@@ -27,7 +27,7 @@ UNICAST = "unicast_peer {\n192.0.2.2\n}"
 CONFLICT = "another cluster uses virtual router id 51 on eth0: 192.0.2.71"
 
 
-def findings(text: str, network: Network, daemon: Director | None = None) -> list[ConfigProblem]:
+def findings(text: str, network: Network, daemon: SimulatedDirector | None = None) -> list[ConfigProblem]:
     case = case_of(text, HOST)
     if daemon is not None:
         case.status = replace(EXAMPLE_STATUS, taken=daemon.now, vrrp=daemon.router.snapshot())

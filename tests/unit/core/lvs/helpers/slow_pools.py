@@ -59,7 +59,7 @@ def drained(real: RealServer) -> RealServer:
     return replace(real, drained=True)
 
 
-class Director(Driver):
+class BalancerWithKernel(Driver):
     """A balancer with a kernel. After each event, the kernel must have the wanted table."""
 
     def __init__(self, configuration: Config) -> None:

@@ -26,7 +26,7 @@ def signed(priority: int, interval: float = 1, **changes: Any) -> Config:
     )
 
 
-class Site(World):
+class DatedSite(World):
     """The directors a, b and perhaps c, each with its own date. It begins after their first election."""
 
     def __init__(self, *configs: Config, **dates: int) -> None:

@@ -70,10 +70,10 @@ class _Overrides(Overrides):
         """There is no disk."""
 
 
-class Director:
+class SimulatedSupervisor:
     """Stands for the supervisor, its `RunningConfig`, its workers and its link."""
 
-    def __init__(self, site: Site, address: str, config: Config) -> None:
+    def __init__(self, site: SimulatedSite, address: str, config: Config) -> None:
         self._site, self.address = site, address
         self.config = self.loaded = config
         self.overrides, self.history = _Overrides(""), Mock()
@@ -195,7 +195,7 @@ class Director:
         return {order.server for order in self.shared.orders if order.is_pending}
 
 
-class Site:
+class SimulatedSite:
     """The first director is the master. `run` plays a coroutine that uses the other methods."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, text: str, *, directors: int = 2, seed: int = 0) -> None:
@@ -208,15 +208,17 @@ class Site:
         self.emptied: list[tuple[str, str]] = []
         """Each director and pool from which a command has taken the last serving server."""
         config = loaded(text).config
-        self.directors = [Director(self, f"192.0.2.{number + 1}", config) for number in range(directors)]
+        self.directors = [SimulatedSupervisor(self, f"192.0.2.{number + 1}", config) for number in range(directors)]
         self.masters = {VIP: self.directors[0]}
         self._patch(monkeypatch)
 
     def _patch(self, monkeypatch: pytest.MonkeyPatch) -> None:
-        def call(name: str, arguments: dict, *, socket: Director, netns: None) -> Any:
+        def call(name: str, arguments: dict, *, socket: SimulatedSupervisor, netns: None) -> Any:
             return self._ask(socket.command(name, arguments))
 
-        def find_daemon(*, socket: Director | None = None, path: Director | None = None, **_: object) -> object:
+        def find_daemon(
+            *, socket: SimulatedSupervisor | None = None, path: SimulatedSupervisor | None = None, **_: object
+        ) -> object:
             status = SimpleNamespace(daemon=SimpleNamespace(version="99"), drain_orders=(), instances=())
             return SimpleNamespace(path=socket or path, status=status)
 
@@ -257,7 +259,7 @@ class Site:
 
     # The network
 
-    def send(self, sender: Director, texts: dict[str, str]) -> None:
+    def send(self, sender: SimulatedSupervisor, texts: dict[str, str]) -> None:
         """Messages between two directors keep their order, as in a TCP connection."""
         for receiver in self.directors:
             if texts and receiver is not sender and sender.is_connected and receiver.is_connected:
@@ -265,11 +267,11 @@ class Site:
                 self._arrivals[link] = max(self._arrivals.get(link, 0), self._clock.now) + 1e-6 + self.delay()
                 asyncio.get_running_loop().call_at(self._arrivals[link], self._deliver, sender, receiver, texts)
 
-    def _deliver(self, sender: Director, receiver: Director, texts: dict[str, str]) -> None:
+    def _deliver(self, sender: SimulatedSupervisor, receiver: SimulatedSupervisor, texts: dict[str, str]) -> None:
         for topic, text in texts.items():
             receiver.listeners[topic](sender.address, text)
 
-    def connect(self, director: Director) -> None:
+    def connect(self, director: SimulatedSupervisor) -> None:
         director.is_connected = True
         for sender in self.directors:
             self.send(sender, dict(sender.published))
@@ -277,14 +279,20 @@ class Site:
     # The command line
 
     async def drain(
-        self, director: Director, server: str, *, wait: int = 0, limit: str | None = None, unless_last: bool = True
+        self,
+        director: SimulatedSupervisor,
+        server: str,
+        *,
+        wait: int = 0,
+        limit: str | None = None,
+        unless_last: bool = True,
     ) -> tuple[int, str]:
         """Return the exit status and the output."""
         where = {"virtual_server": limit, "wait": wait * SECOND or None, "socket": director, "netns": None}
         return await self._run_program(lambda: drain_cli.drain(server, unless_last=unless_last, **where))
 
     async def undrain(
-        self, director: Director, server: str, *, wait: int = 0, limit: str | None = None
+        self, director: SimulatedSupervisor, server: str, *, wait: int = 0, limit: str | None = None
     ) -> tuple[int, str]:
         where = {"virtual_server": limit, "wait": wait * SECOND or None, "socket": director, "netns": None}
         return await self._run_program(lambda: drain_cli.undrain(server, **where))
