@@ -27,7 +27,7 @@ from typing import NoReturn
 
 from pyvrrp import __version__
 from pyvrrp.tools.distribution import this_distribution
-from pyvrrp.tools.system_files import NAME_FILES, PACKAGE, files
+from pyvrrp.tools.installation.system_files import NAME_FILES, PACKAGE, files
 from pyvrrp.version import find_commit, git
 
 HERE = Path(__file__).resolve().parent

@@ -12,7 +12,7 @@ import textwrap
 from conf.package import contents
 from conf.package.contents import MANUAL, ROOT, Build
 from conf.package.start import OLDEST
-from pyvrrp.tools.system_files import DEBIAN
+from pyvrrp.tools.installation.system_files import DEBIAN
 
 SOURCES = ROOT / "conf/deb"
 SYSTEM_PYTHON = "/usr/bin/python3"

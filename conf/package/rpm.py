@@ -11,7 +11,7 @@ from pathlib import Path
 
 from conf.package import contents
 from conf.package.contents import MANUAL, ROOT, SITE_PACKAGES, Build
-from pyvrrp.tools.system_files import PACKAGE, RPM
+from pyvrrp.tools.installation.system_files import PACKAGE, RPM
 
 MINOR = 12
 """Python 3.12 is the only version that RHEL 8, 9 and 10 all have."""

@@ -149,7 +149,12 @@ def far_servers(case: Case) -> Iterator[ConfigProblem]:
 
 def _programs() -> Programs:
     """The programs and scripts of this machine."""
-    from pyvrrp.tools.system_files import KEEPALIVED_INIT, has_init_scripts, has_name_keepalived, leads_to_pyvrrp
+    from pyvrrp.tools.installation.system_files import (
+        KEEPALIVED_INIT,
+        has_init_scripts,
+        has_name_keepalived,
+        leads_to_pyvrrp,
+    )
 
     named = {
         "process": leads_to_pyvrrp(which("keepalived") or ""),

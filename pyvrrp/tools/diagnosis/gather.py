@@ -60,15 +60,15 @@ from pyvrrp.tools.diagnosis.managers import Managers, read_lines
 from pyvrrp.tools.diagnosis.nft_rules import read_nft
 from pyvrrp.tools.diagnosis.own_network import LazyMapping, read_network
 from pyvrrp.tools.distribution import this_distribution
-from pyvrrp.tools.drop_ins import program_in
-from pyvrrp.tools.routing_daemon import find_routing_daemon
-from pyvrrp.tools.system_files import (
+from pyvrrp.tools.installation.drop_ins import program_in
+from pyvrrp.tools.installation.system_files import (
     InstallError,
     confined_programs,
     has_name_keepalived,
     leads_to_pyvrrp,
     program_directory,
 )
+from pyvrrp.tools.routing_daemon import find_routing_daemon
 
 T = TypeVar("T")
 OTHERS: Final = ("keepalived", "ucarp", "heartbeat", "vrrpd", CONNTRACKD)

@@ -13,8 +13,8 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
-from pyvrrp.tools import diversions
-from pyvrrp.tools.system_files import (
+from pyvrrp.tools.installation import diversions
+from pyvrrp.tools.installation.system_files import (
     DEBIAN,
     EMPTY_CONFIGURATION,
     FILES,

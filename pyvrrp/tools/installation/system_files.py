@@ -198,7 +198,7 @@ def _text(source: str, places: Mapping[str, str], daemon: str, kill_mode: str | 
 
 def _sources() -> Path:
     """Return the directory with the files: `conf` in the installed package, or in the checkout."""
-    package = Path(__file__).parents[1]
+    package = Path(__file__).parents[2]
     return next(path for path in (package / "conf", package.parent / "conf") if path.is_dir())
 
 

@@ -11,9 +11,9 @@ from typing import Final
 
 from pyvrrp.kernel import selinux
 from pyvrrp.kernel.obstacles import is_script
-from pyvrrp.tools import diversions, drop_ins, unit_rename
-from pyvrrp.tools.installed import Action, Installed, Step, file_error
-from pyvrrp.tools.system_files import (
+from pyvrrp.tools.installation import diversions, drop_ins, unit_rename
+from pyvrrp.tools.installation.installed import Action, Installed, Step, file_error
+from pyvrrp.tools.installation.system_files import (
     ALIAS,
     DEBIAN,
     EARLIER_IN_PATH,
