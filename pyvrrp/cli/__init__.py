@@ -19,7 +19,9 @@ def unblock_signals() -> None:
 
 def shown_command_line() -> tuple[str, ...]:
     """What ps shows under the name keepalived. Monitoring looks for keepalived's path, not for that of our service."""
-    program = sys.argv[0].replace("/usr/local/libexec/pyvrrp/", "/usr/sbin/")
+    from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
+
+    program = KEEPALIVED if sys.argv[0] == RENAMED_PROGRAM else sys.argv[0]
     return (program, *sys.argv[1:])
 
 

@@ -11,6 +11,7 @@ from typing import Final
 
 from pyvrrp.kernel import selinux
 from pyvrrp.kernel.obstacles import is_script
+from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.installation import diversions, drop_ins, unit_rename
 from pyvrrp.tools.installation.installed import Action, Installed, Step, file_error
 from pyvrrp.tools.installation.system_files import (
@@ -20,7 +21,6 @@ from pyvrrp.tools.installation.system_files import (
     EMPTY_CONFIGURATION,
     FILES,
     GENHASH,
-    KEEPALIVED,
     KEEPALIVED_INIT,
     KEEPALIVED_UNIT,
     LOCAL,
@@ -29,7 +29,6 @@ from pyvrrp.tools.installation.system_files import (
     OWN_UNIT,
     PACKAGE,
     PROGRAM_DROP_IN,
-    RENAMED_PROGRAM,
     RENAMED_UNIT,
     InstallError,
     SystemFile,

@@ -13,15 +13,14 @@ from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
+from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.installation import diversions
 from pyvrrp.tools.installation.system_files import (
     DEBIAN,
     EMPTY_CONFIGURATION,
     FILES,
-    KEEPALIVED,
     KEEPALIVED_INIT,
     PACKAGE,
-    RENAMED_PROGRAM,
     RENAMED_UNIT,
     SAVED_AS,
     InstallError,

@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Final
 
 from pyvrrp.kernel import selinux
+from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.distribution import this_distribution
 
 FILES: Final[Mapping[str, str]] = {
@@ -72,9 +73,6 @@ PACKAGE: Final = "/usr/lib/pyvrrp"
 EMPTY_CONFIGURATION: Final = "/etc/keepalived/keepalived.conf"
 """It only sets the permissions. With a comment in it, a start of keepalived.service would wait for ever."""
 
-KEEPALIVED: Final = "/usr/sbin/keepalived"
-RENAMED_PROGRAM: Final = "/usr/local/libexec/pyvrrp/keepalived"
-"""The link to pyvrrpd that the service starts under the name keepalived. No package or build of keepalived has it."""
 RENAMED_UNIT: Final = "/usr/local/lib/systemd/system/keepalived.service"
 """The unit under the name keepalived. In this directory, it hides the units of packages."""
 ALIAS: Final = "/usr/local/lib/systemd/system/pyvrrp.service"
