@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools import install as command
-from pyvrrp.tools.installed import RECORD
-from pyvrrp.tools.system_files import PACKAGE, InstallError, program_directory
+from pyvrrp.tools.installation import command
+from pyvrrp.tools.installation.installed import RECORD
+from pyvrrp.tools.installation.system_files import PACKAGE, InstallError, program_directory
 from tests.packaging.helpers.system_copy import run_in_copy
 from tests.releases import ROOT
 from tests.topology.helpers.daemons import BIN

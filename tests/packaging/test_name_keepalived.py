@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import __version__
-from pyvrrp.tools.installed import RECORD
-from pyvrrp.tools.system_files import RENAMED_PROGRAM, RENAMED_UNIT
+from pyvrrp.tools.installation.installed import RECORD
+from pyvrrp.tools.installation.system_files import RENAMED_PROGRAM, RENAMED_UNIT
 from tests.packaging.helpers.director import (
     CONF,
     HAS_VIP,

@@ -16,7 +16,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import hear
 from pyvrrp.tools.diagnosis.programs import others, service
-from pyvrrp.tools.install import _print_next_steps
+from pyvrrp.tools.installation.command import _print_next_steps
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.unit.tools.diagnosis.helpers import clusters

@@ -10,10 +10,10 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli import shown_command_line
-from pyvrrp.tools import drop_ins, install
-from pyvrrp.tools.install import REFUSED
-from pyvrrp.tools.installed import RECORD, Installed
-from pyvrrp.tools.system_files import (
+from pyvrrp.tools.installation import command, drop_ins
+from pyvrrp.tools.installation.command import REFUSED
+from pyvrrp.tools.installation.installed import RECORD, Installed
+from pyvrrp.tools.installation.system_files import (
     KEEPALIVED,
     KEEPALIVED_INIT,
     KEEPALIVED_UNIT,
@@ -51,13 +51,13 @@ class System:
         (self / GENHASH).symlink_to("../sbin/keepalived")
 
     def take_name(self) -> int:
-        return install.install(write=True, as_keepalived=True, root=str(self.root))
+        return command.install(write=True, as_keepalived=True, root=str(self.root))
 
     def upgrade(self) -> int:
-        return install.install(write=True, as_keepalived=False, root=str(self.root))
+        return command.install(write=True, as_keepalived=False, root=str(self.root))
 
     def remove(self, *, only_name: bool = False) -> int:
-        return install.remove(as_keepalived=only_name, root=str(self.root))
+        return command.remove(as_keepalived=only_name, root=str(self.root))
 
     def contents(self) -> dict[Path, object]:
         """All files and links, except those of dpkg."""
@@ -71,7 +71,7 @@ class System:
 
 @pytest.fixture
 def system(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> System:
-    monkeypatch.setattr(install, "program_directory", lambda: Path(DAEMON).parent)
+    monkeypatch.setattr(command, "program_directory", lambda: Path(DAEMON).parent)
     return System(tmp_path)
 
 
@@ -127,7 +127,7 @@ def test_a_changed_unit_stays_after_the_record_was_deleted(debian: System, capsy
 def test_the_list_changes_nothing(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
     debian.add_package()
     before = debian.contents()
-    assert install.install(write=False, as_keepalived=True, root=str(debian.root)) == 0
+    assert command.install(write=False, as_keepalived=True, root=str(debian.root)) == 0
     assert f"replace   {KEEPALIVED} -> {DAEMON}\n" in capsys.readouterr().out
     assert debian.contents() == before
     assert debian.dpkg_divert("--list") == ""
@@ -239,8 +239,8 @@ def test_a_line_that_would_start_keepalived_is_overridden(system: System, path: 
     first = system.contents()
     assert system.upgrade() == 0
     assert system.contents() == first
-    command = expected.format(RENAMED_PROGRAM)
-    assert (system / drop_ins.PROGRAM_FILE).read_text().endswith(f"\nExecStart=\nExecStart={command}\n")
+    line = expected.format(RENAMED_PROGRAM)
+    assert (system / drop_ins.PROGRAM_FILE).read_text().endswith(f"\nExecStart=\nExecStart={line}\n")
     assert system.remove(only_name=True) == 0
     assert not (system / drop_ins.PROGRAM_FILE).exists()
     assert system.remove() == 0

@@ -10,11 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools import install as command
-from pyvrrp.tools import system_files
-from pyvrrp.tools.install import REFUSED, install, remove
-from pyvrrp.tools.installed import RECORD, Installed
-from pyvrrp.tools.system_files import (
+from pyvrrp.tools.installation import command, system_files
+from pyvrrp.tools.installation.command import REFUSED, install, remove
+from pyvrrp.tools.installation.installed import RECORD, Installed
+from pyvrrp.tools.installation.system_files import (
     KEEPALIVED,
     KEEPALIVED_UNIT,
     LOCAL,
