@@ -42,7 +42,7 @@ WATCHED_SECONDS = 2.0
 
 
 @dataclass(frozen=True, slots=True)
-class Site:
+class Takeover:
     count: int
     is_busy: bool = False
     """Whether a process that never sleeps shares the CPU of the backup."""
@@ -56,12 +56,12 @@ class Site:
 
 
 SITES = {
-    "mass-255": Site(255),
-    "mass-1000": Site(1000),
-    "busy-255": Site(255, is_busy=True),
-    "busy-1000": Site(1000, is_busy=True),
-    "burst-255": Site(255, master=KEEPALIVED),
-    "burst-1000": Site(1000, master=KEEPALIVED),
+    "mass-255": Takeover(255),
+    "mass-1000": Takeover(1000),
+    "busy-255": Takeover(255, is_busy=True),
+    "busy-1000": Takeover(1000, is_busy=True),
+    "burst-255": Takeover(255, master=KEEPALIVED),
+    "burst-1000": Takeover(1000, master=KEEPALIVED),
 }
 ROWS = tuple(
     row
@@ -124,7 +124,7 @@ def busy_process(cpu: int) -> Iterator[None]:
             process.kill()
 
 
-def start(lab: Lab, name: str, program: str, site: Site, cpu: int) -> None:
+def start(lab: Lab, name: str, program: str, site: Takeover, cpu: int) -> None:
     priority, state = (MASTER, "MASTER") if name == "d1" else (BACKUP, "BACKUP")
     lab.start(name, program, configuration(Case(site.count, *FAST), priority), wait=False)
 
@@ -137,7 +137,7 @@ def start(lab: Lab, name: str, program: str, site: Site, cpu: int) -> None:
     time.sleep(SETTLE_SECONDS)
 
 
-def capture_takeover(program: str, site: Site) -> list[Capture]:
+def capture_takeover(program: str, site: Takeover) -> list[Capture]:
     cpus = sorted(os.sched_getaffinity(0))
     segments = -(-site.count // PER_SEGMENT)
     with contextlib.ExitStack() as stack:

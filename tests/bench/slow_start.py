@@ -51,7 +51,7 @@ class SlowServers(WebServers):
                 connection.sendall(self.queues[name].answer(request, name))
 
 
-class Bed(InitBed):
+class SlowServersBed(InitBed):
     answers: SlowServers
 
     def start_web_servers(self) -> None:
@@ -93,7 +93,7 @@ def haproxy_file(option: str) -> str:
     return "\n".join([*lines, ""])
 
 
-def cold_return(bed: Bed) -> list[str]:
+def cold_return(bed: SlowServersBed) -> list[str]:
     bed.answers.statuses[RETURNING] = 503
     bed.send_clients(0.5, 10)
     bed.answers.queues[RETURNING] = RequestQueue(is_cold=True)
@@ -101,7 +101,7 @@ def cold_return(bed: Bed) -> list[str]:
     return bed.send_clients(0.5, SECONDS)
 
 
-def false_alarm(bed: Bed) -> list[str]:
+def false_alarm(bed: SlowServersBed) -> list[str]:
     """The server stays warm. Only its checks fail."""
     bed.send_clients(0.85, 5)
     bed.answers.statuses[RETURNING] = 503
@@ -110,8 +110,12 @@ def false_alarm(bed: Bed) -> list[str]:
     return results + bed.send_clients(0.85, SECONDS)
 
 
-def measure(program: str, option: str, scenario: Callable[[Bed], list[str]]) -> str:
-    with tempfile.TemporaryDirectory() as directory, closing(Bed(Path(directory))) as bed, ExitStack() as stack:
+def measure(program: str, option: str, scenario: Callable[[SlowServersBed], list[str]]) -> str:
+    with (
+        tempfile.TemporaryDirectory() as directory,
+        closing(SlowServersBed(Path(directory))) as bed,
+        ExitStack() as stack,
+    ):
         bed.balance(program, option, stack)
         results = scenario(bed)
     lost = sum(not result.endswith(str(SERVED)) for result in results)

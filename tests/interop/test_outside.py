@@ -128,7 +128,7 @@ def configuration(*, is_peer: bool) -> str:
     )
 
 
-class Director:
+class WatchedHost:
     """d1 of a lab, with everything that watches it."""
 
     def __init__(self, directory: Path, probes: Path, stack: contextlib.ExitStack) -> None:
@@ -193,11 +193,11 @@ def describe(frame: bytes) -> str:
 
 
 @pytest.fixture
-def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[Director, Director]]:
+def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple[WatchedHost, WatchedHost]]:
     """keepalived and pyvrrpd, each as the backup of a peer."""
     with contextlib.ExitStack() as stack:
         probes = stack.enter_context(probe_directory())
-        theirs, ours = (Director(tmp_path / program, probes / program, stack) for program in (KEEPALIVED, OURS))
+        theirs, ours = (WatchedHost(tmp_path / program, probes / program, stack) for program in (KEEPALIVED, OURS))
         for director in (theirs, ours):
             director.lab.start("d2", KEEPALIVED, configuration(is_peer=True))
         for director, program in ((theirs, KEEPALIVED), (ours, OURS)):
@@ -209,11 +209,11 @@ def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[tuple
         yield theirs, ours
 
 
-def compare_in_state(state: str, theirs: Director, ours: Director) -> None:
+def compare_in_state(state: str, theirs: WatchedHost, ours: WatchedHost) -> None:
     """Compare the kernels, and the reports and packets while nothing happens."""
     for director in (theirs, ours):
         director.until_state("d1", state)
-    adverts: dict[Director, set[str]] = {theirs: set(), ours: set()}
+    adverts: dict[WatchedHost, set[str]] = {theirs: set(), ours: set()}
     noise: list[str] = []
 
     def is_quiet() -> bool:
@@ -237,7 +237,7 @@ def compare_in_state(state: str, theirs: Director, ours: Director) -> None:
 
 @pytest.mark.root
 @pytest.mark.keepalived
-def test_master_backup_and_stop_look_the_same(directors: tuple[Director, Director]) -> None:
+def test_master_backup_and_stop_look_the_same(directors: tuple[WatchedHost, WatchedHost]) -> None:
     theirs, ours = directors
     for side in directors:
         side.until_state("d1", "BACKUP")

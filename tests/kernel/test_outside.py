@@ -102,7 +102,7 @@ def accept_all(listener: socket.socket) -> None:
             listener.accept()[0].close()
 
 
-class Director:
+class WatchedBalancer:
     """A daemon, and one socket that answers for all its real servers."""
 
     def __init__(self, program: str, net: Net, directory: Path, probes: Path) -> None:
@@ -136,19 +136,19 @@ class Director:
 
 
 @pytest.fixture
-def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[Director]]:
+def directors(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[list[WatchedBalancer]]:
     with probe_directory() as probes, contextlib.closing(Net()) as net:
         both = []
         for program in (KEEPALIVED, OURS):
             monkeypatch.setenv("PROBES", str(probes / program))
-            both.append(Director(program, net, tmp_path, probes))
+            both.append(WatchedBalancer(program, net, tmp_path, probes))
         yield both
         for director in both:
             director.set_servers(up=False)
             director.daemon.kill()
 
 
-def switch_servers(directors: list[Director], *, up: bool) -> list[list[float]]:
+def switch_servers(directors: list[WatchedBalancer], *, up: bool) -> list[list[float]]:
     """Start or stop all servers. Returns for each daemon the seconds after which each server entered or left."""
     began = time.monotonic()
     times: list[list[float]] = [[] for _ in directors]
@@ -165,7 +165,7 @@ def switch_servers(directors: list[Director], *, up: bool) -> list[list[float]]:
     return times
 
 
-def test_the_pool_looks_the_same(directors: list[Director]) -> None:
+def test_the_pool_looks_the_same(directors: list[WatchedBalancer]) -> None:
     theirs, ours = directors
     until(lambda: all((director.probes / "check").exists() for director in directors), "both check their servers")
     until(

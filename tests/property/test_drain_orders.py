@@ -60,7 +60,7 @@ def after(drains: set[tuple[int, str]], command: DrainOrder) -> set[tuple[int, s
     return drains | named if command.drains else drains - named
 
 
-class Director:
+class OrderKeeper:
     """Stands for `RunningConfig` and for `SharedDrains`."""
 
     def __init__(self, name: str, clock_error: int) -> None:
@@ -104,9 +104,9 @@ class Director:
         assert self.empty_pools() <= empty, "a received order has emptied a pool"
 
 
-def play(seed: int, servers: tuple[str, ...], clock_error: int) -> tuple[list[Director], list[DrainOrder]]:
+def play(seed: int, servers: tuple[str, ...], clock_error: int) -> tuple[list[OrderKeeper], list[DrainOrder]]:
     random = Random(seed)
-    directors = [Director(name, random.randint(-clock_error, clock_error)) for name in "xyz"]
+    directors = [OrderKeeper(name, random.randint(-clock_error, clock_error)) for name in "xyz"]
     commands, messages = [], []
     for step in range(30):
         present = directors[:2] if seed % 2 and step > 10 else directors
@@ -122,7 +122,7 @@ def play(seed: int, servers: tuple[str, ...], clock_error: int) -> tuple[list[Di
     return directors, commands
 
 
-def exchange_all(directors: list[Director]) -> None:
+def exchange_all(directors: list[OrderKeeper]) -> None:
     for sender in 2 * directors:
         for receiver in directors:
             receiver.receive(sender.message())

@@ -24,7 +24,7 @@ pytestmark = pytest.mark.root
 __all__ = ["program"]
 
 
-class Director:
+class LimitedMaster:
     """The director d1, whose daemon can be prevented from starting processes. d2 is the other director."""
 
     def __init__(self, lab: Lab) -> None:
@@ -50,14 +50,14 @@ class Director:
 
 
 @pytest.fixture
-def director(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Director]:
-    made = Director(lab)
+def director(lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[LimitedMaster]:
+    made = LimitedMaster(lab)
     monkeypatch.setitem(daemons.PROGRAMS, OURS, made.processes.wrap(daemons.PROGRAMS[OURS], tmp_path))
     yield made
     made.processes.allow()
 
 
-def test_only_the_other_director_has_the_address_until_a_worker_starts(director: Director) -> None:
+def test_only_the_other_director_has_the_address_until_a_worker_starts(director: LimitedMaster) -> None:
     lab = director.lab
     director.start(instance(priority=150))
     dead = director.worker
@@ -84,7 +84,7 @@ def test_a_fifo_has_one_reader_after_the_death_of_a_worker(lab: Lab, tmp_path: P
 
 
 @pytest.mark.parametrize("more", ["", "use_vmac", "no_accept"])
-def test_a_stop_without_a_worker_removes_all_addresses(director: Director, more: str) -> None:
+def test_a_stop_without_a_worker_removes_all_addresses(director: LimitedMaster, more: str) -> None:
     lab, host = director.lab, director.lab.hosts["d1"]
     lab.until(lambda: "fe80::" in str(host.addresses()), what="the kernel has noticed the link")
     routes = host.run("ip", "-4", "route", "show", "table", "all")
@@ -108,14 +108,14 @@ def test_with_dont_respawn_all_addresses_are_removed(lab: Lab, tmp_path: Path, m
     program.write_text(f'#!/bin/sh\nexec {daemons.PROGRAMS[OURS]} --dont-respawn "$@"\n')
     program.chmod(0o755)
     monkeypatch.setitem(daemons.PROGRAMS, OURS, str(program))
-    director = Director(lab)
+    director = LimitedMaster(lab)
     director.start(instance(priority=150))
     os.kill(director.worker, signal.SIGKILL)
     assert lab.daemons["d1"].process.wait(60) == 0
     assert not lab.hosts["d1"].holds(VIP)
 
 
-def test_a_reload_without_a_worker_removes_old_addresses(director: Director) -> None:
+def test_a_reload_without_a_worker_removes_old_addresses(director: LimitedMaster) -> None:
     lab = director.lab
     guarded = instance("VI_2", vrid=52, vips=("192.0.2.201/24",), more="no_accept")
     director.start(instance(priority=255, interval=10), guarded)
@@ -129,7 +129,7 @@ def test_a_reload_without_a_worker_removes_old_addresses(director: Director) -> 
     assert lab.hosts["d1"].run("nft", "list", "tables") == "", "nothing drops packets any more"
 
 
-def test_a_restart_waits_until_processes_can_be_started(program: Path, director: Director, tmp_path: Path) -> None:
+def test_a_restart_waits_until_processes_can_be_started(program: Path, director: LimitedMaster, tmp_path: Path) -> None:
     """None can be started from the moment at which the new program begins."""
     lab, held = director.lab, tmp_path / "held"
     insert(program, f"import os, sys, time; held = {str(held)!r}")
@@ -152,7 +152,7 @@ def test_a_restart_waits_until_processes_can_be_started(program: Path, director:
     assert not list(lab.directory.glob("d1*.pid")), "a stop leaves no pid file"
 
 
-def test_a_suspended_worker_loses_the_address(director: Director) -> None:
+def test_a_suspended_worker_loses_the_address(director: LimitedMaster) -> None:
     lab = director.lab
     director.start(instance(priority=150))
     suspended = director.worker

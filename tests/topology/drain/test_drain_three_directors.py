@@ -22,7 +22,7 @@ PRIORITIES = {"d1": 100, "d2": 90, "d3": 80}
 USUAL = "down_timer_adverts 15\ndrain_timeout 600\n"
 
 
-class Site(Pair):
+class ThreeDirectors(Pair):
     more = "nopreempt"
 
     def start_all(self) -> None:
@@ -59,12 +59,12 @@ class Site(Pair):
 
 
 @pytest.fixture
-def site(lab: Lab) -> Iterator[Site]:
+def site(lab: Lab) -> Iterator[ThreeDirectors]:
     with ExitStack() as stack:
-        yield Site(lab, stack)
+        yield ThreeDirectors(lab, stack)
 
 
-def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: Site, lab: Lab) -> None:
+def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")
     lab.stop("d2")
@@ -83,7 +83,7 @@ def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: Site, lab:
     site.finish(connections)
 
 
-def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(site: Site, lab: Lab) -> None:
+def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")
     lab.set_cable("d2", up=False)
@@ -92,7 +92,7 @@ def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(sit
     site.finish(connections)
 
 
-def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site: Site, lab: Lab) -> None:
+def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")
     successor = lab.hosts["d2"]
@@ -104,7 +104,7 @@ def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site:
     site.finish(connections)
 
 
-def test_a_new_master_stops_after_the_drain_of_the_former_one(site: Site, lab: Lab) -> None:
+def test_a_new_master_stops_after_the_drain_of_the_former_one(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     first = site.connect("d1")
     lab.daemons["d1"].process.terminate()
@@ -119,7 +119,7 @@ def test_a_new_master_stops_after_the_drain_of_the_former_one(site: Site, lab: L
     site.until_stopped("d2")
 
 
-def test_a_lost_priority_zero_and_a_stop_just_before_a_preemption(site: Site, lab: Lab) -> None:
+def test_a_lost_priority_zero_and_a_stop_just_before_a_preemption(site: ThreeDirectors, lab: Lab) -> None:
     site.more = "preempt_delay 0"
     site.start_all()
     connections = site.connect("d1")
@@ -141,11 +141,11 @@ def test_a_lost_priority_zero_and_a_stop_just_before_a_preemption(site: Site, la
     site.finish(connections)
 
 
-def test_crossed_vips_are_refused_with_the_true_reason(site: Site, lab: Lab) -> None:
+def test_crossed_vips_are_refused_with_the_true_reason(site: ThreeDirectors, lab: Lab) -> None:
     def conf(name: str) -> str:
         priority = {"d1": 50, "d2": 150, "d3": 100}[name]
         mail = instance("mail", vrid=52, priority=priority, interval=0.2, vips=(f"{CROSSED}/24",), more=USUAL)
-        return Site.conf(site, name) + mail
+        return ThreeDirectors.conf(site, name) + mail
 
     site.conf = conf
     lab.start("d1", OURS, conf("d1"))

@@ -49,7 +49,7 @@ def excluded(vip: str) -> Edit:
     return add(f"virtual_ipaddress_excluded {{\n{vip}\n}}")
 
 
-class Site(Pair):
+class ChangingSite(Pair):
     """Each step ends with `verify`."""
 
     def __init__(self, lab: Lab, stack: ExitStack) -> None:
@@ -169,12 +169,12 @@ class Site(Pair):
 
 
 @pytest.fixture
-def site(lab: Lab) -> Iterator[Site]:
+def site(lab: Lab) -> Iterator[ChangingSite]:
     with ExitStack() as stack:
-        yield Site(lab, stack)
+        yield ChangingSite(lab, stack)
 
 
-def key_file(site: Site, name: str) -> Path:
+def key_file(site: ChangingSite, name: str) -> Path:
     file = site.lab.directory / name
     file.touch(0o600)
     file.write_text(name * 5)
@@ -185,7 +185,7 @@ def unicast(own: int, peer: int) -> Edit:
     return add(f"unicast_src_ip 192.0.2.{own}\nunicast_peer {{\n192.0.2.{peer}\n}}")
 
 
-def test_password_version_timing_and_keys(site: Site) -> None:
+def test_password_version_timing_and_keys(site: ChangingSite) -> None:
     site.begin()
     site.change_with_stopped_backup(swap("auth_pass first", "auth_pass second"))
     site.change_with_stopped_backup(swap("advert_int 1", "advert_int 2"))
@@ -203,7 +203,7 @@ def test_password_version_timing_and_keys(site: Site) -> None:
     assert "safe order: add a key with a new number" in site.run("d1", "reload", "--plan")
 
 
-def test_files_of_init_more_vips_and_a_new_address(site: Site, lab: Lab) -> None:
+def test_files_of_init_more_vips_and_a_new_address(site: ChangingSite, lab: Lab) -> None:
     site.files = {name: text.replace("main", "VI_1") for name, text in site.files.items()}
     site.begin()
     files = site.files_of_init()
@@ -229,14 +229,14 @@ def test_files_of_init_more_vips_and_a_new_address(site: Site, lab: Lab) -> None
 
 
 @pytest.mark.keepalived
-def test_more_vips_beside_keepalived(site: Site) -> None:
+def test_more_vips_beside_keepalived(site: ChangingSite) -> None:
     site.begin(KEEPALIVED)
     site.reload(excluded("192.0.2.102/24"), "d1")
     site.change_with_stopped_backup(swap(f"(?={VIP}/24)", f"{SECOND_VIP}/24\n"))
 
 
 @pytest.mark.parametrize("lab", [{"directors": 4}], indirect=True)
-def test_renumber_add_retire_and_replace_a_director_with_unicast(site: Site, lab: Lab) -> None:
+def test_renumber_add_retire_and_replace_a_director_with_unicast(site: ChangingSite, lab: Lab) -> None:
     site.files = site.files_of_init()
     site.begin()
     site.change_with_stopped_backup(unicast(1, 2), unicast(2, 1))

@@ -49,7 +49,7 @@ real_server 192.0.2.22 80 {{\n}}
 """
 
 
-class Site:
+class SharingSite:
     def __init__(self, lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
         self.lab, self._capsys = lab, capsys
 
@@ -88,12 +88,12 @@ class Site:
 
 
 @pytest.fixture
-def site(lab: Lab, capsys: pytest.CaptureFixture[str]) -> Site:
-    return Site(lab, capsys)
+def site(lab: Lab, capsys: pytest.CaptureFixture[str]) -> SharingSite:
+    return SharingSite(lab, capsys)
 
 
 @pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
-def test_orders_reach_all_directors_also_one_that_returns(site: Site) -> None:
+def test_orders_reach_all_directors_also_one_that_returns(site: SharingSite) -> None:
     site.start(*map(configuration, ("d1", "d2", "d3")))
     assert "Confirmed by 192.0.2.1 and 192.0.2.3" in site.run("d2", drain, FIRST)
     assert site.drained("d1") == site.drained("d3") == [FIRST]
@@ -109,7 +109,7 @@ def test_orders_reach_all_directors_also_one_that_returns(site: Site) -> None:
     assert site.drained("d1") == site.drained("d2") == [SECOND_SERVER]
 
 
-def test_a_backup_judges_by_the_master(site: Site) -> None:
+def test_a_backup_judges_by_the_master(site: SharingSite) -> None:
     site.start(configuration("d1", check=CHECK), configuration("d2", check=CHECK))
     with ExitStack() as stack:
         with inside(site.lab.hosts["d2"].namespace):
@@ -136,7 +136,7 @@ def test_a_backup_judges_by_the_master(site: Site) -> None:
         site.until_drained("d1", SECOND_SERVER)
 
 
-def test_unless_last_lets_one_of_two_jobs_pass(site: Site) -> None:
+def test_unless_last_lets_one_of_two_jobs_pass(site: SharingSite) -> None:
     def passes(name: str, server: str) -> bool:
         try:
             api.drain(server, unless_last=True, socket=site.socket(name))
@@ -160,7 +160,9 @@ def test_unless_last_lets_one_of_two_jobs_pass(site: Site) -> None:
 
 
 @pytest.mark.parametrize("old", ["d1", pytest.param("d2", marks=pytest.mark.release)], ids=["master", "backup"])
-def test_unless_last_beside_a_director_with_0_10_0(site: Site, monkeypatch: pytest.MonkeyPatch, old: str) -> None:
+def test_unless_last_beside_a_director_with_0_10_0(
+    site: SharingSite, monkeypatch: pytest.MonkeyPatch, old: str
+) -> None:
     lab, new = site.lab, "d2" if old == "d1" else "d1"
     program = lab.directory / "old-pyvrrpd"
     program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("cedd08d5", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
@@ -185,7 +187,7 @@ def test_unless_last_beside_a_director_with_0_10_0(site: Site, monkeypatch: pyte
 
 
 @pytest.mark.parametrize("is_last", [True, False])
-def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -> None:
+def test_a_drain_waits_for_the_next_checkers_worker(site: SharingSite, is_last: bool) -> None:
     def is_first_down() -> bool:
         (pool,) = site.lab.daemons["d1"].part("lvs")["virtual_servers"]
         return not pool["real_servers"][0]["alive"]
@@ -206,7 +208,7 @@ def test_a_drain_waits_for_the_next_checkers_worker(site: Site, is_last: bool) -
         site.until_drained("d1", SECOND_SERVER)
 
 
-def test_a_daemon_with_only_vrrp_does_not_wait_for_health_checks(site: Site) -> None:
+def test_a_daemon_with_only_vrrp_does_not_wait_for_health_checks(site: SharingSite) -> None:
     site.lab.start("d1", OURS, configuration("d1"), flags=("--vrrp",))
     site.lab.until_master("d1")
     site.lab.start("d2", OURS, configuration("d2"))
@@ -217,7 +219,7 @@ def test_a_daemon_with_only_vrrp_does_not_wait_for_health_checks(site: Site) -> 
     assert not order.is_pending
 
 
-def test_sender_and_receiver_need_the_keyword(site: Site) -> None:
+def test_sender_and_receiver_need_the_keyword(site: SharingSite) -> None:
     site.start(configuration("d1"), configuration("d2", f"keep_connections\n{KEY}"))
     output = site.run("d2", drain, FIRST, wait=5)
     assert "does not see the connections of the master 192.0.2.1" in output

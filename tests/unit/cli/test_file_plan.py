@@ -24,7 +24,7 @@ def pool(address):
     return f"virtual_server {address} 80 {{\nlb_algo rr\nlb_kind DR\nprotocol TCP\nreal_server 10.0.0.1 80 {{\n}}\n}}\n"
 
 
-class Site:
+class PlanningDaemon:
     """A daemon with its file in etc, and a new file in another folder."""
 
     def __init__(self, directory):
@@ -71,7 +71,7 @@ class Site:
 def site(tmp_path, monkeypatch):
     monkeypatch.setattr(configuration.garbage, "freeze", lambda: None)
     monkeypatch.setattr(reload_command, "forecast", AsyncMock(return_value=()))
-    site = Site(tmp_path)
+    site = PlanningDaemon(tmp_path)
     yield site
     site.socket.close()
 

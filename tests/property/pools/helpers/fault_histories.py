@@ -20,7 +20,7 @@ ONE_WAY = (Fault.DEAF, Fault.MUTE, Fault.FIREWALL)
 OF_SERVERS = (Fault.TIMEOUT, Fault.REFUSAL)
 
 
-class Site(NamedTuple):
+class Arrangement(NamedTuple):
     settings: Settings
     priorities: tuple[int, ...]
 
@@ -37,13 +37,13 @@ CHECKS_OF_INIT = "delay_loop 2\nconnect_timeout 2\nretry 1\ndelay_before_retry 1
 DEFAULT_TIMERS = Settings(instance=NOPREEMPT, virtual=CHECKS_OF_INIT, urls=1, pools=((1,),))
 INIT = replace(DEFAULT_TIMERS, timers=TIMERS_OF_INIT)
 SITES = {
-    "pair": Site(INIT, (100, 90)),
-    "pair-preempt": Site(replace(INIT, instance=PREEMPT), (100, 90)),
-    "lower-master": Site(INIT, (90, 100)),
-    "three": Site(DEFAULT_TIMERS, (100, 90, 80)),
-    "three-preempt": Site(replace(DEFAULT_TIMERS, instance=PREEMPT), (100, 90, 80)),
-    "group": Site(replace(DEFAULT_TIMERS, members=2), (100, 90)),
-    "group-preempt": Site(replace(DEFAULT_TIMERS, members=2, instance=PREEMPT), (100, 90)),
+    "pair": Arrangement(INIT, (100, 90)),
+    "pair-preempt": Arrangement(replace(INIT, instance=PREEMPT), (100, 90)),
+    "lower-master": Arrangement(INIT, (90, 100)),
+    "three": Arrangement(DEFAULT_TIMERS, (100, 90, 80)),
+    "three-preempt": Arrangement(replace(DEFAULT_TIMERS, instance=PREEMPT), (100, 90, 80)),
+    "group": Arrangement(replace(DEFAULT_TIMERS, members=2), (100, 90)),
+    "group-preempt": Arrangement(replace(DEFAULT_TIMERS, members=2, instance=PREEMPT), (100, 90)),
 }
 
 

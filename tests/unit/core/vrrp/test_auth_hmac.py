@@ -45,10 +45,10 @@ def instance(signing: Hmac | None = None, **changes: Any) -> VrrpInstance:
     return VrrpInstance(**(fields | {"auth_hmac": signing or hmac()} | changes))
 
 
-class Director:
+class DatedReceiver:
     """A receiver with a clock that starts at NOW."""
 
-    def __init__(self, config: VrrpInstance | None = None, before: Director | None = None) -> None:
+    def __init__(self, config: VrrpInstance | None = None, before: DatedReceiver | None = None) -> None:
         self.config = config or instance()
         self.clock = Clock()
         self.clock.offset = NOW * SECOND
@@ -78,14 +78,14 @@ class Director:
 
 
 def test_the_trailer_has_the_documented_layout() -> None:
-    d = Director()
+    d = DatedReceiver()
     for counter in (0, 1, 2):
         made = d.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, SECOND // 2)
         assert made == MESSAGE + trailer(KEY, 1, str(OWN), MESSAGE, NOW, 1 << 15, counter)
 
 
 def test_over_ipv6_the_checksum_covers_the_trailer() -> None:
-    d = Director()
+    d = DatedReceiver()
     source, vip = IPv6Address("fe80::1"), IPv6Address("fe80::100")
     advert = AdvertV3(virtual_router_id=51, priority=9, advert_int=100, addresses=(vip,))
     made = d.proof.sign(encode_v3(advert, source, VRRP_GROUP6), source, VRRP_GROUP6, 1, 0)
@@ -95,17 +95,17 @@ def test_over_ipv6_the_checksum_covers_the_trailer() -> None:
 
 
 def test_sequence_numbers_increase_after_clock_changes() -> None:
-    def next_number(d: Director) -> tuple[int, int, int]:
+    def next_number(d: DatedReceiver) -> tuple[int, int, int]:
         tail = d.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)[-28:]
         return int.from_bytes(tail[4:8]), int.from_bytes(tail[8:10]), int.from_bytes(tail[10:12])
 
-    d = Director()
+    d = DatedReceiver()
     assert next_number(d) == (NOW, 0, 0)
     d.clock.offset -= 3 * SECOND
     assert next_number(d) == (NOW, 0, 1), "it stays ahead within the time window"
     d.clock.offset -= 60 * SECOND
     assert next_number(d) == (NOW - 63, 0, 0), "otherwise receivers would refuse it"
-    monotonic = Director(instance(hmac(monotonic=True)))
+    monotonic = DatedReceiver(instance(hmac(monotonic=True)))
     next_number(monotonic)
     monotonic.clock.offset -= 60 * SECOND
     assert next_number(monotonic) == (NOW, 0, 1)
@@ -131,12 +131,12 @@ def test_sequence_numbers_increase_after_clock_changes() -> None:
     ],
 )
 def test_reasons(packet: dict[str, Any], reason: Reason | None) -> None:
-    assert Director().receive(**packet) is reason
+    assert DatedReceiver().receive(**packet) is reason
     assert reason is None or reason.counter is not None
 
 
 def test_a_signature_is_accepted_once_and_must_be_newer() -> None:
-    d = Director()
+    d = DatedReceiver()
     assert d.receive(NOW, 3) is None
     assert d.receive(NOW, 3) is Reason.DUPLICATE
     assert d.receive(NOW, 2) is Reason.HMAC_REPLAY
@@ -145,7 +145,7 @@ def test_a_signature_is_accepted_once_and_must_be_newer() -> None:
 
 
 def test_refused_packets_do_not_change_the_replay_protection() -> None:
-    d = Director()
+    d = DatedReceiver()
     assert d.receive(NOW + 4, key=OTHER) is Reason.HMAC_INVALID
     assert d.receive(NOW + 9) is Reason.HMAC_STALE
     assert d.receive(NOW) is None
@@ -153,7 +153,7 @@ def test_refused_packets_do_not_change_the_replay_protection() -> None:
 
 def test_old_marks_expire_with_the_time_window() -> None:
     """After its clock was set back, a sender is accepted again when its last sequence number has expired."""
-    d = Director()
+    d = DatedReceiver()
     assert d.receive(NOW + 4) is None
     assert d.receive(NOW + 3) is Reason.HMAC_REPLAY
     assert d.receive(NOW + 9, at=10 * SECOND) is None
@@ -162,14 +162,14 @@ def test_old_marks_expire_with_the_time_window() -> None:
 
 
 def test_monotonic_works_without_a_clock_but_refuses_lower_numbers() -> None:
-    d = Director(instance(hmac(monotonic=True)))
+    d = DatedReceiver(instance(hmac(monotonic=True)))
     assert d.receive(1000) is None
     assert d.receive(999) is Reason.HMAC_REPLAY
     assert d.receive(1001, at=3600 * SECOND) is None
 
 
 def test_the_last_numbers_of_four_senders_are_kept() -> None:
-    d = Director()
+    d = DatedReceiver()
     for last in (2, 3, 4, 5):
         assert d.receive(source=f"192.0.2.{last}") is None
     assert d.receive(NOW, 1, source="192.0.2.2") is None
@@ -183,7 +183,7 @@ def test_the_last_numbers_of_four_senders_are_kept() -> None:
 
 def test_unicast_has_a_mark_for_each_peer_and_none_for_others() -> None:
     peers = tuple(IPv4Address(f"192.0.2.{last}") for last in range(2, 9))
-    d = Director(instance(unicast_peer=peers))
+    d = DatedReceiver(instance(unicast_peer=peers))
     for peer in peers:
         assert d.receive(source=str(peer), destination=OWN) is None
         assert d.receive(NOW - 1, source=str(peer), destination=OWN) is Reason.HMAC_REPLAY
@@ -199,7 +199,7 @@ def test_unicast_has_a_mark_for_each_peer_and_none_for_others() -> None:
     ],
 )
 def test_modes(mode: HmacMode, signs: bool, unsigned: Reason | None) -> None:
-    d = Director(instance(hmac(mode=mode)))
+    d = DatedReceiver(instance(hmac(mode=mode)))
     assert len(d.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)) - len(MESSAGE) == (28 if signs else 0)
     assert d.receive(tail=b"") is unsigned
     assert d.receive(key=OTHER) is Reason.HMAC_INVALID, "a signed packet needs a valid signature"
@@ -208,30 +208,30 @@ def test_modes(mode: HmacMode, signs: bool, unsigned: Reason | None) -> None:
 
 def test_keys_change_one_director_after_the_other() -> None:
     """First both get the new key, then both sign with it. No packet is refused, and the last numbers are kept."""
-    old = Director(instance(hmac((1, KEY))))
+    old = DatedReceiver(instance(hmac((1, KEY))))
     assert old.receive(NOW) is None
-    both = Director(instance(hmac((1, KEY), (2, OTHER))), before=old)
+    both = DatedReceiver(instance(hmac((1, KEY), (2, OTHER))), before=old)
     assert both.receive(NOW - 1) is Reason.HMAC_REPLAY, "a reload keeps the last numbers"
     assert both.receive(NOW, 1) is None
     assert both.receive(NOW, 2, key=OTHER, key_id=2) is None
-    new = Director(instance(hmac((2, OTHER), active_key=2)), before=both)
+    new = DatedReceiver(instance(hmac((2, OTHER), active_key=2)), before=both)
     assert new.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)[len(MESSAGE) + 1] == 2
     assert new.receive(NOW, 3) is Reason.HMAC_UNKNOWN_KEY
     assert new.receive(NOW, 3, key=OTHER, key_id=2) is None
 
 
 def test_a_new_worker_has_the_marks() -> None:
-    d = Director()
+    d = DatedReceiver()
     d.receive(NOW)
     d.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)
-    successor = Director()
+    successor = DatedReceiver()
     successor.proof.restore(*d.proof.state())
     assert successor.receive(NOW) is Reason.HMAC_REPLAY
     assert successor.proof.sign(MESSAGE, OWN, VRRP_GROUP4, 1, 0)[-18:-16] == b"\0\1"
 
 
 def test_a_clock_difference_below_the_limit_is_logged() -> None:
-    d = Director()
+    d = DatedReceiver()
     packet = DatagramReceived(0, "eth0", PEER, VRRP_GROUP4, 255, MESSAGE + trailer(KEY, 1, str(PEER), MESSAGE, NOW - 3))
     verdict = validate(d.config, packet, d.proof)
     assert isinstance(verdict, ReceivedAdvert)
@@ -251,5 +251,7 @@ def test_any_changed_bit_is_detected() -> None:
     good = MESSAGE + trailer(KEY, 1, str(PEER), MESSAGE, NOW)
     for at in range(len(good)):
         payload = good[:at] + bytes((good[at] ^ 1,)) + good[at + 1 :]
-        verdict = validate(instance(), DatagramReceived(0, "eth0", PEER, VRRP_GROUP4, 255, payload), Director().proof)
+        verdict = validate(
+            instance(), DatagramReceived(0, "eth0", PEER, VRRP_GROUP4, 255, payload), DatedReceiver().proof
+        )
         assert isinstance(verdict, Rejected), at

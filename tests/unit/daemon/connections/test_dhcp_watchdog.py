@@ -14,7 +14,7 @@ from pyvrrp.model.vrrp import State
 from tests.conformance.helpers.play import master, us
 
 
-class Bed:
+class TickingWatchdog:
     def __init__(self) -> None:
         self.reports: list[bool] = []
         self.watchdog = Watchdog(self.reports.append)
@@ -30,19 +30,19 @@ class Bed:
 
 
 @pytest.fixture
-def bed() -> Iterator[Bed]:
+def bed() -> Iterator[TickingWatchdog]:
     with patch("asyncio.get_running_loop"):
-        yield Bed()
+        yield TickingWatchdog()
 
 
-def test_it_expires_before_the_address_and_recovers_slowly(bed: Bed) -> None:
+def test_it_expires_before_the_address_and_recovers_slowly(bed: TickingWatchdog) -> None:
     assert bed.wait(100, works=True) == []
     assert bed.wait(4, works=False) == [], "a single crash is no reason"
     assert bed.wait(LIFETIME - 7, works=False)[-1:] == [True]
     assert bed.wait(100, works=True) == [True] * 29 + [False]
 
 
-def test_a_process_that_never_starts(bed: Bed) -> None:
+def test_a_process_that_never_starts(bed: TickingWatchdog) -> None:
     assert bed.wait(15, works=False) == [True]
     bed.watchdog.close()
     assert bed.reports == [True, False]

@@ -38,7 +38,7 @@ def set_device(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> SetDevice:
     return write
 
 
-class Director:
+class LinkEnd:
     """It has an IPv4 instance with these excluded VIPs."""
 
     def __init__(self, role: str, *vips: str, device: str = "eth0", more: str = "") -> None:
@@ -50,15 +50,15 @@ class Director:
         self.own.describe_settings(config)
         self.others = OtherDirectors()
 
-    def takeover_by(self, other: Director) -> Takeover:
+    def takeover_by(self, other: LinkEnd) -> Takeover:
         self.own.describe_instances([self.snapshot], 0)
         told(self.others, other.own.describe_instances([other.snapshot], 0), {"director": "{}"})
         return predict_takeovers(self.own.addresses, [seen(self.others, self.own)])["web"]
 
 
 def test_the_master_follows_the_settings_of_both_directors(set_device: SetDevice) -> None:
-    master = Director("MASTER", "fd00::11/64", "fd00::10/64", device="ens3")
-    backup = Director("BACKUP", "fd00::10/64", "fd00::11/64")
+    master = LinkEnd("MASTER", "fd00::11/64", "fd00::10/64", device="ens3")
+    backup = LinkEnd("BACKUP", "fd00::10/64", "fd00::11/64")
     set_device("ens3", 0)
     set_device("eth0", 0)
     assert master.takeover_by(backup).outlook is Outlook.SERVED
@@ -99,8 +99,8 @@ def test_only_the_device_of_an_ipv6_vip_counts(
 ) -> None:
     for name, value in devices.items():
         set_device(name, value)
-    master = Director("MASTER", vip.split()[0], device="ens3")
-    takeover = master.takeover_by(Director("BACKUP", vip, more=more))
+    master = LinkEnd("MASTER", vip.split()[0], device="ens3")
+    takeover = master.takeover_by(LinkEnd("BACKUP", vip, more=more))
     if cause is None:
         assert takeover.outlook is Outlook.SERVED
     else:
@@ -109,15 +109,15 @@ def test_only_the_device_of_an_ipv6_vip_counts(
 
 def test_a_master_that_lacks_another_vip_does_not_excuse_the_backup(set_device: SetDevice) -> None:
     set_device("eth0", 1)
-    master = Director("MASTER", "fd00::10/64", "fd01::10/64 dev eth1")
-    backup = Director("BACKUP", "fd00::10/64 dev eth1", "fd01::10/64")
+    master = LinkEnd("MASTER", "fd00::10/64", "fd01::10/64 dev eth1")
+    backup = LinkEnd("BACKUP", "fd00::10/64 dev eth1", "fd01::10/64")
     assert "IPv6 for fd01::10 is off there" in master.takeover_by(backup).text
 
 
 def test_a_master_reports_nothing_that_would_end_a_drain(set_device: SetDevice) -> None:
     set_device("eth0", 1)
-    former_master = Director("BACKUP", "fd00::10/64", device="ens3")
-    assert former_master.takeover_by(Director("MASTER", "fd00::10/64")).failures is None
+    former_master = LinkEnd("BACKUP", "fd00::10/64", device="ens3")
+    assert former_master.takeover_by(LinkEnd("MASTER", "fd00::10/64")).failures is None
 
 
 @pytest.mark.parametrize(

@@ -53,7 +53,7 @@ def _fresh(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(program._THROTTLE, "maximum", 0)
 
 
-class Director:
+class PageServer:
     """Serves the status that `status` returns for the number of the request."""
 
     def __init__(self, status: Callable[[int], Status]) -> None:
@@ -80,7 +80,7 @@ class Director:
         return await self._service.answer(request)
 
 
-async def show(director: Director, directory: Path) -> tuple[str, str]:
+async def show(director: PageServer, directory: Path) -> tuple[str, str]:
     """The page after a while, and the errors of the browser."""
     listener = socket.create_server(("127.0.0.1", 0))
     server = await Server(director.answer, lambda error: None).start(listener)
@@ -137,7 +137,7 @@ def with_names(name: str, state: str) -> Status:
 
 async def test_the_page_is_live_and_escapes_names(tmp_path: Path) -> None:
     name = "\"><img src=x onerror=\"document.body.id='broken'\"><script>document.body.id='broken'</script>"
-    director = Director(lambda number: with_names(name, "BACKUP" if number == 1 else "MASTER"))
+    director = PageServer(lambda number: with_names(name, "BACKUP" if number == 1 else "MASTER"))
     page, complaints = await show(director, tmp_path)
     assert director.pages > 1
     assert '<span class="good">MASTER</span>' in page
@@ -149,7 +149,7 @@ async def test_the_page_is_live_and_escapes_names(tmp_path: Path) -> None:
 
 
 async def test_the_page_says_that_the_director_does_not_answer(tmp_path: Path) -> None:
-    director = Director(lambda number: WORST)
+    director = PageServer(lambda number: WORST)
     director.silent_after = 1
     page, _ = await show(director, tmp_path)
     assert 'id="offline"' in page

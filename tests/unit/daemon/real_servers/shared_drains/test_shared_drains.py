@@ -56,7 +56,7 @@ def health_report(config: Config) -> str:
     return json.dumps({"virtual_servers": [virtual.health for virtual in balancer.virtual_servers()]})
 
 
-class Director:
+class SavingSupervisor:
     """Stands for `RunningConfig`, with its real file."""
 
     def __init__(self, directory: Path, text: str = "", **values: object) -> None:
@@ -111,14 +111,14 @@ DAMAGED = {
 @pytest.mark.slow
 @pytest.mark.parametrize("kind", DAMAGED)
 async def test_a_damaged_message_changes_nothing_and_is_logged_once(tmp_path: Path, kind: str) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     await director.receive(dict.fromkeys((*DRAIN_ORDERS, SERVER_QUERIES, SERVER_REPLIES), DAMAGED[kind]))
     assert director.overrides.values == {"drain": LOCAL}
     director.log.assert_called_once()
 
 
 async def test_a_repeated_order_gives_one_event_with_its_origin(tmp_path: Path) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     for _ in range(2):
         await director.receive({DRAIN_ORDERS[0]: message()})
     director.history.add.assert_called_once()
@@ -128,7 +128,7 @@ async def test_a_repeated_order_gives_one_event_with_its_origin(tmp_path: Path) 
 
 async def test_the_orders_that_0_10_0_has_saved_are_read_whole(tmp_path: Path) -> None:
     stored = json.loads((ROOT / "tests/unit/released/cedd08d5/state/shared-drains/overrides.json").read_text())
-    director = Director(tmp_path, pool().replace("10.0.0.", "192.0.2.2"), **stored)
+    director = SavingSupervisor(tmp_path, pool().replace("10.0.0.", "192.0.2.2"), **stored)
     await director.receive({})
     assert list(director.shared.reports["drain_orders"]) == [DrainOrder(**stored["drain_orders"]["orders"][1])]
     assert director.overrides.values["drain"] == stored["drain"]
@@ -138,13 +138,13 @@ async def test_the_orders_that_0_10_0_has_saved_are_read_whole(tmp_path: Path) -
 
 
 async def test_damaged_saved_orders_lose_no_drain(tmp_path: Path) -> None:
-    director = Director(tmp_path, drain_orders={"orders": [7]})
+    director = SavingSupervisor(tmp_path, drain_orders={"orders": [7]})
     await director.receive({DRAIN_ORDERS[0]: message()})
     assert Overrides(str(tmp_path)).values["drain"] == {**LOCAL, ORDER.server: []}
 
 
 async def test_a_full_disk_loses_no_drain_and_gives_no_confirmation(tmp_path: Path, monkeypatch) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     monkeypatch.setattr(director.overrides, "_write", lambda: Path("/dev/full").write_text("x"))
     await director.receive({DRAIN_ORDERS[0]: message()})
     assert saved(director) == {**LOCAL, ORDER.server: []}
@@ -161,7 +161,7 @@ def test_an_older_order_is_no_confirmation(time: int, answers: dict[str, str]) -
 
 
 async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     director.overrides.is_unread, director.overrides._values = True, {}
     await director.receive({DRAIN_ORDERS[0]: message()})
     director.overrides.read()
@@ -172,7 +172,7 @@ async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> No
 
 @pytest.mark.slow
 async def test_a_drain_waits_until_the_health_is_known(tmp_path: Path) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     director.workers.read_snapshot.return_value = None
     await director.receive({DRAIN_ORDERS[0]: message()})
     assert saved(director) == LOCAL
@@ -190,7 +190,7 @@ async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
 ) -> None:
     for name in ("SpareDescriptors", "SessionLines", "SharedStarter"):  # they open file descriptors
         monkeypatch.setattr(f"pyvrrp.daemon.processes.workers.{name}", Mock())
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     options = Options(run_checkers=run_checkers)
     director.workers = Workers(options, {}, Mock(), Mock(), Mock(), fail=Mock(), mail=Mock(), changed=Mock())
     await director.receive({DRAIN_ORDERS[0]: message()})
@@ -200,7 +200,7 @@ async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
 @pytest.mark.slow
 @pytest.mark.parametrize("drains", [True, False])
 async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, drains: bool) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     director.workers.read_snapshot.return_value = None
     await director.receive({DRAIN_ORDERS[0]: message(server="10.0.0.2:80", drains=drains)})
     (order,) = read_message("".join(director.published.values())).orders
@@ -209,7 +209,7 @@ async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, dra
 
 
 async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: Path) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     result = await drain.run(director, {"server": "127.0.0.1"}, director.shared)
     assert result["confirmations"] is None
     assert not any(director.published.values())
@@ -218,7 +218,7 @@ async def test_loopback_servers_and_earlier_drains_are_not_published(tmp_path: P
 @pytest.mark.slow
 async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(tmp_path: Path) -> None:
     values = {"drain": {"10.0.0.1:8080": []}, "drain_orders": json.loads(message())}
-    reloaded, other = Director(tmp_path / "a", pool(real_port=8080), **values), Director(tmp_path / "b")
+    reloaded, other = SavingSupervisor(tmp_path / "a", pool(real_port=8080), **values), SavingSupervisor(tmp_path / "b")
     await other.receive({DRAIN_ORDERS[0]: message()})
     await drain.undrain(reloaded, {"server": "10.0.0.1"}, reloaded.shared)
     await other.receive(reloaded.published)
@@ -227,7 +227,9 @@ async def test_undrain_also_ends_the_order_for_a_port_that_a_reload_has_changed(
 
 async def test_a_command_that_arrives_during_the_start_is_shared(tmp_path: Path, monkeypatch) -> None:
     lines = f"keep_connections\nshare_drains\n{KEY % ''}\nvirtual_ipaddress {{\n192.0.2.10/24\n}}"
-    director = Director(tmp_path, f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n{lines}\n}}\n{pool()}")
+    director = SavingSupervisor(
+        tmp_path, f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\n{lines}\n}}\n{pool()}"
+    )
     unused = ("workers", "history", "service_manager", "read_status", "namespace", "is_replaced")
     services = Services(Mock(), "", "", Mock(), running=director, **dict.fromkeys(unused, Mock()))
     monkeypatch.setattr(services, "_needed", lambda: {"share_drains"})
@@ -242,7 +244,7 @@ async def test_a_command_that_arrives_during_the_start_is_shared(tmp_path: Path,
 
 
 async def test_a_peer_gets_a_limited_number_of_answers(tmp_path: Path, monkeypatch) -> None:
-    director = Director(tmp_path)
+    director = SavingSupervisor(tmp_path)
     monkeypatch.setattr(director.shared.queries, "_answer", AsyncMock(return_value="{}"))
     many = [{"token": f"{number:016}", "server": "10.0.0.1"} for number in range(500)]
     await director.receive({SERVER_QUERIES: json.dumps({"queries": many})})
@@ -276,7 +278,7 @@ def test_the_largest_list_fits_into_the_messages() -> None:
 def test_the_cost_is_linear_up_to_2500_pools(tmp_path: Path, has_one_port: bool) -> None:
     def life(count: int):
         text = "".join(pool(port, 80 if has_one_port else port) for port in range(1, count + 1))
-        sender, receiver = Director(tmp_path / "a", text), Director(tmp_path / "b", text)
+        sender, receiver = SavingSupervisor(tmp_path / "a", text), SavingSupervisor(tmp_path / "b", text)
         limited = {"server": "10.0.0.1", "from": "192.0.2.10:1"}
         yield "drain", lambda: asyncio.run(drain.run(sender, {"server": "10.0.0.1"}, sender.shared))
         yield "receive", lambda: asyncio.run(receiver.receive(sender.published))
@@ -291,7 +293,7 @@ def test_the_cost_is_linear_up_to_2500_pools(tmp_path: Path, has_one_port: bool)
 
 @pytest.mark.slow
 def test_the_release_before_keeps_the_drains_after_a_downgrade(tmp_path: Path) -> None:
-    director = Director(tmp_path / "state")
+    director = SavingSupervisor(tmp_path / "state")
     asyncio.run(director.receive({DRAIN_ORDERS[0]: message()}))
     (tmp_path / "pool.conf").write_text(pool())
     program = """
