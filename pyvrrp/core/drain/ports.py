@@ -18,6 +18,14 @@ class Flow(NamedTuple):
     vip: Address
     port: int
 
+    @property
+    def vip_and_port(self) -> tuple[Address, int]:
+        return self.vip, self.port
+
+    def from_other_end(self) -> Flow:
+        """The flow of the client's socket, if the client is on this machine too."""
+        return Flow(client=self.vip, client_port=self.port, vip=self.client, port=self.client_port)
+
 
 def balanced_ports(config: Config) -> dict[Address, set[int]]:
     """The TCP ports of virtual servers, by address. Port 0 stands for all."""

@@ -44,6 +44,8 @@ _SAMPLE_SECONDS: Final = 2.0
 _UPDATE_SECONDS: Final = 0.1
 """The time for finding further balanced ports during a drain."""
 _LISTING: Final = "list the connections of IPVS"
+_ALL_PORTS: Final = 0
+"""The port of a virtual server that balances all ports."""
 
 
 class Client(NamedTuple):
@@ -58,6 +60,10 @@ class Client(NamedTuple):
     """Its entry in conntrack, if it has NAT or a mark."""
     is_masqueraded: bool = False
     """Whether the server is another machine, which answers to an own address of this director."""
+
+    @property
+    def has_nat(self) -> bool:
+        return self.server != self.flow.vip_and_port
 
     @property
     def is_open(self) -> bool:
@@ -93,23 +99,27 @@ class Tables:
     ) -> None:
         """`flows_of`: the ports for which `balanced_flows` must be complete. `offer` has the known balanced ports."""
         self._vips = {vip.packed: vip for vip in vips}
-        self._flows_of, self._offer = flows_of, offer
+        self._flows_of = flows_of
+        self._offer = offer
 
     @cached_property
     def tracked(self) -> list[tuple[Flow, Way, Connection]]:
         """The connections with NAT, or with a mark that may choose their route. Each has the packets of its server."""
-        marks, connections = False, []
+        marks = False
+        connections = []
         with_ipvs = bool(self._balanced) or not self._listing.is_complete
         with suppress(KernelError):  # the kernel has no policy routing
             marks = has_mark_rules()
         with suppress(KernelError), closing(conntrack.Conntrack()) as table:  # without the module, there is no NAT
             connections = table.read_translated(self._vips, with_ipvs=with_ipvs, with_marked=marks)
-        return [
-            (Flow(ip_address(way.source), way.source_port, vip, way.destination_port), other, connection)
-            for connection in connections
-            for way, other in ((connection.there, connection.back), (connection.back, connection.there))
-            if (vip := self._vips.get(way.destination)) is not None
-        ]
+        tracked = []
+        for connection in connections:
+            for requests, answers in ((connection.there, connection.back), (connection.back, connection.there)):
+                vip = self._vips.get(requests.destination)
+                if vip is not None:
+                    flow = Flow(ip_address(requests.source), requests.source_port, vip, requests.destination_port)
+                    tracked.append((flow, answers, connection))
+        return tracked
 
     @cached_property
     def _balanced(self) -> dict[Port, list[bytes]]:
@@ -139,7 +149,7 @@ class Tables:
 
     def _needs_all_lines(self) -> bool:
         """Only the connections show the ports of a firewall mark, and of a virtual server for all ports."""
-        wanted = {*self._flows_of, *((vip, 0) for vip in self._vips.values())}
+        wanted = {*self._flows_of, *((vip, _ALL_PORTS) for vip in self._vips.values())}
         with closing(LinuxIpvs()) as ipvs:
             endpoints = [key.endpoint for key in ipvs.table() if key.protocol in (Protocol.TCP, None)]
         return any(endpoint is None or (endpoint.address, endpoint.port) in wanted for endpoint in endpoints)
@@ -174,12 +184,14 @@ def read_flows(ports: Mapping[Address, Collection[int]]) -> list[Flow]:
 
 
 def read_clients(network: Network, tables: Tables, *, with_nat: bool = True) -> list[Client]:
-    here, virtual = (frozenset(address.packed for address in found) for found in (network.addresses, network.virtual))
+    here = frozenset(address.packed for address in network.addresses)
+    virtual = frozenset(address.packed for address in network.virtual)
     own = OwnAddresses(here, virtual, Containers(network.vrrp_devices))
     tracked = tables.tracked if with_nat else []
     targets = here.intersection(answers.source for _, answers, _ in tracked)
     sockets = {found.flow: found for found in read_tcp_sockets({*network.links, *map(ip_address, targets)})}
-    clients, server_address = [], cache(ip_address)
+    server_address = cache(ip_address)
+    clients = []
     for flow, answers, connection in tracked:
         server = server_address(answers.source), answers.source_port
         if answers.source in here:
@@ -190,7 +202,7 @@ def read_clients(network: Network, tables: Tables, *, with_nat: bool = True) -> 
             clients.append(Client(flow, server, None, connection))
         elif own.stay(answers.destination):
             clients.append(Client(flow, server, None, connection, is_masqueraded=True))
-    clients += [Client(flow, flow[2:], found) for flow, found in sockets.items() if flow.vip in network.links]
+    clients += [Client(flow, flow.vip_and_port, found) for flow, found in sockets.items() if flow.vip in network.links]
     return list(_without_real_server([client for client in clients if client.flow.port != PORT], network, tables))
 
 
@@ -203,9 +215,10 @@ def _without_real_server(clients: Sequence[Client], network: Network, tables: Ta
         yield from clients
         return
     for client in clients:
-        vip, port = client.flow[2:]
-        serves_as_backup = client.socket is not None and (vip in network.permanent or client.server[0] != vip)
-        if not serves_as_backup or balanced.isdisjoint(((vip, port), (vip, 0))):
+        vip = client.flow.vip
+        server_address, _ = client.server
+        serves_as_backup = client.socket is not None and (vip in network.permanent or server_address != vip)
+        if not serves_as_backup or balanced.isdisjoint((client.flow.vip_and_port, (vip, _ALL_PORTS))):
             yield client
 
 
@@ -220,14 +233,17 @@ def reply_packets(clients: Sequence[Client]) -> list[Packet]:
     @cache
     def device_of(server: Address) -> int:
         with suppress(KernelError):  # the container has gone
-            return find_route(server)[0]
+            device, _ = find_route(server)
+            return device
         return 0
 
     packets = []
-    for flow, server, socket, tracked, _ in clients:
-        mark = 0 if tracked is None else tracked.mark
-        if socket is None:
-            packets.append(Packet(flow.client, *server, mark, device_of(server[0])))
+    for client in clients:
+        flow = client.flow
+        mark = 0 if client.tracked is None else client.tracked.mark
+        if client.socket is None:
+            server_address, server_port = client.server
+            packets.append(Packet(flow.client, server_address, server_port, mark, device_of(server_address)))
         else:
             packets.append(Packet(flow.client, flow.vip, flow.port, mark))
     return packets
@@ -238,7 +254,10 @@ class _Losses:
 
     def __init__(self, network: Network, offer: Offer, forwarding: Forwarding, listening: Collection[int]) -> None:
         """`listening` has the ports on which local programs listen."""
-        self._network, self._peer, self._ports, self._listening = network, forwarding.peer, offer.ports, listening
+        self._network = network
+        self._peer = forwarding.peer
+        self._ports = offer.ports
+        self._listening = listening
         self._peer_addresses = set(map(ip_address, forwarding.peer_addresses))
         self._arrives = {
             (offer.segments[index].device, offer.segments[index].version): arrives
@@ -259,9 +278,10 @@ class _Losses:
             return f"the client runs on the next master, {self._peer}"
         if client.is_masqueraded:
             return "the firewall uses masquerade for the server (use snat to a VIP)"
-        if flow[2:] in self._ports:
+        if flow.vip_and_port in self._ports:
             return missing_route or self._missing_path(client, hop)
-        if client.socket is not None and client.server[1] not in self._listening:
+        _, server_port = client.server
+        if client.socket is not None and server_port not in self._listening:
             return f"a proxy or another local program connects from the VIP {flow.vip} (give it another source address)"
         return "the port came into use after the drain began"
 
@@ -282,46 +302,66 @@ def count(
     network: Network, offer: Offer, forwarding: Forwarding | None, lost: Mapping[Flow, str], *, with_nat: bool
 ) -> Count:
     """Count the connections except the `lost` ones. With `forwarding`, also find those that cannot be kept."""
-    by_port: dict[int, list[tuple[int, Listener]]] = {}
-    for inode, listener in read_listeners().items():
-        by_port.setdefault(listener.port, []).append((inode, listener))
+    listening = _listeners_by_port()
     tables = Tables(network.links, offer=offer)
     clients = [client for client in read_clients(network, tables, with_nat=with_nat) if client.is_open]
-    # If both ends of a connection are here, only one of them counts.
-    local = {client.flow for client in clients if client.flow.client in network.links}
-    skipped = {flow for flow in local if flow.port > flow.client_port and (*flow[2:], *flow[:2]) in local}
-    skipped.update(lost, offer.abandoned.intersection(client.flow for client in clients if client.is_abandoned))
-    counted = [client for client in clients if client.flow not in skipped] if skipped else clients
+    counted = _countable(clients, network, offer, lost)
     causes: dict[Flow, str] = {}
     if forwarding is not None:
-        texts = _Losses(network, offer, forwarding, by_port).causes(counted)
+        texts = _Losses(network, offer, forwarding, listening).causes(counted)
         causes = {client.flow: text for client, text in zip(counted, texts, strict=True) if text}
         counted = [client for client, text in zip(counted, texts, strict=True) if not text]
-    numbers, ports = Counter(client.flow[2:] for client in counted if not client.is_masqueraded), offer.ports
-    kept = {port: number for port, number in numbers.items() if port in ports}
-    servers = {port: port for port in kept}
-    servers.update((client.flow[2:], client.server) for client in counted if client.tracked and client.socket)
-    listeners = {
-        port: frozenset(
-            inode for inode, listener in by_port.get(servers[port][1], ()) if listener.accepts(servers[port][0])
-        )
-        for port in kept
-    }
+    numbers = Counter(client.flow.vip_and_port for client in counted if not client.is_masqueraded)
+    offered = offer.ports
+    kept = {port: number for port, number in numbers.items() if port in offered}
+    listeners = _listeners_of(kept, counted, listening)
     return Count(
         kept=kept,
         lost=causes,
-        listeners={port: inodes for port, inodes in listeners.items() if inodes},
+        listeners=listeners,
         # A program may stop during the count. Its listener must then be missing exactly if its connections are.
         all_listeners=frozenset(read_listeners()).union(*listeners.values()),
-        has_nat=any(client.server != client.flow[2:] for client in clients),
+        has_nat=any(client.has_nat for client in clients),
     )
+
+
+def _listeners_by_port() -> dict[int, dict[int, Listener]]:
+    """Return the listening TCP sockets by their ports, and then by their inodes."""
+    by_port: dict[int, dict[int, Listener]] = {}
+    for inode, listener in read_listeners().items():
+        by_port.setdefault(listener.port, {})[inode] = listener
+    return by_port
+
+
+def _countable(clients: list[Client], network: Network, offer: Offer, lost: Collection[Flow]) -> list[Client]:
+    """Leave out the lost and the abandoned connections. If both ends of a connection are here, only one counts."""
+    local = {client.flow for client in clients if client.flow.client in network.links}
+    second_ends = {flow for flow in local if flow.port > flow.client_port and flow.from_other_end() in local}
+    abandoned = offer.abandoned.intersection(client.flow for client in clients if client.is_abandoned)
+    skipped = second_ends.union(lost, abandoned)
+    return [client for client in clients if client.flow not in skipped] if skipped else clients
+
+
+def _listeners_of(
+    ports: Collection[Port], clients: Sequence[Client], listening: Mapping[int, Mapping[int, Listener]]
+) -> dict[Port, frozenset[int]]:
+    """Return the inodes of the sockets that accept the connections to each port. A port without any is left out."""
+    after_nat = {client.flow.vip_and_port: client.server for client in clients if client.tracked and client.socket}
+    found = {}
+    for port in ports:
+        server_address, server_port = after_nat.get(port, port)
+        candidates = listening.get(server_port, {})
+        inodes = frozenset(inode for inode, listener in candidates.items() if listener.accepts(server_address))
+        if inodes:
+            found[port] = inodes
+    return found
 
 
 def reset(network: Network, offer: Offer, lost: Collection[Flow], *, with_nat: bool) -> None:
     """End the connections. The client of a container gets its reset from the new master, after its next packet."""
     ports = offer.ports
     clients = read_clients(network, Tables(network.links, offer=offer), with_nat=with_nat)
-    clients = [client for client in clients if client.flow[2:] in ports or client.flow in lost]
+    clients = [client for client in clients if client.flow.vip_and_port in ports or client.flow in lost]
     tcp_sockets.reset([client.socket for client in clients if client.socket is not None])
     with closing(conntrack.Conntrack()) as table:
         table.remove([client.tracked for client in clients if client.socket is None and client.tracked is not None])

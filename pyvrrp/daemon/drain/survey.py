@@ -130,9 +130,9 @@ def _segments(network: Network, clients: Iterable[Client], version: int) -> Iter
 def _services(network: Network, clients: Sequence[Client], tables: Tables) -> list[Service]:
     """Return the ports of local programs and containers on each VIP."""
     links, balanced, listeners = network.links, network.balanced, read_listeners().values()
-    connected = _ports_by_vip(client.flow[2:] for client in clients)
-    in_use = _ports_by_vip(client.flow[2:] for client in clients if client.is_open and not client.is_abandoned)
-    translated = _ports_by_vip([*(flow[2:] for flow in tables.translated_flows()), *tables.balanced_ports])
+    connected = _ports_by_vip(client.flow.vip_and_port for client in clients)
+    in_use = _ports_by_vip(client.flow.vip_and_port for client in clients if client.is_open and not client.is_abandoned)
+    translated = _ports_by_vip([*(flow.vip_and_port for flow in tables.translated_flows()), *tables.balanced_ports])
     services = []
     for vip, link in links.items():
         accepting = [listener for listener in listeners if listener.accepts(vip)]
