@@ -36,18 +36,21 @@ _BACKOFF_MAX_SECONDS: Final = 64.0
 _JITTER_SECONDS: Final = 1.0
 """Each delay is shorter or longer by up to this much, so that clients do not all retry at once."""
 _RENEW_RETRY_SECONDS: Final = 60.0
-"""Minimum retry delay while the address is in use. For a short lease, it is this fraction of the phase instead:"""
+"""Minimum retry delay while the address is in use."""
 _RENEW_RETRY_FRACTION: Final = 1 / 4
+"""For a short lease, the minimum retry delay is this fraction of the phase instead."""
 _START_DELAY_SECONDS: Final = 1.0
 """Maximum random delay before the first message of a client without a lease."""
 _AGE_STEPS: Final = 20
-"""The age of a lease is rounded up to this many steps per lease time. The longest step:"""
+"""The age of a lease is rounded up to this many steps per lease time."""
 _AGE_STEP_MAX_SECONDS: Final = 30
+"""The longest of those steps."""
 _AGE_DIGITS: Final = 10
 """Maximum length of an age."""
 _PRIVATE: Final = tuple(map(IPv4Network, ("10.0.0.0/8", "172.16.0.0/12", "192.168.0.0/16")))
-"""Many modems hand out a private address until their uplink works. Such a lease is renewed after:"""
+"""Many modems hand out a private address until their uplink works."""
 _PRIVATE_RENEW_SECONDS: Final = 60.0
+"""The lease of a private address is renewed after this time at the latest."""
 _ATTEMPTS: Final = 3
 """After this many messages without an answer, the client looks for another server, and reports the silence."""
 
