@@ -113,3 +113,13 @@ def scheduler_warnings(servers: Iterable[tuple[VirtualServer, Endpoint, int]]) -
                 " also move clients of other servers. Open connections stay. To avoid that, use weight 1 or lb_algo mh"
             )
     return [*dict.fromkeys(warnings)]
+
+
+def sorry_server_warnings(servers: Iterable[tuple[VirtualServer, RealServer]]) -> list[JSON]:
+    """Name the drained servers that are also the sorry server of their pool. A drain does not stop that use."""
+    return [
+        f"{real.endpoint} is also the sorry server of {virtual.key.endpoint or virtual.key}: although it is drained,"
+        " it gets all new connections while that pool has no quorum. Keep it running until another server is up"
+        for virtual, real in servers
+        if virtual.sorry_server is not None and virtual.sorry_server.endpoint == real.endpoint
+    ]
