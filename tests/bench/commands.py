@@ -44,7 +44,7 @@ def measure(program: str, names: Collection[str]) -> Mapping[str, float]:
     with tempfile.TemporaryDirectory() as directory, closing(Lab(Path(directory), directors=1)) as lab:
         lab.start("d1", program, instance(interval=1))
         lab.until_master("d1")
-        socket = ["--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"]
+        socket = ["--socket", lab.daemons["d1"].socket]
         show = _spent(["show", *socket])
         for name, (line, _, _) in COMMANDS.items():
             if f"command-{name}" not in names:

@@ -10,7 +10,6 @@ whole process tree; that of a reload ends when the daemon is at rest again.
 
 from __future__ import annotations
 
-import os
 import resource
 import signal
 import socket
@@ -25,11 +24,11 @@ from itertools import pairwise
 from pathlib import Path
 from urllib.request import Request, urlopen
 
-from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from tests.bench.results import Row, main
 from tests.bench.usage import processor_time, resident
+from tests.kernel.helpers.ipvs_host import IpvsHost
 from tests.topology.helpers.daemons import BIN, OURS, Daemon
 from tests.topology.helpers.lab import instance
 from tests.topology.helpers.net import Host, inside
@@ -110,16 +109,14 @@ def key(virtual: int) -> ServiceKey:
     return ServiceKey.of(Endpoint(VIRTUAL + virtual, 80), Protocol.TCP)
 
 
-class AnsweringHost:
+class AnsweringHost(IpvsHost):
     """A namespace in which every address of a real server answers."""
 
     def __init__(self) -> None:
-        self.host = Host("director", f"bench-{os.getpid()}")
+        super().__init__()
         self.host.run("ip", "route", "add", "local", f"{REAL}/9", "dev", "lo")
         self.host.set_sysctls("net.core.somaxconn=4096")
         with inside(self.host.namespace):
-            self.ipvs = LinuxIpvs()
-            self.ipvs.ready()
             self._listener = socket.create_server(("0.0.0.0", 80), backlog=4096)
         self.checked_at: list[float] = []
         self._thread = threading.Thread(target=self._answer)
@@ -140,8 +137,7 @@ class AnsweringHost:
         self._listener.shutdown(socket.SHUT_RDWR)
         self._listener.close()
         self._thread.join()
-        self.ipvs.close()
-        self.host.close()
+        super().close()
 
 
 class Running:

@@ -53,12 +53,7 @@ class SlowServers(WebServers):
 
 class SlowServersBed(InitBed):
     answers: SlowServers
-
-    def start_web_servers(self) -> None:
-        self.answers.close()
-        self.answers = SlowServers()
-        for host in self.servers.values():
-            self.answers.serve(host, "inet")
+    web_servers = SlowServers
 
     def balance(self, program: str, option: str, stack: ExitStack) -> None:
         self.init()

@@ -63,7 +63,7 @@ def measure(program: str, names: Collection[str]) -> dict[str, float]:
             time.sleep(REST)
             found["memory"] = resident(lab.hosts["d1"])
         if "show-cpu" in names and program == OURS:
-            socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+            socket = lab.daemons["d1"].socket
             shown = min(spent(str(BIN / "pyvrrp"), "show", "--socket", socket) for _ in range(5))
             found["show-cpu"] = shown / min(spent(sys.executable, "-c", "pass") for _ in range(5))
     return found

@@ -144,9 +144,7 @@ class Client:
 
 def add_host(net: Net, name: str, address: str) -> Host:
     host = net.add_host(name)
-    net.plug(host, "eth0", "br0")
-    host.set_link("eth0", up=True)
-    host.add_address("eth0", f"{address}/24")
+    net.connect(host, "eth0", "br0", f"{address}/24")
     return host
 
 

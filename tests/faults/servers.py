@@ -62,7 +62,7 @@ Drain = Callable[[bool], None]
 
 def start_pyvrrp(bed: InitBed, stack: ExitStack) -> Drain:
     bed.directors["d1"].set_sysctls(*bed.sysctls)
-    arguments = f"{private(SERVER)}:{PORT}", "--socket", f"/run/pyvrrp/{bed.start(bed.files['d1']).pid}.sock"
+    arguments = f"{private(SERVER)}:{PORT}", "--socket", bed.start(bed.files["d1"]).socket
     return lambda drained: pyvrrp("drain" if drained else "undrain", *arguments).check_returncode()
 
 

@@ -138,8 +138,7 @@ class FaultSite(Stage):
             self.files[name] = text.replace(" process nginx", f" process {name}{self._suffix}")
 
     def _add_server(self, host: Host, address: str) -> None:
-        self.net.plug(host, "eth0", "br0" if self.kind.forwarding == "DR" else "br1")
-        host.run_ip("link set eth0 up", f"address add {address}/24 dev eth0")
+        self.net.connect(host, "eth0", "br0" if self.kind.forwarding == "DR" else "br1", f"{address}/24")
         if self.kind.forwarding == "NAT":
             host.run_ip(f"route add default via {GATEWAY}")
         elif self.kind.forwarding == "DR":

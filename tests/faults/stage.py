@@ -127,9 +127,7 @@ class Stage:
                 self.hosts[name] = self.net.add_host(name)
                 self.plug(name)
             self.client = self.net.add_host("client")
-            self.net.plug(self.client, "eth0", "br0")
-            self.client.set_link("eth0", up=True)
-            self.client.add_address("eth0", "192.0.2.9/24")
+            self.net.connect(self.client, "eth0", "br0", "192.0.2.9/24")
             self._add_services()
             self._stack = self._stack.pop_all()
 
@@ -191,9 +189,7 @@ class Stage:
         """Connect eth1 of the directors to a new host for the real servers."""
         server = self.net.add_host("server")
         for host, address in ((self.hosts["d1"], "10.0.0.1"), (self.hosts["d2"], "10.0.0.2"), (server, SERVER)):
-            self.net.plug(host, "eth1", "br1")
-            host.set_link("eth1", up=True)
-            host.add_address("eth1", f"{address}/24")
+            self.net.connect(host, "eth1", "br1", f"{address}/24")
             host.run("sysctl", "-qw", "net.ipv4.ip_forward=1")
         server.run("ip", "route", "add", "default", "via", GATEWAY)
         return server

@@ -47,4 +47,4 @@ def receive_buffers(pid: int) -> set[int]:
 def test_receive_buffers(lab: Lab, program: str, definitions: str, more: str, size: int) -> None:
     lab.start("d1", program, f"global_defs {{\n{definitions}\n}}\n", instance(priority=150, more=more))
     lab.until_master("d1")
-    assert size in receive_buffers(int((lab.directory / "d1.vrrp.pid").read_text()))
+    assert size in receive_buffers(lab.daemons["d1"].vrrp_worker())

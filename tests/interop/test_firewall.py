@@ -124,7 +124,7 @@ def test_keywords_of_iptables_are_mapped(lab: Lab) -> None:
 def test_rules_stay_after_a_worker_was_killed(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=100, more="no_accept"))
     lab.until(lambda: led(lab) == 1, what="d1 is MASTER and has said so")
-    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+    crash(lab.daemons["d1"].vrrp_worker())
     lab.until(lambda: led(lab) == 2, what="the new worker is master")
     assert VIP in tables(lab.hosts["d1"])
     assert not reaches(lab.hosts["d2"], VIP)

@@ -63,7 +63,7 @@ def test_the_address_is_announced_while_the_quorum_holds(bed: TrafficBed, capsys
     connection = bed.connect()
     name = connection.ask()
     assert forwards_unknown(bed) == ["1", "1"]
-    where = {"socket": f"/run/pyvrrp/{daemon.pid}.sock", "netns": None}
+    where = {"socket": daemon.socket, "netns": None}
     assert drain_director(wait=None, **where) == 0
     bed.until(lambda: not director.holds(VIP), what="the address is withdrawn")
     assert connection.ask() == name

@@ -34,9 +34,7 @@ def test_a_server_is_removed_when_its_session_goes_down(tmp_path, program) -> No
         net.add_bridge("br0")
         director, server = net.add_host("d1"), net.add_host("rs")
         for number, host in ((1, director), (2, server)):
-            net.plug(host, "eth0", "br0")
-            host.set_link("eth0", up=True)
-            host.add_address("eth0", f"192.0.2.{number}/24")
+            net.connect(host, "eth0", "br0", f"192.0.2.{number}/24")
 
         def served() -> bool:
             return "192.0.2.2:80" in director.run("ipvsadm", "-Ln")

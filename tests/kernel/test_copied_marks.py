@@ -64,7 +64,7 @@ def reported_by_drain(bed: TrafficBed) -> list[int]:
     """Return the active connections that `pyvrrp drain` would report for each real server of d2."""
     daemon = bed.daemons["d2"]
     servers = [real["address"] for each in daemon.part("lvs")["virtual_servers"] for real in each["real_servers"]]
-    return [ServerReader(f"/run/pyvrrp/{daemon.pid}.sock", address, None).read().active for address in servers]
+    return [ServerReader(daemon.socket, address, None).read().active for address in servers]
 
 
 def test_clients_keep_their_server_after_a_takeover_until_it_is_removed(tmp_path: Path) -> None:

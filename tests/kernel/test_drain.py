@@ -32,7 +32,7 @@ def run(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> Run:
 
     def run(command: Callable[..., int], server: str, **options: object) -> tuple[int, str, str]:
         capsys.readouterr()
-        status = command(server, socket=f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock", netns=None, **options)
+        status = command(server, socket=bed.daemons["d1"].socket, netns=None, **options)
         return (status, *capsys.readouterr())
 
     return run

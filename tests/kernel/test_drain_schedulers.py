@@ -60,7 +60,7 @@ def start(bed: TrafficBed, text: str) -> None:
 
 
 def control(bed: TrafficBed) -> str:
-    return f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock"
+    return bed.daemons["d1"].socket
 
 
 def answers(bed: TrafficBed, family: str = "inet") -> list[str]:

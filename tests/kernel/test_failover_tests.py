@@ -48,7 +48,7 @@ def start(bed: TrafficBed, servers: str, *more_vips: str) -> None:
 def run(
     bed: TrafficBed, capsys: pytest.CaptureFixture[str], check: str | None = None, timeout: int | None = 0
 ) -> tuple[int, str]:
-    status = try_failover(check=check, timeout=timeout, socket=f"/run/pyvrrp/{bed.daemons['d1'].pid}.sock")
+    status = try_failover(check=check, timeout=timeout, socket=bed.daemons["d1"].socket)
     return status, "".join(capsys.readouterr())
 
 

@@ -86,7 +86,7 @@ def test_only_the_named_namespace_gets_the_table_and_changes_there_are_undone(
 
     def drift() -> list[dict[str, object]]:
         ran = subprocess.run(
-            [BIN / "pyvrrp", "lvs", "diff", "--json", "--socket", f"/run/pyvrrp/{daemon.pid}.sock"],
+            [BIN / "pyvrrp", "lvs", "diff", "--json", "--socket", daemon.socket],
             capture_output=True,
             text=True,
             check=False,

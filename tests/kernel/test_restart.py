@@ -69,7 +69,7 @@ def test_a_restart_keeps_the_table_and_the_failed_server(tmp_path: Path) -> None
             kept = [line for line in table if "10.77.0.1:80" in line]
             assert (len(kept), len(table)) == (2, 4)
             daemon.conf.write_text(CONF)
-            restart = [BIN / "pyvrrp", "restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock"]
+            restart = [BIN / "pyvrrp", "restart", "--socket", daemon.socket]
             done = subprocess.run(restart, capture_output=True, text=True, timeout=100)
             assert done.returncode == 0, done.stdout + done.stderr + daemon.log()
 

@@ -88,9 +88,7 @@ def net() -> Iterator[Net]:
         made.add_bridge("lan")
         for number, name in ((1, "director"), (2, "peer")):
             host = made.add_host(name)
-            made.plug(host, "eth0", "lan")
-            host.set_link("eth0", up=True)
-            host.add_address("eth0", f"10.77.0.{number}/24")
+            made.connect(host, "eth0", "lan", f"10.77.0.{number}/24")
         yield made
 
 

@@ -22,7 +22,7 @@ def test_the_servers_of_a_dr_pool_lack_the_vip(tmp_path: Path) -> None:
         bed.until(lambda: len(bed.table()) == 8, what="both pools have their servers")
 
         def reported() -> list[bool]:
-            services = read_status(f"/run/pyvrrp/{daemon.pid}.sock").virtual_servers
+            services = read_status(daemon.socket).virtual_servers
             return [service.unanswered is not None for service in services]
 
         bed.until(lambda: reported() == [False, False], what="no client waits")

@@ -62,8 +62,7 @@ def test_a_reboot_breaks_no_connection(tmp_path: Path) -> None:
         net = stack.enter_context(closing(Net()))
         net.add_bridge("br0")
         client = net.add_host("client")
-        net.plug(client, "eth0", "br0")
-        client.run_ip("link set eth0 up", "address add 192.0.2.50/24 dev eth0")
+        net.connect(client, "eth0", "br0", "192.0.2.50/24")
         first, second = boot_pair(stack, net, tmp_path)
         stack.callback(lambda: sys.stdout.write(f"{first.journal()}\n\n{second.journal()}"))  # shown after a failure
         set_up(first, second)

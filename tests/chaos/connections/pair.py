@@ -161,7 +161,7 @@ class Pair:
         """Do what `pyvrrp restart` does."""
         daemon = self._site.daemons[self._director(role)]
         starts = daemon.log().count(_HELPER_STARTS)
-        run_command(f"/run/pyvrrp/{daemon.pid}.sock", "restart", {}, stretched(60))
+        run_command(daemon.socket, "restart", {}, stretched(60))
         self._until(lambda: daemon.log().count(_HELPER_STARTS) > starts, "the new program runs")
         self._until_following()
 

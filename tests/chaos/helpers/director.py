@@ -177,7 +177,7 @@ class ChaosDirector:
         end = time.monotonic() + LIMIT
         while self.runs and self.daemon is not None and time.monotonic() < end:
             try:
-                return run_command(f"/run/pyvrrp/{self.daemon.pid}.sock", command, arguments, timeout=LIMIT)
+                return run_command(self.daemon.socket, command, arguments, timeout=LIMIT)
             except NoDaemonError:
                 time.sleep(0.1)
             except RefusedError as error:
@@ -214,7 +214,7 @@ class ChaosDirector:
     @property
     def listens(self) -> bool:
         """Whether it answers commands. Before that, a signal, a lack of descriptors or half a file may end it."""
-        return self.daemon is not None and os.path.exists(f"/run/pyvrrp/{self.daemon.pid}.sock")
+        return self.daemon is not None and os.path.exists(self.daemon.socket)
 
     def use_file(self, command: str) -> None:
         self.is_outdated = self.command(command) is None

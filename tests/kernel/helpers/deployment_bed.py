@@ -6,14 +6,12 @@ import json
 import re
 import subprocess
 import sys
-from collections.abc import Callable
 from contextlib import ExitStack
 from pathlib import Path
 
 from tests.kernel.helpers import web_traffic
+from tests.kernel.helpers.guide_bed import GuideBed
 from tests.kernel.helpers.web_traffic import Visit
-from tests.topology.helpers.machines import Machines
-from tests.waiting import until
 
 SERVERS = {"web1": "192.0.2.21", "web2": "192.0.2.22"}
 """They have the guide's addresses also with NAT, so that its commands need no change."""
@@ -24,22 +22,19 @@ SSH = '#!/bin/sh\necho "ssh $*"\nread answer\n'
 """It waits while the test does the work of the remote command."""
 
 
-class DeploymentBed:
+class DeploymentBed(GuideBed):
     def __init__(self, directory: Path, stack: ExitStack, method: str, directors: int = 2) -> None:
-        self._directory = directory
-        self._stack = stack
         self._is_nat = method == "NAT"
-        self._programs: dict[str, subprocess.Popen[bytes]] = {}
         public = "10.0.0" if self._is_nat else "192.0.2"
         self.vip = f"{public}.10"
-        self.directors = [f"director{number}" for number in range(1, directors + 1)]
         addresses = {name: [address] for name, address in SERVERS.items()}
         addresses["client"] = [f"{public}.99"]
-        for number, name in enumerate(self.directors, 1):
+        for number in range(1, directors + 1):
+            name = f"director{number}"
             addresses[name] = [f"{public}.{number}"]
             if self._is_nat:
                 addresses[name].append(f"192.0.2.{number}")
-        self.machines = Machines(directory, addresses, stack)
+        super().__init__(directory, addresses, stack)
         ssh = directory / "programs/ssh"
         ssh.write_text(SSH)
         ssh.chmod(0o755)
@@ -133,21 +128,6 @@ class DeploymentBed:
         self.directors.remove(master)
         self.until(self.masters, "a backup takes over")
 
-    def until_in_use(self, *servers: str) -> None:
-        """Wait until all directors give new connections to exactly these servers."""
-        expected = {SERVERS[name] for name in servers}
-
-        def agrees(director: str) -> bool:
-            table = self.machines.run(director, "ipvsadm -Ln")
-            return set(re.findall(r"-> (\S+):80 +\w+ +[1-9]", table)) == expected
-
-        self.until(lambda: all(map(agrees, self.directors)), f"all directors use {servers}")
-
-    def until(self, condition: Callable[[], object], what: str) -> None:
-        until(condition, what, within=60, describe=self.describe)
-
     def describe(self) -> str:
-        script = "pyvrrp show; ipvsadm -Lnc | grep -v _WAIT"
-        shown = [self.machines.run(name, script) for name in self.directors]
-        shown += [self.output(name) for name in self._programs if name != "visits"]
-        return "\n".join([*shown, (self._directory / "daemons.log").read_text()])
+        outputs = [self.output(name) for name in self._programs if name != "visits"]
+        return "\n".join([*outputs, super().describe()])

@@ -42,10 +42,11 @@ class WebServers(Answers):
 
 class InitBed(TrafficBed):
     answers: WebServers
+    web_servers = WebServers
 
     def start_web_servers(self) -> None:
         self.answers.close()
-        self.answers = WebServers()
+        self.answers = self.web_servers()
         for host in self.servers.values():
             self.answers.serve(host, "inet")
 

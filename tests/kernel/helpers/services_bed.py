@@ -7,12 +7,12 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from tests.topology.helpers.machines import Machines, commands
-from tests.waiting import until
+from tests.kernel.helpers.guide_bed import GuideBed
+from tests.topology.helpers.machines import commands
 
 DOCS = Path(__file__).parents[3] / "docs"
 UNPACKED = Path(sys.prefix, "servers")
@@ -51,26 +51,19 @@ def steps(heading: str, page: str = "balance-other-services.md") -> list[tuple[S
     return list(commands(text.partition("\n##")[0], ON))
 
 
-class ServicesBed:
+class ServicesBed(GuideBed):
     """No machine has a route to the outside, so no query or mail can leave."""
 
     def __init__(self, directory: Path, setup: str, stack: ExitStack) -> None:
-        self.machines = Machines(directory, ADDRESSES[setup], stack)
-        self._directory = directory
-        self._setup = setup
-        self._stack = stack
+        super().__init__(directory, ADDRESSES[setup], stack)
         self._served = directory / "served"
         self._served.touch()
         self._first_ports = itertools.count(20000, 100)
-        self._programs: dict[str, subprocess.Popen[bytes]] = {}
         for name in DIRECTORS:
             self.machines.run(name, "mount -t tmpfs tmpfs /etc/modules-load.d")  # the page writes into it
         if (UNPACKED / "usr").exists():
             for name in (*SERVERS, "client"):
                 self.machines.run(name, f"mount -t overlay -o lowerdir={UNPACKED}/usr:/usr overlay /usr")
-
-    def address(self, machine: str) -> str:
-        return ADDRESSES[self._setup][machine][0]
 
     def play(self, heading: str) -> None:
         for where, block in steps(heading):
@@ -118,25 +111,5 @@ class ServicesBed:
                 print(server[0], file=file)
         return done.returncode == 0
 
-    def in_use(self, director: str) -> set[str]:
-        """Return the servers to which IPVS gives new connections."""
-        table = self.machines.run(director, "ipvsadm -Ln")
-        addresses = re.findall(r"-> (\S+):\d+ +\w+ +[1-9]", table)
-        return {name for name in SERVERS if self.address(name) in addresses}
-
-    def until_in_use(self, *servers: str) -> None:
-        def is_in_use() -> bool:
-            return all(self.in_use(director) == set(servers) for director in DIRECTORS)
-
-        self.until(is_in_use, f"both directors use {servers}")
-
     def until_shown(self, director: str, text: str) -> None:
         self.until(lambda: text in self.machines.run(director, "pyvrrp show"), f"{director} shows {text}")
-
-    def until(self, condition: Callable[[], object], what: str) -> None:
-        until(condition, what, within=60)
-
-    def describe(self) -> str:
-        script = "pyvrrp show; ipvsadm -Lnc; ip -br addr"
-        shown = [self.machines.run(name, script) for name in DIRECTORS]
-        return "\n".join([*shown, (self._directory / "daemons.log").read_text()])

@@ -17,7 +17,7 @@ VIP = "192.0.2.100"
 
 def test_no_failover_while_the_backup_lacks_a_port(lab: Lab) -> None:
     def run(name: str, *words: str) -> CompletedProcess[str]:
-        return pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock")
+        return pyvrrp(*words, "--socket", lab.daemons[name].socket)
 
     def reported() -> list[str]:
         others = lab.daemons["d1"].show()["other_directors"] or ()

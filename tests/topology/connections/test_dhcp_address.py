@@ -59,7 +59,7 @@ def lose_power(lab: Lab, name: str) -> None:
 
 
 def command(lab: Lab, name: str, *words: str) -> None:
-    done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock")
+    done = pyvrrp(*words, "--socket", lab.daemons[name].socket)
     assert done.returncode == 0, done.stderr
 
 
@@ -108,7 +108,7 @@ def test_a_takeover_keeps_the_address_and_the_connections(lab: Lab, provider: Pr
     lab.until(lambda: provider.state("d2")["at"] > before, what="d2 renews the lease")
     assert talk.works()
     assert "connections end" not in lab.daemons["d2"].log()
-    said = show("VI_1", "--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock").stdout
+    said = show("VI_1", "--socket", lab.daemons["d2"].socket).stdout
     assert f"Internet       {ADDRESS} from 203.0.113.1 (" in said
     talk.close()
 
@@ -218,7 +218,7 @@ def test_ipv6_stays_off_and_a_crash_of_the_vrrp_worker_changes_nothing(lab: Lab,
     assert not has_ipv6(host)
     talk = Talk(provider.client, provider.host, socket.SOCK_STREAM, (SITE, PORT))
     assert talk.works()
-    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+    crash(lab.daemons["d1"].vrrp_worker())
     lab.until(lambda: lab.daemons["d1"].log().count("Entering MASTER") == 2, what="the next worker is master")
     provider.until_online("d1")
     assert talk.works(server_first=True)
@@ -340,7 +340,7 @@ def test_a_dead_line_behind_the_switch(lab: Lab, provider: Provider) -> None:
     provider.host.set_link("eth0", up=False)
     problem = f"the provider's router {ROUTER} does not answer"
     lab.until(lambda: provider.state("d1")["problem"] == problem, within=60, what="the master notices it")
-    assert problem in show("--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").stdout
+    assert problem in show("--socket", lab.daemons["d1"].socket).stdout
     assert [finding for finding in doctor(lab.hosts["d1"], "--listen", "0") if problem in finding["message"]]
     provider.host.set_link("eth0", up=True)
     lab.until(lambda: not provider.state("d1")["problem"], within=60, what="the line works again")
@@ -402,7 +402,7 @@ def test_the_other_director_takes_over_if_the_process_crashes_again_and_again(la
     lab.until(kill_until_moved, within=60, what="only d2 has the address")
     provider.until_online("d2")
     assert lab.daemons["d1"].instance("VI_1")["effective_priority"] == 1
-    said = " ".join(show("VI_1", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").stdout.split())
+    said = " ".join(show("VI_1", "--socket", lab.daemons["d1"].socket).stdout.split())
     assert "the DHCP client failed: master only while no other director is, until it works again" in said
     lab.stop("d2")
     lab.until(lambda: lab.hosts["d1"].holds(GATEWAY), what="d1 is better than no master")

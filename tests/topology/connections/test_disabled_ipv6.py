@@ -24,7 +24,7 @@ def test_failover_is_refused_if_only_the_backup_lacks_ipv6(lab: Lab, capsys: pyt
     lab.start("d2", OURS, instance(priority=100, interval=CALM, more=more))
     lab.until_backup("d2")
     assert [vip["address"] for vip in lab.daemons["d2"].show()["disabled_ipv6"]] == [VIP_6]
-    socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    socket = lab.daemons["d1"].socket
 
     def outlook() -> Outlook | None:
         takeover = read_status(socket).takeovers.get("VI_1")

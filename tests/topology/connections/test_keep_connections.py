@@ -41,7 +41,7 @@ def until_master(lab: Lab, name: str) -> None:
 
 
 def command(lab: Lab, name: str, *words: str) -> None:
-    done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock")
+    done = pyvrrp(*words, "--socket", lab.daemons[name].socket)
     assert done.returncode == 0, done.stderr
 
 
@@ -56,7 +56,7 @@ def test_connections_continue_after_each_takeover(lab: Lab, gateways: Gateways) 
     gateways.open()
     gateways.start("d2")  # long after the connections
     gateways.until_copied("d1", "d2")
-    crash(int((lab.directory / "d2.vrrp.pid").read_text()))
+    crash(lab.daemons["d2"].vrrp_worker())
     gateways.open()
     gateways.until_copied("d1", "d2")
     lose_power(lab, "d1")
@@ -223,7 +223,7 @@ def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> 
     lab.until(lambda: f"(VI_1) connections: {text}" in lab.daemons["d2"].log(), what="d2 says so")
     assert lab.daemons["d2"].part("connections")["problem"] == text.partition(": ")[2]
     lab.until(
-        lambda: "(it refuses the connection" in show("--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock").stdout,
+        lambda: "(it refuses the connection" in show("--socket", lab.daemons["d2"].socket).stdout,
         what="it is in pyvrrp show",
     )
     found = pyvrrp("doctor", str(lab.directory / "d2.conf"), "--netns", lab.hosts["d2"].namespace, "--listen", "0")
@@ -233,12 +233,12 @@ def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> 
 def test_the_first_line_says_whether_somebody_would_take_over(lab: Lab, gateways: Gateways) -> None:
     def until_first_line(name: str, text: str) -> None:
         def first_line() -> str:
-            return show("--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock").stdout.partition("\n")[0]
+            return show("--socket", lab.daemons[name].socket).stdout.partition("\n")[0]
 
         lab.until(lambda: text in first_line(), within=40, what=f"{name} says: {text}")
 
     def timeline() -> str:
-        return pyvrrp("events", "--timeline", "--json", "--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock").stdout
+        return pyvrrp("events", "--timeline", "--json", "--socket", lab.daemons["d2"].socket).stdout
 
     gateways.start("d1")
     until_master(lab, "d1")

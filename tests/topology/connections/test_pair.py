@@ -17,7 +17,7 @@ pytestmark = pytest.mark.root
 
 def first_lines(lab: Lab, name: str) -> str:
     """Those of `pyvrrp show`, which say who has the addresses."""
-    return show("--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock").stdout.partition("\npyvrrpd ")[0]
+    return show("--socket", lab.daemons[name].socket).stdout.partition("\npyvrrpd ")[0]
 
 
 @pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)
@@ -41,7 +41,7 @@ def test_each_of_three_directors_knows_the_others(lab: Lab) -> None:
         other = lab.address(names[(number + 2) % 3])
         text = f"This machine has 192.0.2.{101 + number}; {other} would take over."
         lab.until(lambda: text in first_lines(lab, name), within=40, what=f"{name} says: {text}")  # noqa: B023
-    socket = f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock"
+    socket = lab.daemons["d2"].socket
 
     def owners(address: str = "192.0.2.103") -> list[str]:
         """The last ones of an address, as the second director knows them."""
@@ -83,6 +83,6 @@ def test_no_failover_to_a_keepalived_whose_check_has_failed(lab: Lab, tmp_path: 
     health.unlink()
     text = "track_script web probably failed there: its priority fell from 103 to 101"
     lab.until(lambda: f"may take over, but {text}" in first_lines(lab, "d2"), what="d2 knows why it is master")
-    done = pyvrrp("failover", "--socket", f"/run/pyvrrp/{lab.daemons['d2'].pid}.sock")
+    done = pyvrrp("failover", "--socket", lab.daemons["d2"].socket)
     assert (done.returncode, text in done.stderr) == (1, True)
     assert lab.daemons["d2"].instance("VI_1")["failover"] == "off"

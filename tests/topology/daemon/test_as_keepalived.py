@@ -61,7 +61,7 @@ def test_process_names_in_the_configuration_have_priority(
     monkeypatch.setitem(PROGRAMS, OURS, str(link))
     lab.start("d1", OURS, "global_defs {\n process_names\n}\n", instance())
     lab.until_master("d1")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     assert names(worker) == ("keepalived_vrrp", "keepalived")
 
 

@@ -40,7 +40,7 @@ class LimitedMaster:
 
     @property
     def worker(self) -> int:
-        return int((self.lab.directory / "d1.vrrp.pid").read_text())
+        return self.lab.daemons["d1"].vrrp_worker()
 
     def lose_worker(self) -> None:
         """Kill the worker, and prevent the start of another one."""
@@ -76,7 +76,7 @@ def test_a_fifo_has_one_reader_after_the_death_of_a_worker(lab: Lab, tmp_path: P
     lab.start("d1", OURS, fifo + instance())
     lab.until_master("d1")
     lab.until(lambda: readers.exists() and readers.read_text(), what="the first reader")
-    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGKILL)
     lab.until(lambda: len(readers.read_text().split()) == 2, what="a new reader")
     first, second = map(int, readers.read_text().split())
     lab.until(lambda: not alive(first), what="the end of the first reader")
@@ -192,7 +192,7 @@ def test_a_hanging_worker_loses_all_when_the_backup_takes_over(lab: Lab, vip: st
     lab.start("d2", OURS, instance(priority=100, **settings))
     lab.until_backup("d2")
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
-    with hanging(int((lab.directory / "d1.vrrp.pid").read_text())):
+    with hanging(lab.daemons["d1"].vrrp_worker()):
         lab.until_logged("d1", "vrrp worker hangs, and another director has taken over; killing it")
         lab.until_logged("d1", f"removed {vips[-1]} from")
         lab.until_master("d1", vip)
@@ -207,7 +207,7 @@ def test_a_hanging_worker_keeps_the_address_that_no_backup_takes_over(lab: Lab) 
     lab.start("d1", OURS, instance(), instance(priority=100, interval=CALM, more="down_timer_adverts 100", **other))
     lab.until_master("d1")
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     with hanging(worker):
         lab.holds_for(lambda: lab.holders() == ["d1"], seconds=5, what="d1 keeps the address")
     assert alive(worker)
@@ -218,7 +218,7 @@ def test_a_hanging_worker_is_not_killed_for_advertisements_that_it_would_refuse(
     lab.start("d2", OURS, instance(priority=100, version=2, interval=1, password="wrong"))
     lab.until(lambda: lab.holders() == ["d1", "d2"], what="both are master")
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     with hanging(worker):
         lab.holds_for(lambda: "killing it" not in lab.daemons["d1"].log(), seconds=5, what="the worker stays")
     assert alive(worker)
@@ -233,7 +233,7 @@ def test_a_master_without_addresses_notifies_when_it_loses_after_a_crash(lab: La
     daemon = lab.daemons["d1"]
     lab.reload("d1", user, instance(priority=2, interval=40, vips=(), more=settings))
     lab.until(lambda: daemon.instance("VI_1")["master_priority"] == 2, what="d1 is master with a low priority")
-    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGKILL)
     lab.until_logged("d1", "listening for one skew time")
     assert daemon.instance("VI_1")["resuming"]
     assert not notified.exists()

@@ -197,7 +197,7 @@ def test_a_stop_removes_everything(lab: Lab) -> None:
         assert not lab.hosts[name].processes()
         assert sorted(lab.hosts[name].addresses()) == [held for held in before[name] if held != f"{VIP}/24"]
         assert not list(lab.directory.glob(f"{name}*.pid"))
-        assert not Path(f"/run/pyvrrp/{lab.daemons[name].pid}.sock").exists()
+        assert not Path(lab.daemons[name].socket).exists()
 
 
 def test_the_workers_share_a_script_starter_and_survive_its_death(lab: Lab, tmp_path: Path) -> None:

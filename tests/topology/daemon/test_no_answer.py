@@ -87,7 +87,7 @@ def test_a_suspended_worker_that_a_reload_replaces(lab: Lab) -> None:
     user = "global_defs {\n script_user root\n}\n"
     lab.start("d1", OURS, user, instance(priority=150))
     lab.until_master("d1")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     os.kill(worker, signal.SIGSTOP)
     lab.reload("d1", user, instance(priority=150, more="notify_master /bin/true"))
     lab.until(lambda: not Path(f"/proc/{worker}").exists(), what="the suspended worker is killed")
@@ -97,8 +97,8 @@ def test_a_suspended_worker_that_a_reload_replaces(lab: Lab) -> None:
 def test_a_suspended_worker_while_the_program_is_replaced(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
-    socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    worker = lab.daemons["d1"].vrrp_worker()
+    socket = lab.daemons["d1"].socket
     with subprocess.Popen([BIN / "pyvrrp", "restart", "--socket", socket], stdout=subprocess.DEVNULL):
         lab.until(lambda: "Replacing the program" in lab.daemons["d1"].log(), within=60, what="the restart")
         os.kill(worker, signal.SIGSTOP)
@@ -112,7 +112,7 @@ def test_without_memory_no_address_stays_and_later_a_new_worker_starts(lab: Lab)
     daemon = int((lab.directory / "d1.pid").read_text())
     size = int(Path(f"/proc/{daemon}/statm").read_text().split()[0]) * resource.getpagesize()
     before = resource.prlimit(daemon, resource.RLIMIT_AS, (size, resource.RLIM_INFINITY))
-    os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGKILL)
+    os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGKILL)
     lab.until(lambda: lab.holders() == [], what="another director could take over")
     resource.prlimit(daemon, resource.RLIMIT_AS, before)
     lab.until_master("d1")
@@ -122,7 +122,7 @@ def test_a_suspended_worker_of_a_killed_daemon(lab: Lab) -> None:
     """It would remove the address of the next daemon when it continues."""
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     os.kill(worker, signal.SIGSTOP)
     os.kill(int((lab.directory / "d1.pid").read_text()), signal.SIGKILL)
     lab.daemons["d1"].process.wait()
@@ -167,7 +167,7 @@ def test_a_stop_while_the_program_is_replaced(lab: Lab, tmp_path: Path, monkeypa
     monkeypatch.setenv("STATE_DIRECTORY", str(tmp_path))
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    socket = lab.daemons["d1"].socket
     lab.until(lambda: list(tmp_path.glob("*/events-*")), what="events")
     directory = next(tmp_path.glob("*/events-*")).parent
     command = [BIN / "pyvrrp", "restart", "--socket", socket]

@@ -76,7 +76,7 @@ def test_the_unit_runs_on_the_master_only(lab: Lab, units: Units) -> None:
     lab.until_master("d1")
     lab.until(lambda: units.state == "active", what="the unit runs on the master")
     calls = units.calls
-    done = pyvrrp("restart", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
+    done = pyvrrp("restart", "--socket", lab.daemons["d1"].socket)
     assert done.returncode == 0, done.stderr
     assert "runs again" in done.stdout
     assert units.calls == calls, "a restart does not touch the unit"
@@ -97,7 +97,7 @@ def test_one_of_two_directors_runs_its_unit(lab: Lab, units: Units) -> None:
         return [line.split(".")[0] for line in units.file.read_text().splitlines() if line.endswith(" active")]
 
     def command(*words: str) -> None:
-        done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
+        done = pyvrrp(*words, "--socket", lab.daemons["d1"].socket)
         assert done.returncode == 0, done.stderr
 
     lab.until_master("d1")  # d2 stops its unit as soon as it starts
@@ -161,7 +161,7 @@ def test_the_unit_of_a_removed_instance_stops_at_a_restart(lab: Lab, units: Unit
     units.signal(signal.SIGSTOP)
     timer = threading.Timer(2, units.signal, (signal.SIGCONT,))
     timer.start()
-    done = pyvrrp("restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+    done = pyvrrp("restart", "--socket", daemon.socket)
     timer.join()
     assert done.returncode == 0, done.stderr
     lab.until(lambda: units.state == "inactive", what="the unit stops")

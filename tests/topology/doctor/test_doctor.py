@@ -213,7 +213,7 @@ def test_a_running_keepalived_is_reported(lab: Lab, tmp_path: Path) -> None:
     lab.start("d1", KEEPALIVED, instance())
     lab.until_master("d1")
     path = conf(tmp_path, instance(vrid=52))
-    left = Path(f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")  # of a crashed pyvrrpd that had the same pid
+    left = Path(lab.daemons["d1"].socket)  # of a crashed pyvrrpd that had the same pid
     left.parent.mkdir(exist_ok=True)
     left.touch()
     found = [
@@ -241,7 +241,7 @@ def test_a_silent_daemon_counts_only_in_its_own_namespace(lab: Lab, monkeypatch:
         raise SilentError(f"the daemon at {path} did not answer")
 
     lab.start("d1", OURS, instance())
-    monkeypatch.setattr(gather, "sockets", lambda: [f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"])
+    monkeypatch.setattr(gather, "sockets", lambda: [lab.daemons["d1"].socket])
     monkeypatch.setattr(gather, "read_status", be_silent)
     for name, host in lab.hosts.items():
         with inside(host.namespace):

@@ -203,9 +203,7 @@ def test_a_sync_group_with_both_ip_versions_and_a_second_cable(pair: Pair, lab: 
     first = lab.hosts["d1"]
     second_instance = instance("six", vrid=52, interval=CALM, vips=("fe80::100/64", f"{VIP_6}/64"), more="nopreempt")
     echo = pair.start(other=second_instance + sync_group("both", "web", "six"))
-    lab.net.plug(first, "eth1", "br0", mac=lab.mac("d1", 1))
-    first.set_link("eth1", up=True)
-    first.add_address("eth1", "192.0.2.11/24 metric 100")
+    lab.net.connect(first, "eth1", "br0", "192.0.2.11/24 metric 100", mac=lab.mac("d1", 1))
     connections = [echo.connect("d1")]
     echo.vip = VIP_6
     connections.append(echo.connect("d1"))
@@ -397,7 +395,7 @@ def test_nothing_is_left_if_the_old_master_ends(pair: Pair, lab: Lab, end: Calla
 def test_refusals_change_nothing(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
     def refusal() -> str:
         unchanged = traces(lab.hosts["d1"])
-        assert failover(drain=MINUTE, force=True, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock") == 1
+        assert failover(drain=MINUTE, force=True, socket=lab.daemons["d1"].socket) == 1
         assert (traces(lab.hosts["d1"]), "Entering BACKUP" in lab.daemons["d1"].log().partition("MASTER")[2]) == (
             unchanged,
             False,

@@ -37,10 +37,8 @@ class ThreeDirectors(Pair):
         return instance("web", priority=PRIORITIES[name], interval=0.2, more=more)
 
     def until_all_connected(self, name: str) -> None:
-        def count() -> int:
-            return sum(other.is_there for other in read_status(self.socket(name)).other_directors or ())
-
-        self.lab.until(lambda: count() == 2, within=60, lasting=1, what=f"{name} knows both other directors")
+        daemon = self.lab.daemons[name]
+        self.lab.until(lambda: daemon.count_connected() == 2, within=60, lasting=1, what=f"{name} knows both others")
 
     def connect(self, name: str) -> list[socket.socket]:
         connections = []

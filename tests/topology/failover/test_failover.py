@@ -23,7 +23,7 @@ Run = Callable[..., tuple[int, str, str]]
 def run(lab: Lab, capsys: pytest.CaptureFixture[str]) -> Run:
     def run(command: Callable[..., int], name: str | None, **options: bool) -> tuple[int, str, str]:
         capsys.readouterr()
-        status = command(name, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", netns=None, **options)
+        status = command(name, socket=lab.daemons["d1"].socket, netns=None, **options)
         return (status, *capsys.readouterr())
 
     return run
@@ -36,7 +36,7 @@ def test_keepalived_takes_over_until_resume(lab: Lab, run: Run) -> None:
     lab.start("d2", KEEPALIVED, instance(priority=100, interval=CALM))
     lab.until_backup("d2")
 
-    command = [BIN / "pyvrrp", "failover", "VI_1", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"]
+    command = [BIN / "pyvrrp", "failover", "VI_1", "--socket", lab.daemons["d1"].socket]
     done = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
     assert (done.returncode, done.stderr) == (0, "")
     assert done.stdout == (

@@ -33,7 +33,7 @@ Run = Callable[..., tuple[int, str]]
 
 
 def socket_of(lab: Lab, name: str = "d1") -> str:
-    return f"/run/pyvrrp/{lab.daemons[name].pid}.sock"
+    return lab.daemons[name].socket
 
 
 @pytest.fixture
@@ -308,8 +308,7 @@ def test_a_router_with_a_closed_outside_passes(lab: Lab, run: Run, listeners: Li
     outer = "198.51.100.10"
     lab.net.add_bridge("br1")
     for number, (name, host) in enumerate(lab.hosts.items(), 1):
-        lab.net.plug(host, "eth1", "br1")
-        host.run_ip("link set eth1 up", f"address add 198.51.100.{number}/24 dev eth1")
+        lab.net.connect(host, "eth1", "br1", f"198.51.100.{number}/24")
         block(lab, name, "iif eth1 drop")
         listeners.tcp(host, 80)
     start(lab, *(calm(priority, vips=(f"{VIP}/24", f"{outer}/24 dev eth1")) for priority in (150, 100)))

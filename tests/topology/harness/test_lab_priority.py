@@ -17,6 +17,6 @@ def test_only_the_worker_gets_real_time_priority(lab, is_protected) -> None:
     expected = os.SCHED_RR | os.SCHED_RESET_ON_FORK if is_protected and is_permitted else os.SCHED_OTHER
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     lab.until(lambda: os.sched_getscheduler(worker) == expected, lasting=0.3, what=f"its policy is {expected}")
     assert os.sched_getscheduler(lab.daemons["d1"].pid) == os.SCHED_OTHER

@@ -20,7 +20,7 @@ from tests.topology.helpers.net import monitored
 
 
 def events(daemon: Daemon, *arguments: str) -> list[dict[str, Any]]:
-    said = pyvrrp("events", "--json", "--socket", f"/run/pyvrrp/{daemon.pid}.sock", *arguments)
+    said = pyvrrp("events", "--json", "--socket", daemon.socket, *arguments)
     assert said.returncode in (0, 1, 3), said.stderr
     return [json.loads(line) for line in said.stdout.splitlines()]
 
@@ -31,7 +31,7 @@ def until_reloaded(lab: Lab, name: str, result: str = "complete") -> None:
 
 
 def restart(lab: Lab, *options: str, name: str = "d1", status: int = 0) -> str:
-    command = [BIN / "pyvrrp", "restart", "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock", *options]
+    command = [BIN / "pyvrrp", "restart", "--socket", lab.daemons[name].socket, *options]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100)
     assert done.returncode == status, done.stdout + done.stderr
     return done.stdout + done.stderr

@@ -106,6 +106,20 @@ class Daemon:
         """The process id of the supervisor (`ip netns exec` replaces itself by it)."""
         return self.process.pid
 
+    @property
+    def socket(self) -> str:
+        """The path of its control socket."""
+        return f"/run/pyvrrp/{self.pid}.sock"
+
+    def vrrp_worker(self) -> int:
+        """The process id in the PID file of the VRRP worker. Unlike `worker_pids`, this does not ask the daemon."""
+        return int(self._pid_file.with_suffix(".vrrp.pid").read_text())
+
+    def count_connected(self) -> int:
+        """The number of other directors that are connected, and have sent their names and instances."""
+        others = read_status(self.socket, 60).other_directors or ()
+        return sum(1 for other in others if other.is_there and other.name and other.instances)
+
     def protect_workers(self) -> None:
         """Give new VRRP and BFD workers real-time priority, so that a busy machine does not delay their packets.
 
@@ -157,7 +171,7 @@ class Daemon:
 
         def is_shown() -> bool:
             try:
-                answers.append(read_status(f"/run/pyvrrp/{self.pid}.sock", 20))
+                answers.append(read_status(self.socket, 20))
             except NoDaemonError:
                 assert self.process.poll() is None, self.log()
             return bool(answers)
@@ -196,7 +210,7 @@ class Daemon:
         """Log and status, for the report of a failed test."""
         text = f"--- {self.host.name}: {self.program}, its log ---\n{self.whole_log()}"
         if self.program == OURS and self.process.poll() is None:
-            said = show("--socket", f"/run/pyvrrp/{self.pid}.sock")
+            said = show("--socket", self.socket)
             text += f"--- {self.host.name}: pyvrrp show ---\n{said.stdout}{said.stderr}"
         return text
 

@@ -42,7 +42,7 @@ class Pair:
         return self._other + text
 
     def socket(self, name: str) -> str:
-        return f"/run/pyvrrp/{self.lab.daemons[name].pid}.sock"
+        return self.lab.daemons[name].socket
 
     def until_connected(self, master: str, backup: str) -> None:
         def is_connected() -> bool:

@@ -20,9 +20,7 @@ class Echo:
     def __init__(self, lab: Lab, vip: str) -> None:
         self.vip = vip
         self.client = lab.net.add_host("client")
-        lab.net.plug(self.client, "eth0", "br0")
-        self.client.set_link("eth0", up=True)
-        self.client.add_address("eth0", "192.0.2.50/24")
+        lab.net.connect(self.client, "eth0", "br0", "192.0.2.50/24")
         for number, host in enumerate((*lab.hosts.values(), self.client), 1):
             host.run_ip(f"address add 2001:db8::{number}/64 dev eth0 nodad")
         self.aborted: list[str] = []

@@ -113,9 +113,9 @@ class Lab:
         self.hosts[host.name] = host
         for segment in range(segments):
             device = f"eth{segment}"
-            self.net.plug(host, device, f"br{segment}", mac=self.mac(host.name, segment))
-            host.set_link(device, up=True)
-            host.add_address(device, f"{self.address(host.name, segment)}/24")
+            self.net.connect(
+                host, device, f"br{segment}", f"{self.address(host.name, segment)}/24", mac=self.mac(host.name, segment)
+            )
 
     # ---- state
 

@@ -230,6 +230,12 @@ class Net:
             f"link set dev {port} master {bridge} up",
         )
 
+    def connect(self, host: Host, device: str, bridge: str, *addresses: str, mac: str | None = None) -> None:
+        """Plug a new device in, set it up, and add addresses with their prefix lengths."""
+        self.plug(host, device, bridge, mac=mac)
+        host.set_link(device, up=True)
+        host.add_address(device, *addresses)
+
     def port(self, host: Host, device: str) -> str:
         """The name of the switch's end of the cable."""
         return f"{host.name}-{device}"

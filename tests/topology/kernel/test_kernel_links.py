@@ -83,9 +83,7 @@ def watched() -> Iterator[Watched]:
     try:
         host = net.add_host("a")
         net.add_bridge("lan")
-        net.plug(host, "eth0", "lan", mac="02:00:00:00:00:0a")
-        host.set_link("eth0", up=True)
-        host.add_address("eth0", "192.0.2.1/24")
+        net.connect(host, "eth0", "lan", "192.0.2.1/24", mac="02:00:00:00:00:0a")
         with inside(host.namespace):
             links = LinuxLinks()
         made = Watched(net, host, links)

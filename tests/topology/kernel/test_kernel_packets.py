@@ -100,9 +100,7 @@ def scene() -> Iterator[Scene]:
         net.add_bridge("lan")
         for name, address, mac in (("a", A, MAC_A), ("b", B, "02:00:00:00:00:0b")):
             host = net.add_host(name)
-            net.plug(host, "eth0", "lan", mac=mac)
-            host.set_link("eth0", up=True)
-            host.add_address("eth0", f"{address}/24")
+            net.connect(host, "eth0", "lan", f"{address}/24", mac=mac)
             with inside(host.namespace):
                 stations.append(Station(host, LinuxPackets()))
         tap = Tap(net.switch, "lan")
@@ -282,9 +280,7 @@ def test_a_missing_address_on_a_kernel_that_cannot_bind_to_it(
 
 def test_other_interfaces_and_groups_are_not_received(scene: Scene) -> None:
     for host, address in ((scene.a.host, "198.51.100.1/24"), (scene.b.host, "198.51.100.2/24")):
-        scene.net.plug(host, "eth1", "lan")
-        host.set_link("eth1", up=True)
-        host.add_address("eth1", address)
+        scene.net.connect(host, "eth1", "lan", address)
     carried(scene)
     carried(scene, "eth1")
     other = IPv4Address("224.0.0.19")
@@ -370,9 +366,7 @@ def test_a_device_down_deleted_and_created_again(scene: Scene) -> None:
         scene.b.packets.announce("eth0", B)
     scene.b.host.run("ip", "link", "del", "eth0")
     scene.b.read()
-    scene.net.plug(scene.b.host, "eth0", "lan")
-    scene.b.host.set_link("eth0", up=True)
-    scene.b.host.add_address("eth0", f"{B}/24")
+    scene.net.connect(scene.b.host, "eth0", "lan", f"{B}/24")
     scene.b.open(51)
 
     def arrived() -> bool:

@@ -23,9 +23,7 @@ def test_direct_routes_gateways_and_missing_routes() -> None:
         asked = [ip_address(text) for text in ("192.0.2.9", "198.51.100.9", "203.0.113.9", "2001:db8::9")]
         with inside(host.namespace):
             assert not read_network().has_routes, "nothing is reported"
-        net.plug(host, "eth0", "lan")
-        host.set_link("eth0", up=True)
-        host.add_address("eth0", "192.0.2.2/24")
+        net.connect(host, "eth0", "lan", "192.0.2.2/24")
         host.run("ip", "route", "add", "198.51.100.0/24", "via", "192.0.2.1")
         host.run("ip", "route", "add", "unreachable", "203.0.113.0/24")
         with inside(host.namespace):
@@ -49,9 +47,7 @@ def test_one_unreachable_server_among_twelve_thousand(tmp_path: Path) -> None:
     try:
         net.add_bridge("lan")
         host = net.add_host("director")
-        net.plug(host, "eth0", "lan")
-        host.set_link("eth0", up=True)
-        host.add_address("eth0", "10.1.255.254/16")
+        net.connect(host, "eth0", "lan", "10.1.255.254/16")
         with inside(host.namespace):
             found = examine(str(path), advice=True)
     finally:

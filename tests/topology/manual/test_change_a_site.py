@@ -138,11 +138,9 @@ class ChangingSite(Pair):
         self.lab.hosts[name].run("sh", "-ec", script.replace("192.0.2.1/", f"{self.lab.address(name)}/"))
 
     def until_ready(self) -> None:
-        def is_ready() -> bool:
-            others = read_status(self.socket(self.master), 60).other_directors or ()
-            return sum(bool(other.is_there and other.instances) for other in others) == len(self.backups)
-
-        self.lab.until(is_ready, within=60, lasting=1, what="all backups are connected")
+        master = self.lab.daemons[self.master]
+        count = len(self.backups)
+        self.lab.until(lambda: master.count_connected() == count, within=60, lasting=1, what="the backups connect")
 
     def try_a_failover(self) -> None:
         self.until_ready()

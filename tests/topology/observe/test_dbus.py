@@ -81,7 +81,7 @@ def test_a_restart_is_no_stop(lab: Lab, bus: Bus) -> None:
     lab.start("d1", OURS, conf())
     lab.until(lambda: bus.state(VI_1) == MASTER, what="the state is on the bus")
     bus.watch()
-    assert pyvrrp("restart", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").returncode == 0
+    assert pyvrrp("restart", "--socket", lab.daemons["d1"].socket).returncode == 0
     lab.until(lambda: any("VrrpStarted" in received for received in bus.signals()), what="the new program")
     lab.until(lambda: bus.state(VI_1) == MASTER, what="the state is on the bus again")
     state = "Instance/eth0/51/IPv4 VrrpStatusChange 2"

@@ -83,7 +83,7 @@ def states_in(found: Iterable[dict[str, Any]]) -> Iterator[str]:
 def test_events_survive_a_crash_and_follow_continues(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
-    socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    socket = lab.daemons["d1"].socket
     lab.until(lambda: len([*states_in(events(lab.daemons["d1"], "VI_1"))]) == 2, what="events")
     follow = subprocess.Popen(
         [str(BIN / "pyvrrp"), "events", "VI_1", "--follow", "--json", "--socket", socket], stdout=subprocess.PIPE

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.root
 
 def test_a_failed_notify_script_is_shown_also_after_a_restart(lab: Lab) -> None:
     def run(*words: str) -> str:
-        return pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").stdout
+        return pyvrrp(*words, "--socket", lab.daemons["d1"].socket).stdout
 
     lab.start("d1", OURS, instance(more="notify_master /bin/false root"))
     lab.until_master("d1")

@@ -33,10 +33,7 @@ def test_states_reasons_and_counters(lab: Lab) -> None:
     assert master["transitions"][-1]["new"] == "MASTER"
     assert master["transitions"][-1]["cause"] == "no advertisement from the master"
     assert lab.daemons["d1"].part("vrrp")["sync_groups"][0]["state"] == "MASTER"
-    codes = [
-        pyvrrp("status", "--exit-code", "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock").returncode
-        for name in ("d1", "d2")
-    ]
+    codes = [pyvrrp("status", "--exit-code", "--socket", lab.daemons[name].socket).returncode for name in ("d1", "d2")]
     assert codes == [0, 10]
 
 
@@ -57,9 +54,7 @@ def test_an_instance_without_its_interface_is_in_fault(lab: Lab, before: str) ->
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "FAULT", what="the instance is in FAULT")
     assert any("later0" in reason for reason in lab.daemons["d1"].instance("VI_1")["faults"])
     host = lab.hosts["d1"]
-    lab.net.plug(host, "later0", "br0")
-    host.set_link("later0", up=True)
-    host.add_address("later0", "192.0.2.9/24")
+    lab.net.connect(host, "later0", "br0", "192.0.2.9/24")
     lab.until_master("d1")
 
 
@@ -105,5 +100,5 @@ def test_strict_mode_without_accept_is_shown_at_the_instance(lab: Lab) -> None:
     lab.until_master("d1")
     (warning,) = lab.daemons["d1"].instance("VI_1")["warnings"]
     assert f"{VIP} does not answer connections or pings" in warning
-    printed = show("VI_1", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock").stdout
+    printed = show("VI_1", "--socket", lab.daemons["d1"].socket).stdout
     assert warning in printed

@@ -160,7 +160,7 @@ def test_no_command_passes_control_characters(lab: Lab, tmp_path: Path) -> None:
         for words, arguments in (WITH_NAME | OTHERS).items():
             given = [places.get(word, word) for word in arguments.split(" ") if word]
             if words.split()[0] in FOR_DAEMON:
-                given += ["--socket", f"/run/pyvrrp/{daemon.pid}.sock"]
+                given += ["--socket", daemon.socket]
             commands[words] = [*words.split(), *given]
         shown = dict(zip(commands, on_terminals(list(commands.values())), strict=True))
     assert {words: text for words, text in shown.items() if raw(text)} == {}

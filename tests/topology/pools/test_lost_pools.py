@@ -27,7 +27,7 @@ def test_both_directors_print_a_command_that_moves_the_vip(lab: Lab) -> None:
             return socket.create_server(("127.0.0.1", port), backlog=1000)
 
     def control(name: str) -> tuple[str, str]:
-        return "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock"
+        return "--socket", lab.daemons[name].socket
 
     def shown(name: str) -> str:
         return " ".join(show(*control(name)).stdout.split())

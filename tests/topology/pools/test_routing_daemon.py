@@ -64,9 +64,7 @@ def net() -> Iterator[Net]:
 
 def add_host(net: Net, name: str, address: str) -> Host:
     host = net.add_host(name)
-    net.plug(host, "eth0", "public")
-    host.set_link("eth0", up=True)
-    host.add_address("eth0", address)
+    net.connect(host, "eth0", "public", address)
     return host
 
 

@@ -33,7 +33,7 @@ def run(lab: Lab, capsys: pytest.CaptureFixture[str]) -> Run:
     def run(action: str, server: str, **options: object) -> tuple[int, str, str]:
         capsys.readouterr()
         wishes: dict[str, object] = {"virtual_server": None, "save": False, **options}
-        socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+        socket = lab.daemons["d1"].socket
         status = change(action, server, socket=socket, netns=None, **wishes)  # type: ignore[arg-type]
         return (status, *capsys.readouterr())
 
@@ -54,7 +54,7 @@ def why_withdrawn(lab: Lab) -> str:
 
 def test_a_drain_outlasts_a_restart(lab: Lab, run: Run, capsys: pytest.CaptureFixture[str]) -> None:
     lab.start("d1", OURS, CONF)
-    wishes = {"socket": f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", "netns": None}
+    wishes = {"socket": lab.daemons["d1"].socket, "netns": None}
     assert drain("192.0.2.21:80", virtual_server="192.0.2.10", wait=None, **wishes) == 0
     assert "until you run: pyvrrp undrain 192.0.2.21:80" in run("weight", "192.0.2.21:80", weight=5)[1]
     assert weights(lab) == {"192.0.2.21:80": 0, "192.0.2.22:80": 1}
@@ -76,7 +76,7 @@ def test_a_machine_is_drained_on_all_ports_and_the_other_director_is_named(
 ) -> None:
     instance = "vrrp_instance web {\ninterface eth0\nvirtual_router_id 51\nvirtual_ipaddress { 192.0.2.10/24 }\n}\n"
     lab.start("d1", OURS, instance + CONF + CONF.replace(" 80 ", " 443 "))
-    wishes = {"socket": f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", "netns": None}
+    wishes = {"socket": lab.daemons["d1"].socket, "netns": None}
 
     def drained() -> list[tuple[str, str]]:
         services = lab.daemons["d1"].part("lvs")["virtual_servers"]
@@ -154,7 +154,7 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
         log = lab.daemons["d1"].log
         lab.until(lambda: "Removing service [127.0.0.3]" in log(), what="127.0.0.3 is down")
         alone = "192.0.2.10:80 has no other server that takes new connections"
-        wishes = {"socket": f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", "netns": None}
+        wishes = {"socket": lab.daemons["d1"].socket, "netns": None}
         assert drain("127.0.0.3:8080", virtual_server=None, wait=None, **wishes) == 0
         assert alone not in capsys.readouterr().err
         assert drain("127.0.0.2:8080", virtual_server=None, wait=None, **wishes) == 0

@@ -60,15 +60,11 @@ class SharingSite:
         self.until_connected(len(files))
 
     def until_connected(self, count: int) -> None:
-        def known(number: int) -> int:
-            others = read_status(self.socket(f"d{number}")).other_directors or ()
-            return sum(1 for other in others if other.is_there and other.name and other.instances)
-
-        numbers = range(1, count + 1)
-        self.lab.until(lambda: all(known(number) == count - 1 for number in numbers), what="they know each other")
+        daemons = [self.lab.daemons[f"d{number}"] for number in range(1, count + 1)]
+        self.lab.until(lambda: all(each.count_connected() == count - 1 for each in daemons), what="all are connected")
 
     def socket(self, name: str) -> str:
-        return f"/run/pyvrrp/{self.lab.daemons[name].pid}.sock"
+        return self.lab.daemons[name].socket
 
     def run(self, name: str, command: Callable[..., int], server: str, wait: int = 0, status: int = 0) -> str:
         found = command(server, virtual_server=None, wait=wait * SECOND or None, socket=self.socket(name), netns=None)

@@ -33,7 +33,7 @@ LOST = f"no quorum for {VIP}:80"
 
 
 def run(lab: Lab, name: str, *words: str) -> CompletedProcess[str]:
-    return pyvrrp(*words, "--socket", f"/run/pyvrrp/{lab.daemons[name].pid}.sock")
+    return pyvrrp(*words, "--socket", lab.daemons[name].socket)
 
 
 def says(lab: Lab, name: str, *words: str) -> str:

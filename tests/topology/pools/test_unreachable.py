@@ -74,9 +74,7 @@ def hosts() -> Iterator[tuple[Host, Host]]:
         made = []
         for number in (1, 2):
             host = net.add_host(f"h{number}")
-            net.plug(host, "eth0", "wire")
-            host.set_link("eth0", up=True)
-            host.add_address("eth0", f"10.9.0.{number}/24")
+            net.connect(host, "eth0", "wire", f"10.9.0.{number}/24")
             host.run("ip", "addr", "add", f"fd09::{number}/64", "dev", "eth0", "nodad")
             made.append(host)
         director, router = made

@@ -20,7 +20,7 @@ def test_the_vip_goes_with_the_last_fragment(lab: Lab, tmp_path: Path) -> None:
     daemon = lab.daemons["d1"]
 
     def reload(*options: str) -> str:
-        done = pyvrrp("reload", "--socket", f"/run/pyvrrp/{daemon.pid}.sock", *options)
+        done = pyvrrp("reload", "--socket", daemon.socket, *options)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout
 

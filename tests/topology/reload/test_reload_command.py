@@ -23,7 +23,7 @@ OTHER = "192.0.2.101"
 
 def reload(lab: Lab, *arguments: str, status: int = 0) -> str:
     """The output of the command, with errors."""
-    command = [BIN / "pyvrrp", "reload", "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", *arguments]
+    command = [BIN / "pyvrrp", "reload", "--socket", lab.daemons["d1"].socket, *arguments]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)
     assert done.returncode == status, done.stdout + done.stderr
     return done.stdout + done.stderr
@@ -65,7 +65,7 @@ def test_it_says_what_it_restored(lab: Lab) -> None:
     assert "mtu" not in host.run("ip", "route")
     assert reload(lab).endswith("nothing changes\nThe reload is complete.\n")
     host.run_ip(f"route del {routes[0]}")
-    assert api.reload(socket=f"/run/pyvrrp/{daemon.pid}.sock").restored == (first.strip(),)
+    assert api.reload(socket=daemon.socket).restored == (first.strip(),)
 
 
 def test_plan_reload_previous_and_refusal(lab: Lab) -> None:

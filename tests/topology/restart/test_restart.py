@@ -77,7 +77,7 @@ def test_commands_wait_for_the_new_program(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
     daemon = lab.daemons["d1"]
-    socket = f"/run/pyvrrp/{daemon.pid}.sock"
+    socket = daemon.socket
     before = daemon.instance("VI_1")["since"]
     daemon.conf.write_text(instance(priority=160))
     plan = restart(lab, "--plan")
@@ -114,7 +114,7 @@ def test_changes_that_a_restart_would_lose_are_refused(lab: Lab, program: Path, 
     snmp = f"global_defs {{\n enable_snmp_vrrp\n snmp_socket {snmpd.socket}\n}}\n"
     lab.start("d1", OURS, snmp, instance(), server)
     lab.until_master("d1")
-    socket, begun, done = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", tmp_path / "begun", tmp_path / "done"
+    socket, begun, done = lab.daemons["d1"].socket, tmp_path / "begun", tmp_path / "done"
     insert(program, f"import os, sys, time; begun, done = {str(begun)!r}, {str(done)!r}")
     insert(
         program,
@@ -252,7 +252,7 @@ def test_a_stop_while_a_new_worker_takes_over(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150))
     lab.until_master("d1")
     daemon = lab.daemons["d1"]
-    command = [BIN / "pyvrrp", "restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock"]
+    command = [BIN / "pyvrrp", "restart", "--socket", daemon.socket]
     with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as restarting:
         lab.until(lambda: "Taking over from the program" in daemon.log(), within=60, what="the new program runs")
         lab.stop("d1")

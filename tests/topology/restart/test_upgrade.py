@@ -75,7 +75,7 @@ def stall_worker(lab: Lab) -> None:
     It imports a module when a timer is 20 ms late for the first time, and crashes if an upgrade has removed that file.
     After this call, a busy machine can no longer cause that crash at a random step of the test.
     """
-    pid = int((lab.directory / "d1.vrrp.pid").read_text())
+    pid = lab.daemons["d1"].vrrp_worker()
     before = len(lab.daemons["d1"].log())
 
     def has_noticed() -> bool:
@@ -134,7 +134,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
     daemon = lab.daemons["d1"]
     recording = tmp_path / "recording"
     has_commands = (old / "pyvrrp/daemon/commands/failover.py").exists()
-    run_commands(old, [f"record start {recording}"], f"/run/pyvrrp/{daemon.pid}.sock")
+    run_commands(old, [f"record start {recording}"], daemon.socket)
     if has_commands:  # it loads the modules for a dead worker first
         written = "the daemon has written events"
         lab.until(lambda: list(state_directory.glob("*/events-*.jsonl")), what=written)
@@ -152,14 +152,14 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
     if not has_own_program:
         daemon.conf.write_text(CONF.replace("priority 150", "priority 160"))
         for options in (["--plan"], ["--previous"]):
-            done = pyvrrp("reload", *options, "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+            done = pyvrrp("reload", *options, "--socket", daemon.socket)
             assert done.returncode == 1, done.stdout
             assert f"pyvrrp restart replaces it, and loads {daemon.conf} at once" in done.stderr
         assert daemon.instance("VI_1")["priority"] == 150, "the plan has changed nothing"
         daemon.conf.write_text(CONF)
     if has_commands:
         with watched_address(lab):
-            command = [BIN / "pyvrrp", "failover", "VI_2", "--force", "--socket", f"/run/pyvrrp/{daemon.pid}.sock"]
+            command = [BIN / "pyvrrp", "failover", "VI_2", "--force", "--socket", daemon.socket]
             done = subprocess.run(command, capture_output=True, text=True, timeout=100)
         assert done.returncode == 0, done.stderr
         if not has_own_program:  # that daemon cannot load the command from new files
@@ -239,7 +239,7 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
     lab.until(lambda: lab.holders() == ["d1"], what="d1 is master")
     lab.until(lambda: is_present(lab), what="it has its own program")
 
-    old, socket = unpack(commit, tmp_path / "release"), f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    old, socket = unpack(commit, tmp_path / "release"), lab.daemons["d1"].socket
     replace_files(site, old)
     kill_worker(lab)
     lab.until(lambda: lab.holders() == ["d1"], what="the new worker is master")
@@ -301,7 +301,7 @@ def test_the_first_release_keeps_the_vip_if_it_stalls_after_an_upgrade(lab: Lab,
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
     with watched_address(lab):
-        os.kill(int((lab.directory / "d1.vrrp.pid").read_text()), signal.SIGSTOP)  # its successor needs all files
+        os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGSTOP)  # its successor needs all files
         replace_files(site, ROOT)
         stall_worker(lab)
         since = time.time()
@@ -316,9 +316,7 @@ def test_a_recording_does_not_end_the_worker_of_the_first_release(lab: Lab, tmp_
     lab.until_master("d1")
     stall_worker(lab)
     replace_files(site, ROOT)
-    done = pyvrrp(
-        "record", "start", str(tmp_path / "recording"), "--socket", f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
-    )
+    done = pyvrrp("record", "start", str(tmp_path / "recording"), "--socket", lab.daemons["d1"].socket)
     assert done.returncode == 1
     assert "Stop it and start it once" in done.stderr
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import subprocess
-from pathlib import Path
 
 import pytest
 
@@ -188,7 +187,7 @@ def test_routes_stay_when_a_worker_is_killed(lab: Lab) -> None:
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="MASTER")
     before = routing(lab, "d1")
     with monitored(lab.hosts["d1"], "route", "rule") as changes:
-        crash(int(Path(lab.directory, "d1.vrrp.pid").read_text()))
+        crash(lab.daemons["d1"].vrrp_worker())
         lab.until(lambda: "worker restarted" in lab.daemons["d1"].log(), what="a new worker")
         lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="MASTER again")
     assert routing(lab, "d1") == before

@@ -28,7 +28,7 @@ def test_the_route_stays_until_the_configured_one_replaces_it(lab: Lab) -> None:
     lab.until(is_as_configured, what="the master has the route")
     host.run_ip(f"route change {NET} {VIA} proto 18 initcwnd 20")
     lab.until(lambda: saved_routes() == 2, what="the worker has seen the change")
-    crash(int(daemon.conf.with_suffix(".vrrp.pid").read_text()))
+    crash(daemon.vrrp_worker())
     lab.until(is_as_configured, what="the new worker has replaced the route")
     assert "the last daemon had left it there" not in daemon.log()
     assert saved_routes() == 1

@@ -100,9 +100,9 @@ def test_a_tuned_route_is_not_left_behind_by_a_restart_a_crash_or_a_failover(lab
 
     tune()
     lab.until(lambda: saved_routes() == 2, what="the worker has seen the change")
-    crash(int(daemon.conf.with_suffix(".vrrp.pid").read_text()))
+    crash(daemon.vrrp_worker())
     tune()
-    assert pyvrrp("restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock").returncode == 0
+    assert pyvrrp("restart", "--socket", daemon.socket).returncode == 0
     tune()
     lab.start("d2", OURS, instance(priority=200))
     lab.until(lambda: kernel() == [foreign], what="the backup has only the route of the other program")

@@ -24,7 +24,7 @@ def test_the_ah_sequence_number_survives_a_killed_worker(lab: Lab) -> None:
     lab.until_backup("d2")
     received = lab.adverts("d1")[-1].at
     lab.until(lambda: len(lab.adverts("d1", since=received)) >= 3, what="d2 receives d1's advertisements")
-    worker = int((lab.directory / "d1.vrrp.pid").read_text())
+    worker = lab.daemons["d1"].vrrp_worker()
     before = lab.adverts("d1")[-1]
     crash(worker)
     assert lab.next_advert("d1", after=before).sequence > before.sequence

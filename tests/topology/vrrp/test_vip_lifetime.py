@@ -66,7 +66,7 @@ def test_a_reload_or_restart_adds_changes_and_removes_the_lifetime(lab: Lab) -> 
     lab.until(lambda: addresses(host) == permanent, what="they are permanent")
     reload(5000)
     daemon.conf.write_text(daemon.conf.read_text().replace("vip_lifetime 5000", ""))
-    done = pyvrrp("restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+    done = pyvrrp("restart", "--socket", daemon.socket)
     assert done.returncode == 0, done.stderr
     lab.until(lambda: addresses(host) == permanent, what="they are permanent after the restart")
     assert host.run("ip", "-6", "route") == routes

@@ -103,7 +103,7 @@ def test_a_new_worker_uses_the_vmac_of_a_killed_one(lab: Lab) -> None:
     lab.start("d1", OURS, conf())
     lab.until_master("d1")
     before = index(lab)
-    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+    crash(lab.daemons["d1"].vrrp_worker())
     lab.until(lambda: lab.daemons["d1"].log().count("Entering MASTER STATE") == 2, what="the new worker is master")
     assert index(lab) == before
     assert setting(lab, "net.ipv4.conf.eth0.arp_ignore") == "1"
@@ -148,7 +148,7 @@ def test_an_instance_keeps_its_vmac_when_another_one_with_its_id_goes_and_return
     daemon, before = lab.daemons["d1"], index(lab, "vrrp1.51")
 
     def command(*words: str) -> str:
-        done = pyvrrp(*words, "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+        done = pyvrrp(*words, "--socket", daemon.socket)
         assert done.returncode == 0, done
         return done.stdout
 
@@ -165,7 +165,7 @@ def test_an_instance_keeps_its_vmac_when_another_one_with_its_id_goes_and_return
         daemon.conf.write_text(four + six)
         command("reload")
         assert daemon.instance("SIX")["vmac"] == "vrrp6.51"
-        crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+        crash(lab.daemons["d1"].vrrp_worker())
         lab.until(lambda: len(transitions(lab)) > 1, what="the new worker has started")
     assert not [line for line in changes if line.startswith("Deleted") and f" {VIP}/" in line]
     assert index(lab, "vrrp1.51") == before
@@ -203,7 +203,7 @@ def test_what_a_script_has_set_on_a_vmac_stays_except_rp_filter(lab: Lab) -> Non
 
     host.run("sysctl", "-w", f"{rp_filter}=2")
     daemon.conf.write_text(conf(f"virtual_routes {{\n2001:db8:9::/64 dev {NAME}\n}}"))
-    assert pyvrrp("reload", "--socket", f"/run/pyvrrp/{daemon.pid}.sock").returncode == 0
+    assert pyvrrp("reload", "--socket", daemon.socket).returncode == 0
     expected = changed | {rp_filter: "0", f"net/ipv6/conf/{NAME}/disable_ipv6": "0"}  # the new route needs IPv6
     assert {path: setting(lab, path) for path in expected} == expected
     restart(lab)

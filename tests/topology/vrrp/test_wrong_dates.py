@@ -46,7 +46,7 @@ def until_accepted(lab: Lab) -> None:
 
 def assert_new_worker_is_accepted(lab: Lab) -> None:
     refused = counter(lab, "auth_ext_replay")
-    crash(int((lab.directory / "d1.vrrp.pid").read_text()))
+    crash(lab.daemons["d1"].vrrp_worker())
     until_accepted(lab)
     assert counter(lab, "auth_ext_replay") == refused
 

@@ -19,7 +19,7 @@ class Queues:
     def __init__(self, directory: Path) -> None:
         self.directory = directory
         self.bed = ScriptLog(directory)
-        self.queues = ScriptQueues(self.bed.notifier, self.bed.log)
+        self.queues = ScriptQueues(self.bed.notifier, self.bed.lines)
         self.queues.limit = MINUTE
 
     def run(self, name: str, source: str = "INSTANCE V") -> None:

@@ -9,13 +9,13 @@ import pytest
 from pyvrrp.core.lvs.ipvs_settings import SetTimeouts
 from pyvrrp.core.lvs.ipvs_table import AddService, Service
 from pyvrrp.core.lvs.messages import LeftInIpvs
-from pyvrrp.core.notes import Level
 from pyvrrp.daemon.checkers.ipvs_record import SUFFIX, IpvsRecord
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.model.globals import IpvsTimeouts
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.net import AF_INET6
+from tests.fakes.log import LogLines
 from tests.unit.core.lvs.helpers.samples import VIP
 
 MARK = ServiceKey(AF_INET6, None, None, 7)
@@ -27,13 +27,10 @@ class Worker:
     """A worker that can die."""
 
     def __init__(self, directory: Path) -> None:
-        self.logged: list[str] = []
+        self.logged = LogLines()
         self.saved = SavedSettings(str(directory), SUFFIX)
-        self.record = IpvsRecord(self.log, saved=self.saved)
+        self.record = IpvsRecord(self.logged, saved=self.saved)
         self.left = self.record.adopt()
-
-    def log(self, level: Level, text: str) -> None:
-        self.logged.append(text)
 
     def die(self) -> None:
         self.saved.release()

@@ -28,6 +28,7 @@ from pyvrrp.observe.codec import JSON
 from pyvrrp.observe.control import BadRequestError, CommandRequest
 from pyvrrp.observe.events import Event, find_events, last_events
 from pyvrrp.units import MINUTE, SECOND, Micros
+from tests.fakes.log import LogLines
 from tests.unit.observe.helpers.example_status import DAEMON
 
 
@@ -195,11 +196,8 @@ class Files(EventFiles):
     """The event files of a daemon."""
 
     def __init__(self, directory: Path) -> None:
-        self.lines: list[str] = []
-        super().__init__(str(directory), DAEMON, self.log)
-
-    def log(self, level: Level, text: str) -> None:
-        self.lines.append(text)
+        self.lines = LogLines()
+        super().__init__(str(directory), DAEMON, self.lines)
 
 
 def event(number: int, subject: str = "web", state: str | None = None) -> Event:
