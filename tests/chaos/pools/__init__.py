@@ -1,5 +1,9 @@
 """Generates pools, and compares what `pyvrrp doctor` reports with what real clients get.
 
+A pool has NAT, source NAT, DR or TUN. The directors may also have a banned client, a pool for one interface, NOTRACK,
+or NAT rules for containers. An excluded client must stay locked out after the commands of `doctor`. This needs the
+installed user-mode kernel, which has iptables. A second run with the same `--results` skips the setups that were right.
+
 | module | job |
 |---|---|
 | `setups` | the dimensions, the addresses and the configuration |
