@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from pyvrrp.core.vrrp.machine import Machine
+from typing import TYPE_CHECKING
+
 from pyvrrp.core.vrrp.other_masters import SplitBrain
 from pyvrrp.core.vrrp.receiver import ReceivedAdvert
 from pyvrrp.core.vrrp.resources import routing_snapshots
@@ -10,6 +11,9 @@ from pyvrrp.core.vrrp.snapshot import AddressSnapshot, InstanceSnapshot
 from pyvrrp.core.vrrp.unit_checks import describe_unnamed
 from pyvrrp.model.vrrp import State, describe_own_addresses, describe_unreachable
 from pyvrrp.sentences import listing
+
+if TYPE_CHECKING:
+    from pyvrrp.core.vrrp.machine import Machine
 
 
 def take_snapshot(machine: Machine, group: str | None) -> InstanceSnapshot:
