@@ -32,6 +32,7 @@ VERSIONS = {
     "13c19c9f": "0.8.0",
     "3d7c0cbd": "0.9.0",
     "cedd08d5": "0.10.0",
+    "60f2c43a": "0.11.0",
 }
 """The version of each commit, from the oldest."""
 
