@@ -38,9 +38,10 @@ def bound_names(block):
             case ast.If() | ast.Try():
                 yield from bound_names([*node.body, *node.orelse])
             case ast.Assign() | ast.AnnAssign():
-                for part in ast.walk(node):
-                    if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store):
-                        yield part.id
+                for target in node.targets if isinstance(node, ast.Assign) else [node.target]:
+                    for part in ast.walk(target):
+                        if isinstance(part, ast.Name) and isinstance(part.ctx, ast.Store):
+                            yield part.id
 
 
 def is_ours(value):
