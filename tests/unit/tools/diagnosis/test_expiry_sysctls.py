@@ -149,8 +149,8 @@ def test_advice_names_its_side_effects(pools: str, ending: str) -> None:
 def test_init(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, server: str, scheduler: str, inhibits: bool, advises: bool
 ) -> None:
-    for module in ("init", "init_options", "init_steps"):
-        monkeypatch.setattr(f"pyvrrp.tools.{module}.read_network", lambda: DIRECTOR)
+    for module in ("command", "options", "steps"):
+        monkeypatch.setattr(f"pyvrrp.tools.init.{module}.read_network", lambda: DIRECTOR)
     done = init(tmp_path / "a.conf", *VIP, "--server", server)
     text = (tmp_path / "a.conf").read_text()
     (virtual,) = load(source(text)).config.virtual_servers

@@ -7,9 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.tools import init, init_options, init_steps
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 from pyvrrp.tools.diagnosis.master_pools import master_pools
+from pyvrrp.tools.init.command import init
+from pyvrrp.tools.init.options import Options
 from tests.unit.tools.diagnosis.helpers.examined import examine
 
 CONF = """vrrp_instance web {
@@ -71,10 +72,8 @@ def test_check(instance: str, check: str, machine: Host, words: str | None) -> N
     [("ab", host("10.0.0.2/24"), True), ("ab", host(), False), ("a", host("10.0.0.2/24"), False)],
 )
 def test_init(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, names: str, machine: Host, written: bool) -> None:
-    for module in (init, init_options, init_steps):
-        monkeypatch.setattr(module, "read_network", lambda: machine)
-    options = init_options.Options(
-        vip="192.0.2.10/24", interface="eth0", servers=["10.0.0.21:80"], gateway="10.0.0.1/24"
-    )
-    assert init.init([str(tmp_path / name) for name in names], options, force=False) == 0
+    for module in ("command", "options", "steps"):
+        monkeypatch.setattr(f"pyvrrp.tools.init.{module}.read_network", lambda: machine)
+    options = Options(vip="192.0.2.10/24", interface="eth0", servers=["10.0.0.21:80"], gateway="10.0.0.1/24")
+    assert init([str(tmp_path / name) for name in names], options, force=False) == 0
     assert {"track_virtual_servers" in (tmp_path / name).read_text() for name in names} == {written}

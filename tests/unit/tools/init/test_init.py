@@ -15,7 +15,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.tools.diagnosis.check import against_other
-from pyvrrp.tools.init_options import Options, choose
+from pyvrrp.tools.init.options import Options, choose
 from pyvrrp.units import SECOND
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.unit.cli.helpers.commands import COMMAND, VIP, in_namespace, init, run
@@ -130,7 +130,7 @@ def test_a_program_can_still_pass_one_vip_as_a_string() -> None:
 def test_each_kind_of_file_waits_three_seconds(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, kind: str, password: str
 ) -> None:
-    monkeypatch.setattr("pyvrrp.tools.init_options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
+    monkeypatch.setattr("pyvrrp.tools.init.options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
     paths = [tmp_path / name for name in "abc"]
     said = init(*paths, *VIP, *kind.split(), *password.split()).stdout
     for path in paths:
@@ -294,7 +294,7 @@ def test_the_steps_have_numbers_and_real_servers_need_no_pyvrrp(tmp_path: Path, 
 
 @pytest.mark.slow
 def test_an_internet_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pyvrrp.tools.init_options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
+    monkeypatch.setattr("pyvrrp.tools.init.options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
     first, second = tmp_path / "a.conf", tmp_path / "b.conf"
     done = init(first, second, *VIP, "--uplink", "eth1")
     assert done.exit_code == 0, done.stderr

@@ -10,8 +10,8 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.model.config import Config
-from pyvrrp.tools import init_service
 from pyvrrp.tools.diagnosis.check import against_other, examine
+from pyvrrp.tools.init import service as init_service
 from tests.unit.cli.helpers.commands import COMMAND, VIP, in_namespace, init
 from tests.unit.config.helpers.files import source
 

@@ -16,7 +16,7 @@ from pyvrrp.net import Interface
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host, Service
 from pyvrrp.tools.diagnosis.real_server import real_server
-from pyvrrp.tools.init_ports import Profile, find_profile
+from pyvrrp.tools.init.ports import Profile, find_profile
 
 METHODS: Final = {
     "NAT": "each needs the shared gateway as its default gateway",

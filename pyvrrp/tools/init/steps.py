@@ -16,8 +16,8 @@ from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.finding import set_sysctls
 from pyvrrp.tools.diagnosis.own_network import read_network
-from pyvrrp.tools.init_pair import Pair
-from pyvrrp.tools.init_pool import Pool
+from pyvrrp.tools.init.pair import Pair
+from pyvrrp.tools.init.pool import Pool
 
 CONFIG_FILE: Final = DaemonOptions().config_file
 

@@ -1,4 +1,4 @@
-"""``pyvrrp init``: writes a first configuration, for up to five directors."""
+"""Runs ``pyvrrp init``: writes the file of each director, and prints the result."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.diagnosis.compiler_format import render_problems as render
 from pyvrrp.tools.diagnosis.own_network import read_network
-from pyvrrp.tools.init_options import Options, choose
-from pyvrrp.tools.init_pair import Pair
-from pyvrrp.tools.init_service import PROCESSES
-from pyvrrp.tools.init_steps import next_steps, service_notes
+from pyvrrp.tools.init.options import Options, choose
+from pyvrrp.tools.init.pair import Pair
+from pyvrrp.tools.init.service import PROCESSES
+from pyvrrp.tools.init.steps import next_steps, service_notes
 
 NOT_WRITTEN: Final = 1
 PRIORITIES: Final = (100, 90)

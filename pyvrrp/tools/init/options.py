@@ -19,10 +19,10 @@ from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.gather import has_director
 from pyvrrp.tools.diagnosis.own_network import find_mac, find_route, read_network
-from pyvrrp.tools.init_pair import Pair
-from pyvrrp.tools.init_pool import METHODS, Pool, parse_server
-from pyvrrp.tools.init_ports import find_profile
-from pyvrrp.tools.init_service import LocalService, parse_service
+from pyvrrp.tools.init.pair import Pair
+from pyvrrp.tools.init.pool import METHODS, Pool, parse_server
+from pyvrrp.tools.init.ports import find_profile
+from pyvrrp.tools.init.service import LocalService, parse_service
 
 T = TypeVar("T")
 

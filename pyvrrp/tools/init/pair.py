@@ -8,8 +8,8 @@ from typing import Final
 
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import Interface
-from pyvrrp.tools.init_pool import Pool
-from pyvrrp.tools.init_service import LocalService
+from pyvrrp.tools.init.pool import Pool
+from pyvrrp.tools.init.service import LocalService
 
 _COMMENT_COLUMN: Final = 32
 """Column in which comments begin."""

@@ -1,0 +1,14 @@
+"""``pyvrrp init``: writes a first configuration, for up to five directors.
+
+| topic | modules |
+|---|---|
+| writes the files; checks the options, and asks for missing ones | `command`, `options` |
+| the configuration of each director | `pair` |
+| --server: the virtual servers; what is known about the service behind a port | `pool`, `ports` |
+| --service: the tracker for a service that runs on each director | `service` |
+| the notes and the next steps that it prints | `steps` |
+"""
+
+from pyvrrp import old_names
+
+__getattr__ = old_names(__name__)
