@@ -1,4 +1,22 @@
-"""The command lines. This file runs before the slow imports of each program."""
+"""The command lines. This file runs before the slow imports of each program.
+
+| topic | modules |
+|---|---|
+| **The two programs** | |
+| the command line of pyvrrpd, which is that of keepalived | `compat` |
+| the start of pyvrrp; its parser and help pages; the completion of names | `entry`, `parser`, `complete` |
+| the commands that use a running daemon; the others; what they share | `main`, `tool_commands`, `options` |
+| **Talking to a daemon** | |
+| running a command in it; replacing its program; messages and errors | `daemon_commands`, `new_program`, `output` |
+| **Commands that read** | |
+| show, and the exit statuses of status | `show`, `state_status` |
+| events; lvs diff; record | `events`, `lvs`, `record` |
+| **Commands that change the daemon** | |
+| reload; reload --plan FILE; restart | `reload`, `file_plan`, `restart` |
+| failover and resume; their option --drain; their results | `failover`, `failover_drain`, `failover_report` |
+| server; drain and undrain; the option --unless-last | `server`, `drain`, `unless_last` |
+| their option --wait; slow starts; asking the daemon | `server_waits`, `slow_start_wait`, `server_reader` |
+"""
 
 import signal
 import sys

@@ -8,7 +8,20 @@ import pytest
 
 
 @pytest.mark.parametrize(
-    "name", ["kernel", "daemon", "daemon.connections", "daemon.processes", "observe", "tools.diagnosis"]
+    "name",
+    [
+        "cli",
+        "core.lvs",
+        "core.vrrp",
+        "daemon",
+        "daemon.connections",
+        "daemon.processes",
+        "daemon.vrrp",
+        "kernel",
+        "observe",
+        "tools.diagnosis",
+        "tools.init",
+    ],
 )
 def test_the_index_names_each_module_once(name: str) -> None:
     package = importlib.import_module(f"pyvrrp.{name}")
