@@ -28,7 +28,7 @@ from typing import Any, Final, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import check_drains, check_release, replace_program
-from pyvrrp.cli.unless_last import UNLESS_LAST, explain_old_daemon, refused_drain
+from pyvrrp.cli.unless_last import UNLESS_LAST, check_unless_last, refused_drain
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -386,10 +386,7 @@ def drain(
     arguments: dict[str, Any] = {"server": server, "from": virtual_server}
     if unless_last:
         arguments[UNLESS_LAST] = unless_last
-    try:
-        answer = _run("drain", arguments, socket, netns)
-    except RefusedError as error:
-        raise explain_old_daemon(error) from None
+    answer = _run("drain", arguments, socket, netns)
     if "refusal" in answer:
         raise refused_drain(answer["server"], answer["refusal"], None)
     result = _read(DrainResult, answer)
@@ -513,6 +510,8 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
         check_successor(daemon.status, arguments["name"])
     if name != "restart" or arguments.get("plan"):  # such a daemon may ignore `plan`
         check_release(daemon, "run this command")
+    if arguments.get(UNLESS_LAST):
+        check_unless_last(daemon.status)
     partial: list[str] = []
     result = run_command(daemon.path, name, arguments, _COMMAND_TIMEOUT_SECONDS, partial.append)
     for text in partial:

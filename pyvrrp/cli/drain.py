@@ -15,7 +15,7 @@ from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.cli.server_reader import ServerReader, StatusReader, pause_before
 from pyvrrp.cli.server_waits import wait_for_checks, wait_for_clients
 from pyvrrp.cli.slow_start_wait import wait_for_slow_start
-from pyvrrp.cli.unless_last import UNLESS_LAST, explain_old_daemon, refused_drain
+from pyvrrp.cli.unless_last import UNLESS_LAST, check_unless_last, refused_drain
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import (
@@ -48,9 +48,12 @@ def drain(
     unless_last: bool = False,
 ) -> int:
     """Send no new connections to a real server, and wait until the present ones end. Returns the exit status."""
+    if "" in (server, virtual_server):
+        return WRONG_COMMAND_LINE  # `main` prints the cause
     arguments: dict[str, JSON] = {"server": server, "from": virtual_server}
     deadline = None
     if unless_last:
+        check_unless_last(present_daemon(socket=socket, netns=netns, part=DAEMON).status)
         deadline = time.monotonic() + seconds(wait or 0)
         result = _drain_unless_last(arguments, wait, deadline, socket, netns)
     else:
@@ -87,10 +90,7 @@ def _drain_unless_last(
     """Repeat the command until the daemon drains the server, and return its result. Raises RefusedError."""
     announced = ""
     while True:
-        try:
-            result = call("drain", {**arguments, UNLESS_LAST: True}, socket=socket, netns=netns)
-        except RefusedError as error:
-            raise explain_old_daemon(error) from None
+        result = call("drain", {**arguments, UNLESS_LAST: True}, socket=socket, netns=netns)
         assert isinstance(result, dict)
         if "refusal" not in result:
             return result

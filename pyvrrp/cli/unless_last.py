@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from pyvrrp.observe.control import RefusedError, earlier_release
+from pyvrrp.cli.new_program import check_version
+from pyvrrp.observe.control import RefusedError
+from pyvrrp.observe.status import Status
 from pyvrrp.units import Micros, format_age
 
 UNLESS_LAST: Final = "unless-last"
@@ -18,8 +20,6 @@ def refused_drain(server: str, reason: str, waited: Micros | None) -> RefusedErr
     return error
 
 
-def explain_old_daemon(error: RefusedError) -> RefusedError:
-    """Return a clearer error if the daemon has refused the argument because it does not know it."""
-    if f"has no argument {UNLESS_LAST!r}" not in str(error):
-        return error
-    return earlier_release("which has no --unless-last. Nothing was changed")
+def check_unless_last(status: Status) -> None:
+    """Raise RefusedError if the running daemon is too old for the option."""
+    check_version(status, (0, 11), "drain with --unless-last")

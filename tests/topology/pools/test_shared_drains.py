@@ -170,8 +170,8 @@ def test_unless_last_beside_a_director_with_0_10_0(
     site.until_connected(2)
     lab.until_logged("d1", "Removing service")
 
-    assert "earlier release, which has no --unless-last" in site.run(old, drain_unless_last, FIRST, status=1)
-    with pytest.raises(api.RefusedError, match="earlier release"):
+    assert "0.10.0, which cannot drain with --unless-last" in site.run(old, drain_unless_last, FIRST, status=1)
+    with pytest.raises(api.RefusedError, match="cannot drain with --unless-last"):
         api.drain(FIRST, unless_last=True, socket=site.socket(old))
     assert "is the last server" in site.run(new, drain_unless_last, SECOND_SERVER, status=1)
     for name in ("d1", "d2"):
