@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from pyvrrp.config.agreement import Settings, real_servers_in, why_unused
+from pyvrrp.config.agreement import Settings, real_servers_in, says_drained, says_weightless
 from pyvrrp.core.lvs.serving import Members, ServerState, health_name, parse_health
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.model.config import Config
@@ -59,12 +59,11 @@ class Servers(NamedTuple):
         # The settings of thousands of servers do not fit into a message.
         settings = self.settings.get(f"virtual_server {pool.name}")
         servers = real_servers_in(settings) if settings else dict.fromkeys(health, "")
-        reasons = {address: why_unused(description) for address, description in servers.items()}
-        weighted = (address for address, reason in reasons.items() if reason != ServerState.WEIGHTLESS)
+        weighted = (address for address, description in servers.items() if not says_weightless(description))
         up = (address for address in servers if health.get(address, True))
         members = Members(servers, weighted, up, fail_open=False)
-        for address, reason in reasons.items():
-            if reason == ServerState.DRAINED:
+        for address, description in servers.items():
+            if says_drained(description):
                 members.drain(address)
         return members
 
