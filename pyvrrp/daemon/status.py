@@ -7,7 +7,7 @@ import os
 import sys
 import time
 from collections.abc import Awaitable, Callable, Collection, Iterable, Mapping
-from contextlib import suppress
+from contextlib import AbstractContextManager, nullcontext, suppress
 from types import MappingProxyType
 from typing import Any, Final
 
@@ -25,8 +25,6 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.version import own_commit
 
-STATUS_MODULES: Final = ("pyvrrp.observe.status", "pyvrrp.observe.disabled_ipv6")
-"""The supervisor imports them for its first client."""
 _FIELDS: Final = {"vrrp": "vrrp", "checkers": "lvs", "bfd": "bfd"}
 """The field of `Status` for each role's snapshot."""
 
@@ -62,13 +60,20 @@ class SharedReadings:
 class StatusReader:
     """Collects the `Status` of the daemon."""
 
-    def __init__(self, options: Options, pid_file: str, namespace: str | None) -> None:
+    def __init__(
+        self,
+        options: Options,
+        pid_file: str,
+        namespace: str | None,
+        release_descriptors: Callable[[], AbstractContextManager[None]] = nullcontext,
+    ) -> None:
         self.last_reload: str | None = None
         self.unsaved: str | None = None
         self._reloads = {"complete": 0, "incomplete": 0, "refused": 0}
         self._last_reload_result: str | None = None
         self._options = options
         self._pid_file = pid_file
+        self._release_descriptors = release_descriptors
         self._pid = os.getpid()
         self._started = monotonic()
         self._readings = SharedReadings()
@@ -112,8 +117,10 @@ class StatusReader:
         self, reading: Loaded, answers: Mapping[str, tuple[WorkerSnapshot, bytes | None]], reports: Mapping[str, Any]
     ) -> bytes:
         # These import the classes of pools, drains and other directors, which would slow down each start.
-        from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
-        from pyvrrp.observe.status import Status
+        # An import opens a file, and the client may have got the last free descriptor.
+        with self._release_descriptors():
+            from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
+            from pyvrrp.observe.status import Status
 
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
         status = Status(
