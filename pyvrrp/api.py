@@ -240,7 +240,7 @@ class DrainResult:
     persistence: Micros = 0
     """How long its clients may still return to it, because of persistence_timeout."""
     warnings: tuple[str, ...] = ()
-    """Sentences about clients that the scheduler refuses or moves, because the server now has weight 0."""
+    """Sentences about clients that the scheduler refuses or moves, or that it still gets as the sorry server."""
     confirmations: tuple[Confirmation, ...] | None = None
     """With `share_drains`, what each other director has done. None if the drain is only on this director."""
     was_drained: bool = False
