@@ -7,6 +7,7 @@ both pass. For a command on another director, that step is the arrival of the or
 2. It publishes the order, and each master decides again when it applies the order.
 3. If a master refuses now, the director takes the order back. Another command was faster, or a server has failed.
 
+With `announce`, each director has clients, and counts as a master.
 A master with release 0.10.0 has no answer in step 1, so the director uses its own view there.
 """
 
@@ -66,16 +67,15 @@ async def _ask_masters(
 ) -> tuple[set[str], set[ServiceKey] | None]:
     """Return the directors that must accept the order, and the pools that this one must judge. None means all."""
     local = await LocalServer.find(running, server, limit)
-    verdicts = await shared.queries.ask_before_drain(local)
+    is_announced = any(virtual.announce for virtual, _ in find(running.config, server, limit))
+    others = shared.expected_directors() if is_announced else set()
+    verdicts = await shared.queries.ask_before_drain(local, others)
     if verdicts is None:
         return set(), None
     for master, verdict in verdicts.items():
         if verdict:
             raise NotNowError(f"on the master {master}, {verdict}")
-    directors = set(verdicts)
-    if any(virtual.announce for virtual, _ in find(running.config, server, limit)):  # each director has clients
-        directors |= shared.expected_directors()
-    return directors, None if None in verdicts.values() else local.served_keys
+    return others.union(verdicts), None if None in verdicts.values() else local.served_keys
 
 
 def _decide_here(

@@ -7,6 +7,7 @@ replies to all open queries of the others. A random token ties a reply to its qu
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Collection
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from secrets import token_hex
@@ -89,14 +90,15 @@ class Queries:
         theirs = [replace(reply.report, director=director) for director, reply in replies.items()]
         return Reading(reports=(own, *theirs), is_shared=True)
 
-    async def ask_before_drain(self, server: LocalServer) -> dict[str, str | None] | None:
+    async def ask_before_drain(self, server: LocalServer, others: Collection[str] = ()) -> dict[str, str | None] | None:
         """Return `_Reply.why_last` of each other master of the server's pools. None: they share no drains.
 
-        Raises NotNowError if one does not answer.
+        Raises NotNowError if a master does not answer. It also waits for the `others`, which have clients without
+        being masters. Up to release 0.11.0, those do not answer.
         """
         if not self._can_ask_masters(server):
             return None
-        replies = await self._ask(server, unless_last=True)
+        replies = await self._ask(server, unless_last=True, others=others)
         if problem := _silent_masters(server, replies):
             raise NotNowError(problem)
         return {director: reply.why_last for director, reply in replies.items() if reply.report.pools}
@@ -114,14 +116,18 @@ class Queries:
                 return True
         return False
 
-    async def _ask(self, server: LocalServer, *, unless_last: bool) -> dict[str, _Reply]:
-        if not server.unknown_masters(()):
-            return {}
+    async def _ask(self, server: LocalServer, *, unless_last: bool, others: Collection[str] = ()) -> dict[str, _Reply]:
+        def have_all_answered() -> bool:
+            return not server.unknown_masters(_mastered(replies)) and all(other in replies for other in others)
+
+        replies: dict[str, _Reply] = {}
+        if have_all_answered():
+            return replies
         query = _Query(token_hex(_TOKEN_BYTES), server.name, server.virtual_server, unless_last)
-        replies = self._own[query] = {}
+        self._own[query] = replies
         try:
             self._publish_queries()
-            await wait_until(lambda: not server.unknown_masters(_mastered(replies)), self._replied, REPLY_SECONDS)
+            await wait_until(have_all_answered, self._replied, REPLY_SECONDS)
         finally:
             del self._own[query]
             self._publish_queries()
@@ -178,7 +184,8 @@ class Queries:
             server = await LocalServer.find(self._running, query.server, query.virtual_server)
         except BadRequestError:
             return ""
-        report = await server.report_as_master() if server.mastered else None
+        is_asked = server.mastered or (query.unless_last and server.served_keys)
+        report = await server.report_as_master() if is_asked else None
         if report is None:
             return ""
         reason = None

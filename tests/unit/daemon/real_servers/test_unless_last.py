@@ -15,6 +15,7 @@ from tests.unit.config.helpers.files import loaded
 from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, SimulatedSite, SimulatedSupervisor, pool
 
 WEB = pool(A, B)
+ANNOUNCED = pool(A, B, vip="198.51.100.10", lines="announce dev lo")
 ON_EACH_DIRECTOR = pytest.mark.parametrize("where", [0, 1], ids=["master", "backup"])
 
 
@@ -255,6 +256,37 @@ def test_an_order_that_the_master_does_not_confirm_is_taken_back(play) -> None:
         assert (status, "has not confirmed the order" in said) == (1, True)
         site.connect(master)
         await site.settle()
+        assert_drained(site)
+
+
+@ON_EACH_DIRECTOR
+def test_with_announce_each_director_is_asked_first(play, where: int) -> None:
+    @play(ANNOUNCED)
+    async def _(site, *directors):
+        here, other = directors[where], directors[1 - where]
+        other.unreachable.add(B)
+        await site.settle()
+        status, said = await site.drain(here, A, wait=60)
+        assert status == 1
+        assert f"{other.address}, it is the last server" in said
+        assert here.shared.orders == (), "no attempt has drained the server"
+        other.unreachable.clear()
+        await site.settle()
+        began = site.micros()
+        assert (await site.drain(here, A))[0] == 0
+        assert site.micros() - began < 3e6, "it waits for no timeout"
+        assert_drained(site, (A, 80))
+
+
+def test_with_announce_a_director_that_cannot_be_asked_can_refuse_the_order(play) -> None:
+    @play(ANNOUNCED)
+    async def _(site, here, other):
+        skip_the_question(other)
+        other.unreachable.add(B)
+        await site.settle()
+        status, said = await site.drain(here, A)
+        assert status == 1
+        assert f"{other.address} has refused the order" in said
         assert_drained(site)
 
 
