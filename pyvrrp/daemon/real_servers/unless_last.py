@@ -6,6 +6,7 @@ both pass. For a command on another director, that step is the arrival of the or
 1. The director asks the masters first, so that the usual refusal changes nothing at all.
 2. It publishes the order, and each master decides again when it applies the order.
 3. If a master refuses now, the director takes the order back. Another command was faster, or a server has failed.
+   It also does that if the command is interrupted.
 
 With `announce`, each director has clients, and counts as a master.
 A master with release 0.10.0 has no answer in step 1, so the director uses its own view there.
@@ -13,8 +14,10 @@ A master with release 0.10.0 has no answer in step 1, so the director uses its o
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Callable, Collection, Iterable
-from typing import TYPE_CHECKING
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.lvs.drain_orders import Drains, Outcome, Protection, Subject, rank, subject_of
 from pyvrrp.core.notes import Level
@@ -24,6 +27,7 @@ from pyvrrp.daemon.real_servers.lookup import check_server, find, pools_with
 from pyvrrp.daemon.real_servers.orders import decide, log_drains, save_and_share
 from pyvrrp.daemon.real_servers.pools import Health, read_health, why_last
 from pyvrrp.daemon.real_servers.report import LocalServer
+from pyvrrp.observe.control import BadRequestError
 from pyvrrp.sentences import listing
 
 if TYPE_CHECKING:
@@ -31,6 +35,9 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig
     from pyvrrp.model.lvs import ServiceKey
     from pyvrrp.observe.codec import JSON
+
+_INTERRUPTED_SECONDS: Final = 1.0
+"""How long an interrupted command waits after it has saved its undrain. In a daemon that stops, no worker answers."""
 
 
 async def drain(
@@ -54,10 +61,16 @@ async def drain(
         new_drains = _new_drains(running, outcome, limit)
         begins()
         log_drains(running, outcome)
-        async with shared.publishing(outcome, unless_last=True) as receipts:
-            refusal = await shared.refusal_of(masters, receipts)
-            if refusal is None:
-                return await shared.confirmations(receipts)
+        try:
+            async with shared.publishing(outcome, unless_last=True) as receipts:
+                refusal = await shared.refusal_of(masters, receipts)
+                if refusal is None:
+                    return await shared.confirmations(receipts)
+        except asyncio.CancelledError:  # the client has gone, as after Ctrl-C, or the daemon stops
+            with suppress(TimeoutError, BadRequestError):
+                async with asyncio.timeout(_INTERRUPTED_SECONDS):
+                    await _take_back(running, shared, outcome, new_drains, "the command was interrupted")
+            raise
         await _take_back(running, shared, outcome, new_drains, refusal)
         raise NotNowError(refusal)
 

@@ -259,6 +259,48 @@ def test_an_order_that_the_master_does_not_confirm_is_taken_back(play) -> None:
         assert_drained(site)
 
 
+def delay_orders(director: SimulatedSupervisor, seconds: float) -> None:
+    """It answers questions, but applies no order for this time, as if its disk hung."""
+    director.overrides.is_unread = True
+    asyncio.get_running_loop().call_later(seconds, setattr, director.overrides, "is_unread", False)
+
+
+def test_taking_an_order_back_keeps_the_drain_of_a_later_command(play) -> None:
+    @play()
+    async def _(site, master, backup):
+        delay_orders(master, 40)
+        first = asyncio.create_task(site.drain(backup, A))
+        await asyncio.sleep(10)
+        assert (await site.drain(backup, A, unless_last=False))[0] == 0
+        status, said = await first
+        assert (status, "has not confirmed the order" in said) == (1, True)
+        await asyncio.sleep(20)
+        assert_drained(site, (A, 80))
+
+
+@pytest.mark.parametrize("workers_answer", [True, False], ids=["Ctrl-C", "the daemon stops"])
+def test_an_interrupted_command_takes_its_order_back(play, workers_answer: bool) -> None:
+    @play(directors=3)
+    async def _(site, master, backup, third):
+        async def save_and_hang(command: str, value: object) -> None:
+            backup.overrides.save(command, value)
+            await asyncio.sleep(3600)
+
+        delay_orders(master, 20)
+        command = asyncio.create_task(backup.command("drain", {"server": A, "unless-last": True}))
+        await asyncio.sleep(10)
+        assert third.drained() == {(A, 80)}
+        if not workers_answer:
+            backup.override = save_and_hang
+        command.cancel()
+        await asyncio.wait([command], timeout=2)
+        assert command.cancelled()
+        if not workers_answer:
+            backup.reload(backup.loaded)  # as at its next start
+        await asyncio.sleep(20)
+        assert_drained(site)
+
+
 @ON_EACH_DIRECTOR
 def test_with_announce_each_director_is_asked_first(play, where: int) -> None:
     @play(ANNOUNCED)
@@ -336,6 +378,22 @@ def test_a_wrong_name_is_not_retried(play) -> None:
         assert f"there is no real server {C}" in said
         with pytest.raises(RefusedError, match="cannot be combined"):
             await master.command("drain", {"director": True, "unless-last": True})
+
+
+@pytest.mark.parametrize("error", [-3600, 3600], ids=["behind", "ahead"])
+def test_the_later_command_wins_although_a_clock_is_wrong(play, monkeypatch: pytest.MonkeyPatch, error: int) -> None:
+    @play()
+    async def _(site, master, backup):
+        for director, command, expected in [
+            (master, site.drain, [(A, 80)]),
+            (backup, site.undrain, []),
+            (master, site.drain, [(A, 80)]),
+        ]:
+            offset = 86400 + (error if director is backup else 0)
+            monkeypatch.setattr("time.time_ns", lambda offset=offset: site.micros() * 1000 + offset * 10**9)
+            assert (await command(director, A))[0] == 0
+            await site.settle()
+            assert_drained(site, *expected)
 
 
 # `--wait` on a backup, and the confirmations
