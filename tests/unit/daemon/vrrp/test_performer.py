@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Sequence
+from dataclasses import replace
 from ipaddress import ip_interface
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import MagicMock, Mock, call
 
 import pytest
 
@@ -87,3 +89,20 @@ def test_a_vip_that_is_back_explains_no_removal(monkeypatch: pytest.MonkeyPatch)
     ]
     perform(AddAddresses("V", (vip,)))
     assert causes() == [ANOTHER_PROGRAM, ANOTHER_PROGRAM]
+
+
+@pytest.mark.parametrize("log_detail", [False, True], ids=["plain", "-D"])
+async def test_a_mass_takeover_announces_each_address_before_other_work(log_detail: bool) -> None:
+    """A deadline is nearly always due then, and would otherwise interrupt the announcer after a few packets."""
+    vips = addresses(100)
+    kernel = Mock(**{"add.return_value": []})
+    reports = MagicMock(**{"is_deadline_due.return_value": True})
+    worker: Any = FakeWorker()
+    worker.options = replace(worker.options, log_detail=log_detail)
+    interfaces: Any = {vip.dev: SimpleNamespace(arp=True) for vip in vips}
+    performer = Performer(worker, kernel, kernel, kernel, interfaces, reports, Mock(), Mock(), Mock())
+    actions: list[Action] = []
+    for number, vip in enumerate(vips):
+        actions += [AddAddresses(f"V{number}", (vip,)), SendGratuitousArps(f"V{number}", (vip,), 5)]
+    performer.perform(actions, worker.log)
+    assert kernel.announce.call_args_list == [call(vip.dev, vip.address) for vip in vips]
