@@ -23,7 +23,7 @@ from tests.bench.results import Row, main
 from tests.bench.usage import resident, running
 from tests.topology.helpers.lab import Lab, instance, master_down
 from tests.topology.helpers.net import Host, inside
-from tests.topology.helpers.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
+from tests.topology.helpers.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS, receive_with_time
 
 PER_SEGMENT = 250
 MASTER, BACKUP = 150, 100
@@ -59,9 +59,7 @@ class Listener:
         raise NotImplementedError
 
     def receive(self) -> tuple[bytes, float]:
-        data, ancillary, _, _ = self._socket.recvmsg(65536, 64)
-        stamp = struct.unpack("@ll", ancillary[0][2]) if ancillary else None
-        return data, time.time() if stamp is None else stamp[0] + stamp[1] / 1e9
+        return receive_with_time(self._socket, 65536)
 
     def close(self) -> None:
         self._open = False

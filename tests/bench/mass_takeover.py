@@ -16,7 +16,6 @@ import contextlib
 import itertools
 import os
 import socket
-import struct
 import subprocess
 import tempfile
 import time
@@ -30,10 +29,9 @@ from tests.bench.results import Row, main
 from tests.topology.helpers.daemons import KEEPALIVED
 from tests.topology.helpers.lab import Lab, master_down
 from tests.topology.helpers.net import Host, inside
-from tests.topology.helpers.tap import SO_RCVBUFFORCE, SO_TIMESTAMPNS
+from tests.topology.helpers.tap import ETH_P_ALL, SO_RCVBUFFORCE, SO_TIMESTAMPNS, receive_with_time
 from tests.waiting import until
 
-ETH_P_ALL = 3
 VERSION, INTERVAL = FAST
 SETTLE_SECONDS = 2.0
 """The time for the work that a daemon does after its start."""
@@ -91,9 +89,7 @@ class Capture:
     def read(self) -> None:
         with contextlib.suppress(BlockingIOError):
             while True:
-                frame, ancillary, _, _ = self._socket.recvmsg(128, 64)
-                seconds, nanoseconds = struct.unpack("@ll", ancillary[0][2])
-                self._note(frame, seconds + nanoseconds / 1e9)
+                self._note(*receive_with_time(self._socket, 128))
 
     def _note(self, frame: bytes, at: float) -> None:
         director = frame[11]  # the last byte of its MAC address

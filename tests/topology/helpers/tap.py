@@ -176,6 +176,16 @@ def _is_sound(ip: Packet, message: bytes, *, pseudo_header: bool) -> bool:
     return checksum(header) == checksum(before + message) == 0
 
 
+def receive_with_time(sock: socket.socket, size: int) -> tuple[bytes, float]:
+    """Return a message, and when it arrived. Without SO_TIMESTAMPNS, that is the present time."""
+    data, ancillary, _, _ = sock.recvmsg(size, 64)
+    if not ancillary:
+        return data, time.time()
+    _, _, stamp = ancillary[0]
+    seconds, nanoseconds = struct.unpack("@ll", stamp)
+    return data, seconds + nanoseconds / 1e9
+
+
 class Tap:
     """All frames on a bridge. The kernel stores them with their times until they are read."""
 
@@ -219,9 +229,7 @@ class Tap:
         at = 0.0
         with contextlib.suppress(BlockingIOError):
             while at < called:
-                frame, ancillary, _, _ = self._socket.recvmsg(2048, 64)
-                seconds, nanoseconds = struct.unpack("@ll", ancillary[0][2])
-                at = seconds + nanoseconds / 1e9
+                frame, at = receive_with_time(self._socket, 2048)
                 self.keep((at, frame))
                 if packet := decode(at, frame):
                     yield packet
