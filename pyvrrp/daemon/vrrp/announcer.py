@@ -48,12 +48,10 @@ class Announcer:
         self._first: deque[tuple[str, VirtualAddress]] = deque()
         self._repeats: deque[tuple[str, VirtualAddress]] = deque()
         """What is sent without an interval: each address once, then the repeats."""
-        self._is_sending = False
-        """Whether a call of `_send_some` is scheduled."""
         self._repeat_at = 0.0
         """The repeats wait until this time of the event loop."""
-        self._pause: asyncio.TimerHandle | None = None
-        """The timer for that time, while only repeats are left."""
+        self._next_call: asyncio.Handle | None = None
+        """The scheduled call of `_send_some`. It is a timer while only repeats are left, and they must wait."""
 
     def configure(self, config: Config) -> None:
         self._intervals = {4: config.global_defs.garp_interval, 6: config.global_defs.gna_interval}
@@ -80,31 +78,29 @@ class Announcer:
             self._announce(*self._first.popleft())
         if takeovers >= _MASS_TAKEOVER:
             self._repeat_at = asyncio.get_running_loop().time() + _REPEAT_DELAY_SECONDS
-        if self._first and self._pause is not None:
-            self._pause.cancel()
+        if self._next_call is None:
             self._send_some()
-        elif not self._is_sending:
+        elif self._first and isinstance(self._next_call, asyncio.TimerHandle):
+            self._next_call.cancel()
             self._send_some()
 
     def _send_some(self) -> None:
         """Send a part now and the rest after other events: thousands take longer than an advertisement interval."""
-        self._pause = None
-        self._is_sending = bool(self._first or self._repeats)
-        if not self._is_sending:
+        self._next_call = None
+        if not self._first and not self._repeats:
             return
         loop = asyncio.get_running_loop()
         for number in range(1, _AT_ONCE + 1):
             if not self._first and loop.time() < self._repeat_at:
-                self._pause = loop.call_at(self._repeat_at, self._send_some)
+                self._next_call = loop.call_at(self._repeat_at, self._send_some)
                 return
             queue = self._first or self._repeats
             if not queue:
-                self._is_sending = False
                 return
             self._announce(*queue.popleft())
             if number % _PACKETS_PER_CHECK == 0 and self._is_deadline_due():
                 break
-        loop.call_soon(self._send_some)
+        self._next_call = loop.call_soon(self._send_some)
 
     def cancel(self, instances: Collection[str]) -> None:
         """Send nothing more for these instances, because they have removed their addresses."""
