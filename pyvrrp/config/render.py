@@ -260,7 +260,7 @@ def _masked(node: Node) -> str:
     row = None if node.statement is None else node.statement.row
     if row is None:  # a line of data; after a missing brace, it can be any line
         return mask_line(node.text) if node.word in secret_words() else node.text
-    if row.secret is None:
-        return node.text
+    if row.secret is None:  # the content of a block can be in its first line by mistake
+        return mask_line(node.text) if node.word in ("authentication", "auth_hmac") else node.text
     # If an argument is missing, the secret comes earlier.
     return " ".join([row.word, *split_words(node.text)[0][1:-1][: row.secret - 1], MASK])

@@ -1,7 +1,8 @@
 """Hides secrets where a message quotes a line of the configuration.
 
 The option ``secret`` of a keyword declares them (`schema`). Such a line usually has a mistake, so a keyword also counts
-if it is misspelled, is in the wrong block, or has ``=`` before its value.
+if it is misspelled, is in the wrong block, or has ``=`` before its value. A key is also recognized by its form, because
+its keyword is too short for that, and because an editor can wrap its long line.
 """
 
 from __future__ import annotations
@@ -14,37 +15,55 @@ from pyvrrp.config.language.misspellings import similar
 from pyvrrp.config.language.schema import blocks_of, secret_words
 from pyvrrp.url_passwords import hide_url_passwords
 
-_KEYWORD: Final = r"""(?:^\s*["']|(?<![^\s{}=]))([A-Za-z][\w-]*+)(?:[=:]\s*|\s+|(?="\w))"""
+_KEYWORD: Final = r"""(?:^\s*["'+>-]|(?<![^\s{}=]))([A-Za-z_][\w-]*+)(?:[=:]\s*|\s+|(?="\w))"""
 _VALUE: Final = r'(?:[#!](?=\S))?(?:"[^"]*"?|[^{}#!"]|(?<!\s)[#!])*'
 """The text up to a brace or a comment. A ``#`` or ``!`` in a word was probably meant as a part of the value."""
 _SHORT: Final = 5
 """A keyword of up to this length must be spelled correctly, because too many words are similar to it."""
+_OTHER_NAMES: Final = frozenset({"pass", "_pass", "pwd", "auth_pwd", "auth_key"})
+"""What people write for auth_pass, or what a space leaves of it."""
+_LIKE_A_KEY: Final = r"(?<=\bhex:)\w{8,}|(?<![\w/.-])[A-Za-z0-9+]{32,}(?![\w/.-])"
 
 
 @lru_cache(8)  # each word of a long line can have a problem
 def mask_line(line: str) -> str:
     """Replace each character of a secret with ``*``, so that all columns stay the same."""
-    for keyword in re.finditer(_KEYWORD, line):
-        if value := _secret_after(keyword):
-            line = line[: keyword.end()] + _stars(value) + line[keyword.end() + len(value) :]
+    for found in _secrets(line):
+        line = line[: found.start()] + _stars(found[0]) + line[found.end() :]
     return hide_url_passwords(line, _stars)
 
 
 def mask_message(message: str, statement: str) -> str:
-    """Hide the secret of a statement in the parts of a message that are in backticks."""
-    keyword = re.match(_KEYWORD, statement)
-    words = re.findall(r"""\w[^\s"'`;,]*""", _secret_after(keyword)) if keyword else []
-    if keyword is None or not words:
+    """Hide the secrets of a statement in a message. A short one counts only in backticks."""
+    words = [word for found in _secrets(statement) for word in re.findall(r"""\w[^\s"'`;,]*""", found[0])]
+    if not words:
         return message
     choices = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
-    secret = rf"(?:\b|(?<={keyword[1]}))(?:{choices})(?!\w)"
+    keyword = re.match(_KEYWORD, statement)
+    start = r"\b" if keyword is None else rf"(?:\b|(?<={keyword[1]}))"
+    secret = rf"{start}(?:{choices})(?!\w)"
+    message = re.sub(_LIKE_A_KEY, "***", message)
     return re.sub(r"`[^`]*`", lambda quoted: re.sub(secret, "***", quoted[0]), message)
 
 
-def _secret_after(keyword: re.Match[str]) -> str:
-    """The value of a secret keyword; empty after any other word."""
-    value = re.compile(_VALUE).match(keyword.string, keyword.end()) if _is_secret(keyword[1].lower()) else None
-    return value[0] if value else ""
+@lru_cache(8)
+def _secrets(line: str) -> tuple[re.Match[str], ...]:
+    """The values of the secret keywords in a line, and the words that look like a key."""
+    values = [
+        re.compile(_VALUE).match(line, keyword.end())
+        for keyword in re.finditer(_KEYWORD, line)
+        if keyword[1] in _OTHER_NAMES or _is_secret(keyword[1].lower())
+    ]
+    keys = list(re.finditer(_LIKE_A_KEY, line))
+    if keys and _is_about_something_else(line.split(maxsplit=1)[0]):
+        keys = []
+    return tuple(found for found in (*values, *keys) if found is not None)
+
+
+def _is_about_something_else(word: str) -> bool:
+    """Whether it is a keyword that has nothing to do with keys, such as ``digest``."""
+    blocks = blocks_of(word)
+    return bool(blocks) and not any("auth_hmac" in name for name in (word, *blocks))
 
 
 @lru_cache(256)

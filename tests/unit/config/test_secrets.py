@@ -95,6 +95,7 @@ def test_the_password_of_a_url_is_hidden_and_its_change_counts(path: str, word: 
         "KEYWORD !VALUE",
         "}\nKEYWORD VALUE",
         "}\nvirtual_ipaddress {\nKEYWORD VALUE",
+        "+KEYWORD VALUE",
         "$WORD=VALUE\nKEYWORD=$WORD",
     ],
 )
@@ -104,9 +105,36 @@ def test_a_line_with_a_mistake_shows_no_secret(path: str, word: str, line: str) 
     assert leaks({"check": repr(loaded(text).problems), "config": render(source(text), origins=True)}) == {}
 
 
-@pytest.mark.parametrize("word", ["auth_password", "auth_passwd", "authpass", "auth-pass", "AUTH_PASS", "pasword"])
+@pytest.mark.parametrize(
+    "word",
+    ["auth_password", "auth_passwd", "authpass", "auth-pass", "AUTH_PASS", "pasword", "auth pass", "pass", "auth_pwd"],
+)
 def test_a_misspelled_keyword_shows_no_secret(word: str) -> None:
     assert leaks(outputs(PLACES["vrrp_instance/authentication"] % f"{word} {secret()}")) == {}
+
+
+@pytest.mark.parametrize("value", [secret(), secret().encode().hex(), f"hex:{secret().encode().hex()}"])
+@pytest.mark.parametrize(
+    "block",
+    [
+        "{\nkye 1 VALUE\n}",
+        "{\nkey1 VALUE\n}",
+        "{\n1 VALUE\n}",
+        "{\nkey 1\nVALUE\n}",
+        "{\nactive_key VALUE\n}",
+        "key 1 VALUE",
+        "VALUE",
+    ],
+)
+def test_a_key_without_its_keyword_is_hidden(block: str, value: str) -> None:
+    text = PLACES["vrrp_instance"] % f"auth_hmac {block.replace('VALUE', value)}"
+    assert loaded(text).problems
+    assert leaks(outputs(text)) == {}
+
+
+def test_a_digest_is_no_key() -> None:
+    line = f"digest {'a1' * 16} x"
+    assert snippet(line) == line
 
 
 def test_a_masked_url_keeps_the_columns_of_its_line() -> None:
