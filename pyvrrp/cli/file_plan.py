@@ -7,15 +7,12 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
 from tempfile import NamedTemporaryFile
-from typing import Final
 
 from pyvrrp.errors import UnreadableError, reason_of
 from pyvrrp.kernel.config_files import PipesToo
 from pyvrrp.observe.codec import JSON
-from pyvrrp.observe.control import NotAllowedError, RefusedError, earlier_release, run_command
+from pyvrrp.observe.control import NotAllowedError, RefusedError, run_command
 from pyvrrp.observe.reload_plan import ReloadReport
-
-_COMMAND: Final = "reload-file-plan"
 
 
 def ask_for_file_plan(socket: str, file: str, timeout: float) -> JSON:
@@ -25,12 +22,7 @@ def ask_for_file_plan(socket: str, file: str, timeout: float) -> JSON:
     except UnreadableError as error:
         raise RefusedError(f"{file} cannot be read: {error}") from error
     with _copy_beside(socket, content) as name:
-        try:
-            return run_command(socket, _COMMAND, {"copy": name}, timeout)
-        except RefusedError as error:
-            if f"has no command {_COMMAND!r}" not in str(error):
-                raise
-            raise earlier_release("which can plan only its own file") from error
+        return run_command(socket, "reload-file-plan", {"copy": name}, timeout)
 
 
 @contextmanager

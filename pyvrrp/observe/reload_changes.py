@@ -17,10 +17,10 @@ from pyvrrp.model.checkers import BY_CLASS, BfdCheck, Checker, FileCheck, MiscCh
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.model.tracked import TRACKER_KINDS
+from pyvrrp.model.tracked import TRACKER_KINDS, Tracked
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.observe.down_timer import DownTimer
-from pyvrrp.observe.reload_plan import Change, How, Kept, Setting
+from pyvrrp.observe.reload_plan import Change, How, Kept, Setting, check_name
 from pyvrrp.observe.reload_risks import RiskFinder
 from pyvrrp.units import format_seconds
 from pyvrrp.url_passwords import hide_url_passwords
@@ -73,6 +73,29 @@ def compare(old: Config, new: Config) -> tuple[tuple[Change, ...], tuple[Kept, .
     if settings := tuple(_settings(old.global_defs, new.global_defs)):
         changes.append(Change(what="global_defs", name="", how=How.CHANGED, settings=settings))
     return tuple(changes), tuple(Kept(what=what, number=number) for what, number in kept.items())
+
+
+def find_untested(old: Config, new: Config, changes: Iterable[Change]) -> tuple[str, ...]:
+    """The names of the trackers and health checks that `new` adds or changes."""
+    known = set(_trackers(old))
+    names = [name for name, *definition in _trackers(new) if (name, *definition) not in known]
+    for change in changes:
+        if len(change.within) == 2 and change.how is not How.REMOVED:  # only checks are in two blocks
+            virtual_server, real_server = change.within
+            names.append(check_name(change.what, real_server, virtual_server))
+    return tuple(dict.fromkeys(names))
+
+
+def _trackers(config: Config) -> Iterator[tuple[str, str, Tracked, Hashable]]:
+    """For each tracker of each instance: its name, the instance, the line that tracks it, and its block."""
+    blocks = {
+        (kind, block.name): block
+        for kind, about in TRACKER_KINDS.items()
+        for block in getattr(config, about.definitions)
+    }
+    for instance in config.vrrp_instances:
+        for kind, track in instance.tracked:
+            yield f"{kind.value} {track.name}", instance.name, track, blocks.get((kind, track.name))
 
 
 def _pairs(old: Iterable[T], new: Iterable[T], key: Callable[[T], Hashable]) -> Iterator[tuple[T | None, T | None]]:

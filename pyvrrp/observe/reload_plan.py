@@ -117,6 +117,16 @@ class Forecast:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class NotPassed:
+    """A tracker or a health check that fails, or that has no result."""
+
+    name: str
+    """As in `untested`."""
+    reason: str
+    """Why it has not passed."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ReloadReport:
     """The answer of `pyvrrp reload --json`."""
 
@@ -136,6 +146,17 @@ class ReloadReport:
     """The instances that the reload adds, edits or affects."""
     restored: tuple[str, ...] = ()
     """Addresses, routes and rules that were missing or different in the kernel. Empty for a plan."""
+    untested: tuple[str, ...] = ()
+    """The new or changed trackers and health checks: `track_script chk`,
+    `TCP_CHECK of 10.0.0.1:80 in TCP 192.0.2.10:80`."""
+    not_passed: tuple[NotPassed, ...] = ()
+    """With `--wait`: all trackers and health checks that have not passed, also unchanged ones."""
+
+    @property
+    def new_failures(self) -> list[NotPassed]:
+        """Those of `not_passed` that are new or changed."""
+        untested = set(self.untested)
+        return [failure for failure in self.not_passed if failure.name in untested]
 
 
 OLD_KEEPALIVED: Final = Risk(
@@ -248,6 +269,11 @@ def _host(address: str) -> str:
 def service_name(service: VirtualServerSnapshot) -> str:
     """The name of a virtual server in `pyvrrp show`."""
     return service.address if service.protocol == "FWM" else f"{service.protocol} {service.address}"
+
+
+def check_name(keyword: str, real_server: str, virtual_server: str) -> str:
+    """The name of a health check in a `ReloadReport`. It lacks the command of a script, which can have a password."""
+    return f"{keyword} of {real_server} in {virtual_server}"
 
 
 def _effect(

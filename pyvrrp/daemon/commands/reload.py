@@ -15,7 +15,7 @@ from pyvrrp.daemon.reload.dry_run import forecast
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError, done_line
-from pyvrrp.observe.reload_changes import compare
+from pyvrrp.observe.reload_changes import compare, find_untested
 from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport
 
 if TYPE_CHECKING:
@@ -64,7 +64,7 @@ async def _report(
             except (OSError, KernelError) as error:
                 warning = f"the states after the reload cannot be predicted: {reason_of(error)}"
                 report = partial(report, messages=(*messages, warning))
-        return _encode(report(changes=changes, kept=kept))
+        return _encode(report(changes=changes, kept=kept, untested=find_untested(before, after, changes)))
     return to_json(report(changes=() if before == after else (UNLISTED,)))
 
 

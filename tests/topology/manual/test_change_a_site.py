@@ -129,7 +129,7 @@ class ChangingSite(Pair):
 
     def change_with_stopped_backup(self, edit: Edit, edit_of_backup: Edit | None = None) -> None:
         self.stop_backup("d2")
-        self.reload(edit, "d1", warning=printed("safe order: .*"))
+        self.reload(edit, "d1", warning="safe order: stop the daemon on each backup, reload the master")
         self.files["d2"] = (edit_of_backup or edit)(self.files["d2"])
         self.start_backup("d2", self.lab.daemons["d2"].program)
 
@@ -206,6 +206,15 @@ def test_files_of_init_more_vips_and_a_new_address(site: ChangingSite, lab: Lab)
     site.begin()
     files = site.files_of_init()
     site.change_with_stopped_backup(lambda _: files["d1"], lambda _: files["d2"])
+
+    create_key = printed(r"\(umask .*").replace("/etc/keepalived", str(lab.directory))
+    subprocess.run(["sh", "-ec", create_key], check=True)
+    assert subprocess.run(["sh", "-ec", create_key], capture_output=True).returncode, "it replaces no key"
+    second_key = printed("`(key 2 .*?)`").replace("/etc/keepalived", str(lab.directory))
+    site.reload(swap("(?=active_key)", f"{second_key}\n"), "d1", "d2")
+    site.reload(swap("active_key 1", "active_key 2"), "d1", "d2", warning="safe if all directors already have key 2")
+    site.reload(swap("key 1 .*", ""), "d2", "d1", warning="safe if all directors already have active_key 2")
+    site.until_ready()
 
     site.reload(swap(f"(?={VIP}/24)", f"{SECOND_VIP}/24\n"), "d1", "d2")
     assert lab.holders(SECOND_VIP) == ["d1"]

@@ -123,6 +123,6 @@ def test_a_daemon_of_0_10_0_refuses_to_plan_a_file(lab: Lab, tmp_path: Path, mon
     lab.until_master("d1")
     write(lab, instance(vrid=52))
     refusal = reload(lab, "--plan", str(lab.daemons["d1"].conf), status=1)
-    assert "of an earlier release, which can plan only its own file" in refusal
+    assert "pyvrrpd 0.10.0, which cannot plan another file than its own" in refusal
     assert "virtual_router_id" not in refusal
     assert "can cause a split brain" in reload(lab, "--plan", "--strict", status=1)

@@ -52,7 +52,7 @@ class PlanningDaemon:
     def respond(self, line):
         request = read_request(line)
         if not isinstance(request, CommandRequest):
-            return status_line(EXAMPLE_STATUS)
+            return status_line(self.socket.picture)
         self.copy_modes += [path.stat().st_mode & 0o777 for path in self.sockets.glob("plan-*")]
         try:
             return done_line(asyncio.run(run_command(self.daemon, request, root=True)))
@@ -128,6 +128,42 @@ def test_reload_check_config_applies_but_its_log_stays(site, capsys):
     assert not log.exists()
 
 
+def test_the_marker_of_reload_file_is_not_written(site):
+    """A plan that wrote the marker would also remove it, even in the middle of a real reload."""
+    marker = site.etc / "reading"
+    settings = f"global_defs {{\nreload_file {marker}\n}}\n"
+    site.start(settings + pool("192.0.2.1"))
+    marker.touch()
+    assert site.plan(settings + pool("192.0.2.2")) == 0
+    assert marker.exists()
+
+
+TYPO = "virtual_sever 192.0.2.3 80 {\n}\n"
+TWICE = "vrrp_sync_group both {\n}\n" * 2 + "prioriy 1\n"
+
+
+@pytest.mark.parametrize(
+    ("running", "planned", "status"),
+    [
+        pytest.param("", TYPO, 1, id="new"),
+        pytest.param("", pool("192.0.2.2").replace("10.0.0.1", "10.0.0.300"), 1, id="address"),
+        pytest.param("prioriy 1\n", "prioriy 1\nprioriy 1\n", 1, id="once-more"),
+        pytest.param("prioriy 1\n", TYPO, 1, id="another"),
+        pytest.param(TYPO, "\n\n" + TYPO, 0, id="old"),
+        pytest.param(TWICE, "\n\n" + TWICE, 0, id="old-with-a-line-number"),
+        pytest.param(TYPO, "", 0, id="corrected"),
+    ],
+)
+def test_strict_refuses_only_new_errors(site, capsys, running, planned, status):
+    site.start(running + pool("192.0.2.1"))
+    problems = tuple(configuration.lasting_problems(site.daemon.running.active.problems))
+    site.socket.picture = replace(EXAMPLE_STATUS, daemon=replace(EXAMPLE_STATUS.daemon, problems=problems))
+    assert site.plan(planned + pool("192.0.2.1")) == 0
+    assert site.plan(None, strict=True) == status
+    refusal = f"an error that the running configuration does not have (--strict): {site.new}:"
+    assert (refusal in capsys.readouterr().err) is bool(status)
+
+
 def test_a_file_that_the_command_cannot_read(site, capsys):
     assert site.plan(None) == 1
     assert capsys.readouterr().err == f"pyvrrp: {site.new} cannot be read: No such file or directory\n"
@@ -143,12 +179,12 @@ def test_a_daemon_that_reads_a_pattern_refuses(site, capsys):
     assert "it is not clear which one the file replaces" in capsys.readouterr().err
 
 
-def test_a_daemon_of_an_earlier_release_refuses(site, capsys, monkeypatch):
-    monkeypatch.setattr("pyvrrp.daemon.commands.COMMANDS", {})
+def test_a_daemon_of_an_earlier_release_refuses(site, capsys):
+    site.socket.picture = replace(EXAMPLE_STATUS, daemon=replace(EXAMPLE_STATUS.daemon, version="0.10.0"))
     assert site.plan(pool("192.0.2.2")) == 1
     output = capsys.readouterr()
     assert output.out == ""
-    assert "can plan only its own file" in output.err
+    assert "pyvrrpd 0.10.0, which cannot plan another file than its own" in output.err
     assert "without a failover: pyvrrp restart" in output.err
 
 

@@ -393,5 +393,11 @@ def test_the_json_of_a_strict_refusal_has_all_changes(daemon: Reloading, capsys:
     assert len(printed["changes"]) == 7
 
 
+def test_strict_lets_an_undo_bring_its_errors_back(daemon: Reloading) -> None:
+    plan = replace(PLAN, messages=("/etc/k.conf:1:1: error: `x` is not a keyword (ignored)",))
+    assert daemon.run(plan, plan=True, strict=True) == 1
+    assert daemon.run(plan, plan=True, strict=True, previous=True) == 0
+
+
 def test_strict_refuses_changes_that_it_cannot_see(daemon: Reloading) -> None:
     assert daemon.run(replace(PLAN, changes=(UNLISTED,)), plan=True, strict=True) == 1

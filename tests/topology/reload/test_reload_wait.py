@@ -1,0 +1,81 @@
+"""``pyvrrp reload --wait`` with real scripts and health checks."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.cli.reload import reload
+from pyvrrp.units import SECOND
+from tests.releases import unpack
+from tests.topology.helpers import daemons
+from tests.topology.helpers.commands import install_program
+from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.lab import Lab, instance
+
+pytestmark = pytest.mark.root
+
+
+def configuration(tracker: str = "/bin/true", check: str = "/bin/true") -> str:
+    """The second server is always down."""
+    servers = "".join(
+        f'real_server 10.0.0.{number} 80 {{\nMISC_CHECK {{\nmisc_path "{command}"\nmisc_timeout 30\n}}\n}}\n'
+        for number, command in ((1, check), (2, "/bin/false"))
+    )
+    return (
+        "global_defs {\nscript_user root\n}\n"
+        f'vrrp_script app {{\nscript "{tracker}"\ninterval 1\ntimeout 30\nfall 3\nweight -10\n}}\n'
+        f"virtual_server 192.0.2.100 80 {{\nprotocol TCP\ndelay_loop 1\n{servers}}}\n"
+    ) + instance(more="track_script {\napp\n}")
+
+
+def reload_with(lab: Lab, text: str, **options: object) -> int:
+    daemon = lab.daemons["d1"]
+    daemon.conf.write_text(text)
+    return reload(socket=f"/run/pyvrrp/{daemon.pid}.sock", **options)  # type: ignore[arg-type]
+
+
+def test_only_new_or_changed_trackers_and_checks_decide(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    lab.start("d1", OURS, configuration())
+    lab.until_master("d1")
+    assert reload_with(lab, configuration(tracker="/no/such/script"), strict=True, wait=SECOND) == 1
+    assert "an error that the running configuration does not have" in capsys.readouterr().err
+
+    slow_failure = "/usr/bin/timeout 1 /bin/sleep 9"
+    wrong = configuration(tracker=slow_failure, check=slow_failure)
+    assert reload_with(lab, wrong, wait=60 * SECOND) == 6
+    errors = capsys.readouterr().err
+    assert "track_script app has not passed: it fails: exit status 124" in errors
+    assert "MISC_CHECK of 10.0.0.1:80 in TCP 192.0.2.100:80 has not passed" in errors
+    assert "pyvrrp reload --previous" in errors
+
+    assert reload_with(lab, wrong, wait=60 * SECOND, json_output=True) == 0
+    report = json.loads(capsys.readouterr().out)
+    assert report["untested"] == []
+    assert len(report["not_passed"]) == 3, "a playbook finds them in its second run"
+
+    assert reload_with(lab, wrong, wait=60 * SECOND, previous=True) == 0
+    output = capsys.readouterr()
+    assert "New or changed trackers and health checks that have passed: 2" in output.out
+    assert "MISC_CHECK of 10.0.0.2:80 in TCP 192.0.2.100:80 is unchanged, and has not passed" in output.err
+
+    assert reload_with(lab, configuration(tracker="/bin/sleep 20"), wait=SECOND) == 6
+    assert "track_script app has not passed: no result after 1s" in capsys.readouterr().err
+
+
+@pytest.mark.release
+def test_a_daemon_of_0_11_0_cannot_wait_but_refuses_new_errors(
+    lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    program = tmp_path / "pyvrrpd"
+    install_program(program, unpack("60f2c43a", tmp_path / "release"))
+    monkeypatch.setitem(daemons.PROGRAMS, OURS, str(program))
+    lab.start("d1", OURS, instance(more="old_typo"))
+    lab.until_master("d1")
+    assert reload_with(lab, instance(), wait=SECOND) == 1
+    assert "pyvrrpd 0.11.0, which cannot wait for new trackers and health checks" in capsys.readouterr().err
+    assert reload_with(lab, instance(more="new_typo"), strict=True) == 1
+    assert lab.daemons["d1"].show()["daemon"]["last_reload"] is None
+    assert reload_with(lab, "\n" + instance(more="old_typo"), strict=True) == 0
