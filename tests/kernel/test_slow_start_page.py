@@ -136,7 +136,7 @@ def test_a_pair_continues_a_slow_start_and_reports_no_difference(
 
 
 def test_show_and_doctor_tell_that_uthreshold_refuses_clients(bed: InitBed) -> None:
-    start(bed, re.sub(r"(real_server .*\{)", r"\1\nuthreshold 2", bed.files["d1"]))
+    start(bed, re.sub(r"(real_server .*\{)", r"\1\nuthreshold 2\nlthreshold 1", bed.files["d1"]))
     assert sorted(bed.asked(3)) == list(NAMES)
     assert "uthreshold" not in pyvrrp(bed, "show").stdout
 
@@ -147,3 +147,8 @@ def test_show_and_doctor_tell_that_uthreshold_refuses_clients(bed: InitBed) -> N
     doctor = pyvrrp(bed, "doctor", "--listen", "0")
     assert "IPVS refuses new clients" in doctor.stdout
     assert doctor.returncode == 1
+
+    conf = bed.daemons["d1"].conf
+    conf.write_text(conf.read_text().replace("uthreshold 2", "uthreshold 3"))
+    assert pyvrrp(bed, "reload").returncode == 0
+    assert sorted(bed.asked(4)) == ["-", *NAMES], "the advice to raise uthreshold works, and the new limit applies"

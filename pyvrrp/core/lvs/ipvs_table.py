@@ -185,11 +185,22 @@ def _plan_destinations(
 ) -> list[Operation]:
     if wanted == old:  # true for most services; comparing the endpoints would need a hash for each
         return []
-    return [
-        *(AddDestination(key, new) for endpoint, new in wanted.items() if endpoint not in old),
-        *(SetDestination(key, new) for endpoint, new in wanted.items() if endpoint in old and old[endpoint] != new),
-        *(RemoveDestination(key, endpoint) for endpoint in old if endpoint not in wanted),
-    ]
+    operations: list[Operation] = [AddDestination(key, new) for endpoint, new in wanted.items() if endpoint not in old]
+    for endpoint, new in wanted.items():
+        if endpoint not in old or old[endpoint] == new:
+            continue
+        if _raises_threshold(old[endpoint], new):
+            # Newer kernels, such as 7.2, let a full server refuse clients until it is below the new lower threshold.
+            # Removing the limit for a moment makes all kernels forget that the server was full.
+            operations.append(SetDestination(key, replace(new, upper_threshold=0, lower_threshold=0)))
+        operations.append(SetDestination(key, new))
+    operations += [RemoveDestination(key, endpoint) for endpoint in old if endpoint not in wanted]
+    return operations
+
+
+def _raises_threshold(old: Destination, new: Destination) -> bool:
+    is_accepted = new.lower_threshold <= new.upper_threshold  # otherwise the server would stay without a limit
+    return is_accepted and 0 < old.upper_threshold < new.upper_threshold
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

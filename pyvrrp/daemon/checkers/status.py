@@ -149,6 +149,7 @@ def _overview(
     """The summary with the numbers of all servers, and the virtual servers with a problem."""
     without_quorum: list[ServiceKey] = []
     full: list[ServiceKey] = []
+    broken: list[ServiceKey] = []
     others: list[ServiceKey] = []
     troubled = {*balancer.troubled_services, *unanswered}
     virtual_servers = real_servers = real_servers_up = 0
@@ -160,7 +161,9 @@ def _overview(
             without_quorum.append(virtual.key)
         elif virtual.has_thresholds and len(full) < _SHOWN and (yield from _is_full(balancer, virtual, read)):
             full.append(virtual.key)
-        elif len(others) < _SHOWN and not (virtual.is_well and troubled.isdisjoint(virtual.services)):
+        elif not troubled.isdisjoint(virtual.services):
+            broken.append(virtual.key)
+        elif len(others) < _SHOWN and not virtual.is_well:
             others.append(virtual.key)
         yield ""
     totals = ServerTotals(
@@ -169,7 +172,7 @@ def _overview(
         real_servers=real_servers,
         real_servers_up=real_servers_up,
     )
-    return replace(balancer.summary(), totals=totals), [*without_quorum, *full, *others][:_SHOWN]
+    return replace(balancer.summary(), totals=totals), [*without_quorum, *full, *broken, *others][:_SHOWN]
 
 
 def _is_full(balancer: Balancer, virtual: VirtualServerState, read: ReadCounters) -> Generator[str, None, bool]:

@@ -15,7 +15,7 @@ from pyvrrp.observe.layout import Column, Piece, Row, Style, Table
 from pyvrrp.observe.page import pair
 from pyvrrp.observe.page.html import Html, tag
 from pyvrrp.observe.status import Status
-from pyvrrp.observe.summary import balancing_problem, missing_workers, summarize
+from pyvrrp.observe.summary import balancing_problem, missing_in_ipvs, missing_workers, summarize
 from pyvrrp.observe.timeline import Timeline, with_present_names
 from pyvrrp.observe.views import daemon_facts, local_time, notes, tables
 
@@ -148,7 +148,9 @@ def _tiles(status: Status) -> list[tuple[str, str, Style]]:
     elif status.lvs is not None and (totals := status.lvs.count()).real_servers:
         up, every = totals.real_servers_up, totals.real_servers
         style = Style.GOOD
-        if up != every:
+        if missing_in_ipvs(status.lvs):
+            style = Style.BAD
+        elif up != every:
             style = Style.WARN if up else Style.BAD
         tiles.append((f"{up}/{every}", "servers up", style))
     return tiles

@@ -89,6 +89,13 @@ def test_thresholds(thresholds: tuple[int, int]) -> None:
     assert (loaded(text).problems == ()) is THRESHOLDS[thresholds]
 
 
+def test_thresholds_that_newer_kernels_refuse_are_lowered() -> None:
+    found = loaded(SERVER % ("10.1.0.1", "", "10.0.0.2", "uthreshold 4294967295\nlthreshold 2147483648"))
+    (server,) = found.config.virtual_servers[0].real_servers
+    assert (server.upper_threshold, server.lower_threshold) == (2147483647, 2147483647)
+    assert [(problem.severity, problem.kind) for problem in found.problems] == [(Severity.NOTICE, ProblemClass.OK)] * 2
+
+
 def test_a_lower_threshold_alone() -> None:
     problem = only(loaded(SERVER % ("10.1.0.1", "", "10.0.0.2", "lthreshold 5")).problems)
     assert problem.message == "lthreshold 5 is more than uthreshold, which is not set"

@@ -1,4 +1,4 @@
-"""What `show` and `doctor` make of the kernel's counters: `uthreshold`, and a standby that is listed twice."""
+"""`uthreshold`, and what `show` and `doctor` make of the kernel's table: full pools, missing servers, standbys."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from dataclasses import replace
 
 import pytest
 
-from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table
+from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, plan
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
-from pyvrrp.daemon.checkers.status import pieces
+from pyvrrp.daemon.checkers.status import ReadCounters, pieces
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey, SorryServer
@@ -120,3 +120,48 @@ def test_the_plan_of_a_reload_counts_them_once_too() -> None:
     status = replace(EXAMPLE_STATUS, lvs=snapshot(driver, {(VIP, RS3): (3, 20)}))
     changes = with_effects(compare(before, config())[0], status)
     assert {change.effect for change in changes} - {None} == {"3 active connections are interrupted"}
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "sent"),
+    [
+        ((20, 0), (25, 10), [(0, 0), (25, 10)]),
+        ((20, 0), (15, 0), [(15, 0)]),
+        ((0, 0), (25, 0), [(25, 0)]),
+        ((20, 0), (25, 30), [(25, 30)]),
+    ],
+    ids=["raised", "lowered", "added", "refused by the kernel"],
+)
+def test_a_raised_threshold_makes_the_kernel_forget_that_the_server_was_full(before, after, sent) -> None:
+    def table_with(upper: int, lower: int) -> Table:
+        server = real_server(RS1, upper_threshold=upper, lower_threshold=lower)
+        return {VIP: Driver(config(virtual_server(server))).balancer.entry(VIP)}
+
+    destinations = [operation.destination for operation in plan(table_with(*after), table_with(*before), ())]
+    assert [(each.upper_threshold, each.lower_threshold) for each in destinations] == sent
+
+
+def first_lines(driver: Driver, read: ReadCounters) -> list[str]:
+    lvs = from_json(LvsSnapshot, json.loads("".join(pieces(driver.balancer, read))))
+    return [sentence.text for sentence in summarize(replace(EXAMPLE_STATUS, lvs=lvs))]
+
+
+@pytest.mark.parametrize("refused", ["server", "service"])
+def test_show_does_not_call_a_server_up_that_the_kernel_lacks(refused: str) -> None:
+    def read(wanted: Table) -> Dump:
+        service, pool = wanted[VIP]
+        entry = ServiceState(service=service, traffic=Traffic()), {RS2: DestinationState(pool[RS2])}
+        return {VIP: entry} if refused == "server" else {}
+
+    lines = first_lines(Driver(config(virtual_server(A, B)), table={}), read)
+    name = RS1 if refused == "server" else "TCP 192.0.2.10:80"
+    assert lines[0] == f"No client gets to {name}, which the kernel's IPVS table lacks. The log has the reason."
+    assert not [line for line in lines if " up" in line]
+
+
+def test_show_says_that_the_sorry_server_serves() -> None:
+    driver = Driver(config(virtual_server(real_server(RS1), sorry_server=SorryServer(endpoint=RS3))), table={})
+    sentence = f"The sorry server {RS3} gets the new clients."
+    assert sentence not in [each.text for each in summarize(replace(EXAMPLE_STATUS, lvs=snapshot(driver, {})))]
+    driver.take_down(RS1)
+    assert sentence in [each.text for each in summarize(replace(EXAMPLE_STATUS, lvs=snapshot(driver, {})))]
