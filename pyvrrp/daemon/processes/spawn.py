@@ -30,6 +30,18 @@ class StartedWorker:
     """The supervisor's end of the channel."""
 
 
+def worker_command(shown: Sequence[str]) -> tuple[str, ...]:
+    """`WORKER`, with room for the command line that the worker will show (`Options.command_line`).
+
+    A process can only overwrite its own arguments. Python ignores an unknown option -X. This one has the words
+    themselves, so other programs also find them while the worker loads.
+    """
+    if not shown:
+        return WORKER
+    python, *arguments = WORKER
+    return (python, "-X", f"title={' '.join(shown)}", *arguments)
+
+
 def start_worker(role: str, program: Sequence[str] = WORKER) -> StartedWorker:
     """Start a worker process. Raises OSError if the system is out of resources."""
     ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_CLOEXEC)
