@@ -49,6 +49,11 @@ class Loaded:
     """See `Source`."""
     missing_parts: frozenset[str] = frozenset()
     """See `Source`."""
+    blocks: frozenset[str] = frozenset()
+    """The keywords outside of blocks, such as `virtual_server`. It includes those whose blocks are ignored."""
+    idle_scripts: tuple[ScriptUse, ...] = ()
+    """The scripts that read a FIFO for which nothing has events. keepalived does not check their files, but a
+    worker without work starts them. They are not in `scripts`."""
 
     @property
     def fatal(self) -> tuple[ConfigProblem, ...]:

@@ -159,7 +159,7 @@ class Shutdown:
             reason = await self._reason_to_release()  # a reboot may have replaced the restart meanwhile
         if reason is None:
             running.deprecated_vips = frozenset()  # the next daemon would not know that a drain has deprecated them
-            result = await running.reload()
+            result = await running.reload_before_restart()
             if not result.applied:
                 reason = f"the configuration cannot be used: {'; '.join(result.problems)}"
         if reason is not None:

@@ -108,6 +108,10 @@ class Fifos:
     vrrp_notify_priority_changes: bool = False
     fifo_write_vrrp_states_on_reload: bool = False
 
+    @property
+    def paths(self) -> set[str]:
+        return {words[0] for words in (self.notify_fifo, self.vrrp_notify_fifo, self.lvs_notify_fifo) if words}
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Observers:

@@ -47,8 +47,7 @@ def _paths(pid: int) -> Iterator[str]:
 
 def end_readers(scripts: Mapping[int, set[str]], fifos: Fifos) -> None:
     """Send SIGTERM to those of the scripts that read a FIFO."""
-    paths = {words[0] for words in (fifos.notify_fifo, fifos.vrrp_notify_fifo, fifos.lvs_notify_fifo) if words}
     for group, used in scripts.items():
-        if used & paths:
+        if used & fifos.paths:
             with suppress(OSError):  # it has ended
                 os.killpg(group, signal.SIGTERM)

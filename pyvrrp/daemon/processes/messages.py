@@ -94,6 +94,13 @@ class Record:
 
 
 @dataclass(frozen=True, slots=True)
+class EndReaders:
+    """Order: end the scripts that read FIFOs, then answer with ReadersEnded. The next Reload starts them again."""
+
+    number: int
+
+
+@dataclass(frozen=True, slots=True)
 class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
@@ -167,6 +174,7 @@ Order: TypeAlias = (
     | SendSnapshot
     | Ping
     | Record
+    | EndReaders
     | SendGarps
     | NoteDirectorConnected
     | NoteCopies
@@ -245,6 +253,14 @@ class Recorded:
 
 
 @dataclass(frozen=True, slots=True)
+class ReadersEnded:
+    """Report: the answer to EndReaders."""
+
+    answers: int
+    """The number of the order."""
+
+
+@dataclass(frozen=True, slots=True)
 class Said:
     """Report: a line of a helper. If the word is a number, that of a severity, the line is for the log."""
 
@@ -253,7 +269,18 @@ class Said:
 
 
 Body: TypeAlias = (
-    Ready | Failed | Reloaded | SnapshotReport | Alive | AwaitsState | Mail | Happened | Recorded | Said | NotePools
+    Ready
+    | Failed
+    | Reloaded
+    | SnapshotReport
+    | Alive
+    | AwaitsState
+    | Mail
+    | Happened
+    | Recorded
+    | ReadersEnded
+    | Said
+    | NotePools
 )
 
 

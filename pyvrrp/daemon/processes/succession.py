@@ -33,6 +33,7 @@ from pyvrrp.daemon.processes.messages import (
     Mail,
     NotePools,
     Order,
+    ReadersEnded,
     Ready,
     Recorded,
     Reloaded,
@@ -418,7 +419,7 @@ class Succession:
 
     def _received(self, process: WorkerProcess, frame: bytes) -> None:
         report, snapshot = process.read(frame)
-        if not self.traits.is_worker and isinstance(report, Failed | Mail | Happened | Recorded):
+        if not self.traits.is_worker and isinstance(report, Failed | Mail | Happened | Recorded | ReadersEnded):
             return  # a helper talks to other machines, so it may send only some reports
         match report:
             case AwaitsState():
@@ -446,7 +447,7 @@ class Succession:
                 process.answered(answers, snapshot)
                 if answers is None:
                     self._workers.status_changed()
-            case Recorded(answers):
+            case Recorded(answers) | ReadersEnded(answers):
                 process.answered(answers, report)
             case Said(word, text):
                 try:

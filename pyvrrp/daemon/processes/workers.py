@@ -20,7 +20,7 @@ from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.files import InUseError, open_worker_file
 from pyvrrp.daemon.log import Log
 from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import NO_TASK, Order, Record, Recorded, Start, Task, Tell
+from pyvrrp.daemon.processes.messages import NO_TASK, EndReaders, Order, Record, Recorded, Start, Task, Tell
 from pyvrrp.daemon.processes.pool_relay import PoolRelay
 from pyvrrp.daemon.processes.script_starter import SharedStarter
 from pyvrrp.daemon.processes.session_lines import SessionLines
@@ -31,7 +31,7 @@ from pyvrrp.daemon.processes.succession import FRESH_START, Succession, ask
 from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.worker_process import Death, State
 from pyvrrp.daemon.reload.jobs import Jobs
-from pyvrrp.daemon.role import ROLES, config_for, is_needed, stop_limit
+from pyvrrp.daemon.role import ROLES, config_for, stop_limit, wanted_roles
 from pyvrrp.daemon.takeover_time import instances_in, without_masters
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import reap
@@ -82,6 +82,8 @@ class Workers:
         """
         self.config = Config()
         """The configuration that they use."""
+        self.blocks: Collection[str] = ()
+        """The blocks of the configuration that `start` or `configure` gets next (`Loaded.blocks`)."""
         self.log = log
         self.mail = mail
         self.status_changed = changed
@@ -105,6 +107,10 @@ class Workers:
         self._given_cleanup = cleanup
         self._former = {} if former is None else former.workers
         self._workers: dict[str, Succession] = {}
+        self._wanted: set[str] = set()
+        """The roles that must have a worker."""
+        self._readers_wait = False
+        """Whether the scripts that read FIFOs have been ended, and wait for the next configuration."""
         self._announced: AnnouncedAddresses | None = None
         """Only with `announce`."""
         self._has_orphans = False
@@ -149,9 +155,10 @@ class Workers:
         `kept`: the state that the previous daemon has left for this one.
         """
         self.config, self._loop, self._all_gone = config, loop, asyncio.Event()
+        self._wanted = wanted_roles(config, self._options, self.blocks, self._former)
         try:
             for role in ROLES:
-                is_wanted = is_needed(role, config, self._options)
+                is_wanted = role in self._wanted
                 if is_wanted or role in self._former:
                     worker = self._add(role)
                     if role in self._former:
@@ -179,10 +186,14 @@ class Workers:
         """
         old, self.config, self._problems = self.config, config, []
         self._was_reloaded = True
-        wanted = {role for role in ROLES if is_needed(role, config, self._options)}
+        running = [worker.role for worker in self if not worker.is_stopping]
+        self._wanted = wanted = wanted_roles(config, self._options, self.blocks, running)
+        # People reload without any change to have everything checked again.
+        concerns_all = self._readers_wait or config == old
         unneeded = [worker for worker in self if worker.role not in wanted]
         pending = {worker.role for worker in unneeded}
-        pending |= {worker.role for worker in self if worker.role in wanted and self._reload(worker, old)}
+        pending |= {worker.role for worker in self if worker.role in wanted and self._reload(worker, concerns_all)}
+        self._readers_wait = False
         for role in [role for role in ROLES if role in wanted and role not in self._workers]:
             try:
                 self._start(self._add(role))
@@ -191,7 +202,7 @@ class Workers:
                 self._problems.append(f"the {role} worker cannot be started: {error}")
         self._jobs.wait_for(pending, lambda: done(tuple(self._problems)))
         for worker in unneeded:
-            self._reload(worker, old)  # so it reports what was removed, not a stop
+            self._reload(worker, concerns_all)  # so it reports what was removed, not a stop
             self._stop(worker)
         self._keep_announced()
 
@@ -209,13 +220,12 @@ class Workers:
         if self._announced is not None:
             self._announced.configure(self.config)
 
-    def _reload(self, worker: Succession, old: Config) -> bool:
-        """Returns whether the worker has something to do. A reload without any change concerns all workers, because
-        people use it to have everything checked again."""
-        before, after = (config_for(worker.role, config, self._options) for config in (old, self.config))
-        if before == after and self.config != old:
+    def _reload(self, worker: Succession, even_unchanged: bool) -> bool:
+        """Send a worker its part of the configuration. Returns whether the worker has something to do."""
+        config = config_for(worker.role, self.config, self._options, self._wanted)
+        if not even_unchanged and config == worker.config:
             return False
-        return worker.reload(after)
+        return worker.reload(config)
 
     def child_changed(self) -> None:
         """Remember when a child process has ended or was suspended. `check` may come much later."""
@@ -369,7 +379,7 @@ class Workers:
         with self.spare_descriptors.released():
             former = [worker.pid for worker in self._former.values()]
             pid_file = open_worker_file(self._pid_files[role], self.log, former)
-        config = config_for(role, self.config, self._options)
+        config = config_for(role, self.config, self._options, self._wanted)
         self._all_gone.clear()
         self._workers[role] = worker = Succession(role, self, self._program, pid_file, self._loop, config)
         return worker
@@ -554,6 +564,12 @@ class Workers:
         for worker in self._workers.values():
             if role in (None, worker.role):
                 worker.send(order)
+
+    async def end_readers(self) -> None:
+        """End the scripts that read FIFOs, and wait for that. The next call of `configure` starts them again."""
+        self._readers_wait = True
+        requests = (worker.request(EndReaders) for worker in self)
+        await asyncio.gather(*requests, return_exceptions=True)  # the scripts of a dead worker have ended with it
 
     def signal_vrrp(self, number: int) -> None:
         worker = self._workers.get("vrrp")

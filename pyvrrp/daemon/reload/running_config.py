@@ -43,9 +43,13 @@ _READ_RETRY_SECONDS: Final = 5.0
 """Seconds between attempts to read the settings made with commands, if the disk hung at the start."""
 _FILES: Final = "files"
 """The configuration files, among the parts of a reload."""
+_READERS: Final = "readers"
+"""The scripts that read FIFOs, among the parts of a reload."""
 _MODULES: Final = ("hmac", "mmap")
 """Modules of Python that the VRRP worker imports at a reload, if the new configuration needs them."""
 _NO_MEMORY: Final = "there is not enough memory for the configuration"
+_READERS_TIMEOUT_SECONDS: Final = 5.0
+"""Timeout for the workers to end the scripts that read FIFOs."""
 _SAVE_RETRY_SECONDS: Final = 30.0
 """Seconds between attempts to save the settings made with commands."""
 
@@ -101,6 +105,7 @@ class RunningConfig:
         self.file = file
         self.config_id = config_id
         self.workers = workers
+        workers.blocks = loaded.blocks
         self._jobs = jobs
         self._status = status
         self._history = history
@@ -129,6 +134,10 @@ class RunningConfig:
         self._unanswered: str | None = None
         """Why the files of the reload in progress cannot be read."""
         self._task: asyncio.Task[None] | None = None
+        self._was_requested = False
+        """Whether somebody has asked for the next reload."""
+        self._open_fifos: list[int] = []
+        """Descriptors of the FIFOs, from the last requested reload."""
 
     @property
     def config(self) -> Config:
@@ -199,22 +208,35 @@ class RunningConfig:
     # Reload
 
     def request_reload(self) -> None:
-        """Reload the configuration, at once or after the present start, reload or change."""
-        self._jobs.run_when_idle(self._reload, once=True)  # one reload is enough for several signals
+        """Reload the configuration because somebody asks for it, at once or after the present start, reload or change.
+
+        As in keepalived, this restarts the scripts that read FIFOs.
+        """
+        self._was_requested = True
+        self._schedule_reload()
 
     async def reload(self) -> Result:
-        """Reload, and wait until the workers use the new configuration."""
+        """The same, and wait until the workers use the new configuration."""
+        self._was_requested = True
+        return await self.reload_before_restart()
+
+    async def reload_before_restart(self) -> Result:
+        """Reload, and wait for the result. The scripts that read FIFOs continue, because the restart replaces them."""
         waiting: asyncio.Future[Result] = asyncio.get_running_loop().create_future()
         self._waiting.append(waiting)
-        self.request_reload()
+        self._schedule_reload()
         return await waiting
+
+    def _schedule_reload(self) -> None:
+        self._jobs.run_when_idle(self._reload, once=True)  # one reload is enough for several signals
 
     def _reload(self) -> None:
         self.log(Level.INFO, "Reloading ...")
         self._history.note(Kind.RELOAD, "", _BEGINS)
         self._service_manager.notify(*reloading())
         self._served, self._waiting = self._waiting, []
-        self._jobs.wait_for({_FILES}, self._continue_reload)
+        self._jobs.wait_for({_FILES}, partial(self._continue_reload, self._was_requested))
+        self._was_requested = False
         self._task = asyncio.get_running_loop().create_task(self._try_files())
 
     async def _try_files(self) -> None:
@@ -239,16 +261,42 @@ class RunningConfig:
             for module in _MODULES:
                 import_module(module)
 
-    def _continue_reload(self) -> None:
+    def _continue_reload(self, is_requested: bool) -> None:
         new, reason = (self._loaded, self._unanswered) if self._unanswered else self.read_new()
         if new is not self._loaded:
             for level, text in log_lines(summarize(new.problems)):
                 self.log(level, text)
-        if reason is None:
-            self.write_init_files(new.config, at_start=False)
-            self._use(new, partial(self._reload_applied, self._loaded))
-        else:
+        if reason is not None:
             self._reload_done(Result(False, (reason,)))
+        elif is_requested and self.config.global_defs.fifos is not None:
+            self._jobs.wait_for({_READERS}, partial(self._apply_reload, new))
+            self._task = asyncio.get_running_loop().create_task(self._end_readers())
+            self._task.add_done_callback(lambda task: self._jobs.done(_READERS))
+        else:
+            self._apply_reload(new)
+
+    async def _end_readers(self) -> None:
+        """End the scripts that read FIFOs before any worker writes the events of the reload. New scripts get those.
+
+        The kernel discards the lines in a FIFO that no process has open. So this process opens each one, in case that
+        the reload replaces a worker.
+        """
+        fifos = self.config.global_defs.fifos
+        if fifos is None:
+            return
+        from pyvrrp.notify.fifo import hold_open
+
+        earlier = self._open_fifos
+        self._open_fifos = await hold_open(fifos.paths)
+        for descriptor in earlier:
+            os.close(descriptor)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_READERS_TIMEOUT_SECONDS):
+                await self.workers.end_readers()
+
+    def _apply_reload(self, new: Loaded) -> None:
+        self.write_init_files(new.config, at_start=False)
+        self._use(new, partial(self._reload_applied, self._loaded))
 
     def _reload_applied(self, before: Loaded, result: Result) -> None:
         if self._loaded.config != before.config:
@@ -316,6 +364,7 @@ class RunningConfig:
             return Result(False, (reason,))
         self._before_reload = None
         self._history.note(Kind.RELOAD, "", _BEGINS)
+        await self._end_readers()
         result = await self._change_when_idle(lambda loaded: previous)
         if result.applied:
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)
@@ -399,6 +448,7 @@ class RunningConfig:
     def _configure(self, new: Loaded, done: Callable[[tuple[str, ...]], None]) -> None:
         self._follow_new_names(new.config)
         self._loaded = new
+        self.workers.blocks = new.blocks
         self.active = self.with_overrides(new)
         self.workers.configure(_with_deprecated(self.config, self.deprecated_vips), done)
 

@@ -59,7 +59,7 @@ def unused_trackers(case: Case) -> Iterator[ConfigProblem]:
 
 
 def unused_fifo_scripts(case: Case) -> Iterator[ConfigProblem]:
-    """The daemon does not start them, so nothing else checks their files and the words behind them."""
+    """Scripts that would read a FIFO for which nothing has events."""
     users = {"vrrp_notify_fifo_script": "vrrp_instance", "lvs_notify_fifo_script": "virtual_server"}
     for line in case.find({"notify_fifo_script", *users}):
         needed = (line.word.removesuffix("_script"), users.get(line.word))

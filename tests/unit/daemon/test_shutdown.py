@@ -28,7 +28,7 @@ class Daemon:
         self.workers.__contains__.return_value = True
         running.config.global_defs.keep_state_on_restart = "keep" in keywords
         running.config.vrrp_instances = [Mock(drain_timeout="drain" in keywords)]
-        running.reload, running.drain_flags.is_stopping = AsyncMock(), False
+        running.reload_before_restart, running.drain_flags.is_stopping = AsyncMock(), False
         self._results = asyncio.Queue[object]()
         monkeypatch.setattr(kept_state, "reason_to_release", self._step)
         monkeypatch.setattr(stop, "StopDrain", lambda daemon: Mock(prepare=self._step, run=self._step))
@@ -133,7 +133,9 @@ async def test_a_restart_leaves_no_vip_deprecated(monkeypatch: pytest.MonkeyPatc
     daemon, reloaded_with = Daemon("keep", monkeypatch), []
     running = daemon.mock.running
     running.deprecated_vips = frozenset({ip_address("2001:db8::10")})
-    running.reload.side_effect = lambda: reloaded_with.append(running.deprecated_vips) or Mock(applied=True)
+    running.reload_before_restart.side_effect = lambda: (
+        reloaded_with.append(running.deprecated_vips) or Mock(applied=True)
+    )
     await daemon.play("signal restart")
     assert reloaded_with == [frozenset()]
 

@@ -17,7 +17,7 @@ def supervisor(monkeypatch, tmp_path):
     supervisor = Mock(blocks_downgrade=(), sockets=str(tmp_path))
     supervisor.services.link.reports = {"drains": ()}
     supervisor.services.leave = AsyncMock()
-    supervisor.running.reload = AsyncMock(return_value=Mock(applied=True))
+    supervisor.running.reload_before_restart = AsyncMock(return_value=Mock(applied=True))
     supervisor.running.workers = [Mock(is_outdated=False)]
     monkeypatch.setattr(restart, "own_command", lambda: COMMAND)
     monkeypatch.setattr(restart, "test_command", Mock(return_value=None))
@@ -36,7 +36,7 @@ async def refusal(supervisor) -> str:
 
 
 def during_the_reload(supervisor, change) -> None:
-    supervisor.running.reload.side_effect = lambda: change() or Mock(applied=True)
+    supervisor.running.reload_before_restart.side_effect = lambda: change() or Mock(applied=True)
 
 
 async def test_the_client_gets_its_answer_before_the_replacement(supervisor) -> None:
@@ -56,16 +56,16 @@ async def test_a_dry_run_only_tests_the_program(supervisor) -> None:
 async def test_a_broken_program_causes_no_reload(supervisor, result) -> None:
     restart.test_command.side_effect = [result]
     assert "it is broken" in await refusal(supervisor)
-    supervisor.running.reload.assert_not_called()
+    supervisor.running.reload_before_restart.assert_not_called()
 
 
 async def test_a_refused_configuration(supervisor) -> None:
-    supervisor.running.reload.return_value = Mock(applied=False, problems=["a brace is missing"])
+    supervisor.running.reload_before_restart.return_value = Mock(applied=False, problems=["a brace is missing"])
     assert "a brace is missing" in await refusal(supervisor)
 
 
 async def test_systemd_stops_waiting_if_the_old_program_cannot_reload(supervisor) -> None:
-    supervisor.running.reload.side_effect = ImportError
+    supervisor.running.reload_before_restart.side_effect = ImportError
     assert "Undo the change" in await refusal(supervisor)
     supervisor.service_manager.notify.assert_called_once_with("READY=1")
 
@@ -79,7 +79,7 @@ async def test_keywords_that_the_reload_adds_are_tested_too(supervisor) -> None:
 async def test_a_drain_prevents_the_reload(supervisor) -> None:
     supervisor.services.link.reports["drains"] = ["web"]
     assert await refusal(supervisor) == "web is draining"
-    supervisor.running.reload.assert_not_called()
+    supervisor.running.reload_before_restart.assert_not_called()
 
 
 async def test_a_drain_that_begins_during_the_reload(supervisor) -> None:
