@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import socket
+import time
+from collections import deque
 from collections.abc import Collection, Iterator
 from contextlib import suppress
 from typing import Final, TypeAlias
 
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.arp_pace import ASKING_SECONDS, ArpPace
 from pyvrrp.kernel.capture import Capture
+from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.net import Address
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
@@ -18,14 +22,26 @@ STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
 _MAX_PROBES: Final = 250
 """Maximum number of addresses that are probed."""
+ANSWER_SECONDS: Final = 0.5
+"""Time for an answer, also over Wi-Fi."""
 
 Place: TypeAlias = tuple[str, Address]
 """A network device, and a VIP that its network knows."""
 
 
 class Neighborhood:
-    def __init__(self, places: Collection[Place], *, all_groups: bool = True) -> None:
-        """Raises KernelError if a capability is missing. What arrives from now on is kept for `adverts`."""
+    def __init__(
+        self,
+        places: Collection[Place],
+        *,
+        all_groups: bool = True,
+        limits: ArpLimits = NO_LIMITS,
+        asking_seconds: float = ASKING_SECONDS,
+    ) -> None:
+        """Raises KernelError if a capability is missing. What arrives from now on is kept for `adverts`.
+
+        `asking_seconds`: how long `adverts` can take for the questions that must keep one of the `limits`.
+        """
         self.answers: dict[Place, bytes] = {}
         """The MAC addresses of other machines that have an address."""
         self.all_answers: dict[Place, set[bytes]] = {}
@@ -35,21 +51,72 @@ class Neighborhood:
         self._places: set[Place] = set()
         self._capture = Capture(None, all_groups=all_groups, own=False)
         self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
+        self._pace = ArpPace(limits)
+        self._waiting: dict[LimitKey, deque[Place]] = {}
+        """The questions that wait for their turns."""
+        self._asking_seconds = asking_seconds
+        self._has_new_questions = False
+        self._answers_due = 0.0
+        """When the answer to the last of those questions must have arrived (CLOCK_MONOTONIC)."""
         self.ask(places)
 
+    @property
+    def unasked(self) -> list[Place]:
+        """The addresses for which a limit has left no time yet."""
+        return [place for queue in self._waiting.values() for place in queue]
+
     def ask(self, places: Collection[Place]) -> None:
-        """Ask who has these addresses. `adverts` collects the answers."""
+        """Ask who has these addresses. `adverts` collects the answers.
+
+        With a limit, `adverts` also sends the questions: in this order, and before those of earlier calls.
+        """
         self._places.update(places)
+        limited: list[tuple[LimitKey, Place]] = []
         for device, address in list(places)[:_MAX_PROBES]:
-            with suppress(KernelError):  # the device is down
-                if (mac := self._capture.mac(device)) is not None:
-                    self._capture.send(device, neighbors.question(mac, address))
+            key = self._pace.limits.key(device, address.version)
+            if self._pace.limits.interval(key):
+                limited.append((key, (device, address)))
+            else:
+                self._send(device, address)
+        for key, place in reversed(limited):
+            self._waiting.setdefault(key, deque()).appendleft(place)
+            self._has_new_questions = True
+
+    def _send(self, device: str, address: Address) -> None:
+        with suppress(KernelError):  # the device is down
+            if (mac := self._capture.mac(device)) is not None:
+                self._capture.send(device, neighbors.question(mac, address))
+
+    def _send_waiting(self) -> float:
+        """Send the questions whose turns have come. Returns the seconds until the next attempt; 0 if none is left."""
+        delays = []
+        for queue in self._waiting.values():
+            while queue:
+                device, address = queue[0]
+                if delay := self._pace.take_turn(device, address.version):
+                    delays.append(delay)
+                    break
+                self._send(*queue.popleft())
+                self._answers_due = time.monotonic() + ANSWER_SECONDS
+        return min(delays, default=0.0)
 
     def close(self) -> None:
+        self._pace.close()
         self._capture.close()
 
     def adverts(self, seconds: float) -> Iterator[tuple[Micros, str, Advert]]:
-        """Yield the advertisements that arrive in this time, with the time of day and the device."""
+        """Yield the advertisements that arrive in this time, with the time of day and the device.
+
+        It takes longer if new questions must wait for their turns.
+        """
+        began = time.monotonic()
+        asking_seconds = max(seconds, self._asking_seconds) if self._has_new_questions else seconds
+        self._has_new_questions = False
+        while time.monotonic() < began + asking_seconds and (delay := self._send_waiting()):
+            yield from self._listen(delay)
+        yield from self._listen(max(began + seconds, self._answers_due) - time.monotonic())
+
+    def _listen(self, seconds: float) -> Iterator[tuple[Micros, str, Advert]]:
         for at, device, frame in self._capture.frames(seconds):
             if isinstance(seen := decode(frame), Advert):
                 yield at, device, seen

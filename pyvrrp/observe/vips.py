@@ -8,6 +8,7 @@ from math import gcd
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.checkers.ask.answers import Place, Port, Vip
+from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding
@@ -129,6 +130,7 @@ class VipMaker:
         """`table`: the IPVS table, which shows the real servers that work."""
         self.virtual = config.vips
         """The VIPs of all instances, for the parameter `virtual` of `ask`."""
+        self._arp_limits = ArpLimits.of(config)
         self._balanced: dict[tuple[Address, int, str], Port] = {}
         """The virtual servers on VIPs."""
         marked = []
@@ -161,6 +163,7 @@ class VipMaker:
                 interface=instance.interface or vip.dev,
                 is_here=is_here,
                 ports=tuple(sorted(by_address.get(vip.address, ()))),
+                arp_limits=self._arp_limits,
             )
             for vip in {vip.address: vip for vip in instance.addresses}.values()
         ]

@@ -6,10 +6,12 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.net import Address, Interface
 
 DNS_PORT: Final = 53
 PARTLY_TESTED: Final = "the test may not have reached every real server"
+ARP_LIMIT: Final = "the configuration's limit for ARP and neighbor discovery left no time"
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -64,6 +66,8 @@ class Vip:
     is_here: bool
     """Whether this director is the master. Otherwise the answer must come from another machine."""
     ports: tuple[Port, ...] = ()
+    arp_limits: ArpLimits = field(default=NO_LIMITS, compare=False, repr=False)
+    """The limits of its configuration, which all questions must keep."""
 
 
 class Result(StrEnum):
@@ -128,10 +132,12 @@ class VipAnswer:
     device: str
     """The device through which another machine was asked."""
     macs: tuple[str, ...] | None
-    """Who answered ARP or neighbor discovery. None if that was not asked: on the master, without root, or on a device
-    without ARP."""
+    """Who answered ARP or neighbor discovery. None if that was not asked: on the master, without root, on a device
+    without ARP, or because of a limit."""
     ports: tuple[PortAnswer, ...]
     """In the order of `vip.ports`."""
+    is_limited: bool = False
+    """Whether a part of the test was left out, to keep `vip.arp_limits`."""
 
     @property
     def is_unreachable(self) -> bool:

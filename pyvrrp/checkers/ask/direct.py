@@ -17,6 +17,7 @@ from typing import Final
 
 from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
 from pyvrrp.checkers.ask.sockets import Datagrams
+from pyvrrp.checkers.ask.turns import Turns
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.raw_sockets import mac_address
@@ -71,8 +72,9 @@ def _filter(sources: list[Address]) -> list[bpf.Instruction]:
 class Direct:
     """A packet socket for all devices: an answer can come through another one than the question."""
 
-    def __init__(self, sources: list[Address]) -> None:
+    def __init__(self, sources: list[Address], turns: Turns) -> None:
         """Open a socket for the replies to these source addresses. Raises OSError without CAP_NET_RAW."""
+        self._turns = turns
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
         with suppress(KernelError):  # too long for the kernel: `_read` ignores other frames too
@@ -129,8 +131,10 @@ class Direct:
 
     async def owners(
         self, device: str, mac: bytes, source: Address | None, vip: Address, seconds: float
-    ) -> list[bytes]:
-        """The MAC addresses that answer ARP or neighbor discovery for the VIP."""
+    ) -> list[bytes] | None:
+        """The MAC addresses that answer ARP or neighbor discovery for the VIP. None if the question got no turn."""
+        if not await self._turns.wait(device, vip, unless_announced=True):
+            return None
         found: dict[bytes, None] = {}
         answered = asyncio.Event()
 
@@ -139,8 +143,9 @@ class Direct:
             answered.set()
 
         self._owners.setdefault((device, vip), []).append(note)
-        for _ in range(_ATTEMPTS):
-            self._send(device, neighbors.question(mac, vip, source))
+        for attempt in range(_ATTEMPTS):
+            if attempt == 0 or await self._turns.wait(device, vip):
+                self._send(device, neighbors.question(mac, vip, source))
             if await self._wait(answered, seconds / _ATTEMPTS):
                 await asyncio.sleep(_OTHERS_SECONDS)
                 break

@@ -12,11 +12,13 @@ from itertools import islice
 from typing import Final
 
 from pyvrrp.checkers.ask import sockets
-from pyvrrp.checkers.ask.answers import PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import ARP_LIMIT, PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.direct import Direct
+from pyvrrp.checkers.ask.turns import KERNEL_REQUESTS, Turns
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.vmacs import LinuxVmacs
+from pyvrrp.model.arp_limits import NO_LIMITS
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, Interface
@@ -57,17 +59,20 @@ async def ask_async(
     `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
     three steps (ARP, socket, frames). `thorough`: send other UDP ports than 53 an empty datagram, to find closed ones,
     watch the `Reaction` to TCP connections, and open several connections to each virtual server.
+    If the configuration limits ARP, the first VIPs get the first turns, and all together can take some seconds longer.
     """
     machine = _Machine({*virtual, *(vip.address.ip for vip in vips)})
     ways = [machine.way_to(vip) for vip in vips]
+    turns = Turns(next((vip.arp_limits for vip in vips if not vip.is_here), NO_LIMITS))
     direct = None
     if not all(vip.is_here for vip in vips):
         with suppress(OSError):  # no root
-            direct = Direct(list({way.source.ip for way in ways if way.source is not None}))
+            direct = Direct(list({way.source.ip for way in ways if way.source is not None}), turns)
     try:
-        asker = _Asker(direct, timeout, thorough)
+        asker = _Asker(direct, turns, timeout, thorough)
         return await asyncio.gather(*map(asker.ask_vip, vips, ways))
     finally:
+        turns.close()
         if direct is not None:
             direct.close()
 
@@ -155,26 +160,60 @@ def _has_virtual_servers() -> bool:
 
 
 class _Asker:
-    def __init__(self, direct: Direct | None, timeout: float, thorough: bool) -> None:
+    def __init__(self, direct: Direct | None, turns: Turns, timeout: float, thorough: bool) -> None:
         self._direct, self._timeout, self._thorough = direct, timeout, thorough
+        self._turns = turns
+        self._socket_turns: dict[Address, asyncio.Future[bool]] = {}
+        """Whether the kernel may ask for a VIP. All sockets for its ports need one turn together."""
+        self._limited: set[Address] = set()
+        """The VIPs for which something got no turn."""
         self._slots = asyncio.Semaphore(_AT_ONCE)
         self._left = MAX_PORTS
         self._connections_left = _MAX_CONNECTIONS
 
     async def ask_vip(self, vip: Vip, way: _Way) -> VipAnswer:
         allowed, self._left = self._left, max(0, self._left - len(vip.ports))
+        why_not = f"more than {MAX_PORTS} ports"
+        address = vip.address.ip
         source = None if way.source is None else way.source.ip
         mac = None if vip.is_here or self._direct is None else self._direct.mac(way.device)
         owners, paths = None, []
         if self._direct is not None and mac is not None:
             sender = source if way.source_device == way.device else None
             async with self._slots:
-                owners = await self._direct.owners(way.device, mac, sender, vip.address.ip, self._timeout)
-            paths = [Path(mac, owner, source, vip.address.ip) for owner in owners[:_MAX_OWNERS] if source is not None]
+                owners = await self._direct.owners(way.device, mac, sender, address, self._timeout)
+            targets = owners or []
+            if owners is None:
+                self._limited.add(address)
+                # A new master can use up the limit for many seconds, but its announcements show where clients go.
+                announcer = self._turns.pace.announcer(way.device, address)
+                if announcer is None:
+                    allowed, why_not = 0, ARP_LIMIT
+                else:
+                    targets = [announcer]
+            paths = [Path(mac, target, source, address) for target in targets[:_MAX_OWNERS] if source is not None]
         answers = await asyncio.gather(*(self._ask_port(vip, way, paths, port) for port in vip.ports[:allowed]))
-        answers += [PortAnswer(port, Result.NOT_ASKED, f"more than {MAX_PORTS} ports") for port in vip.ports[allowed:]]
+        answers += [PortAnswer(port, Result.NOT_ASKED, why_not) for port in vip.ports[allowed:]]
         macs = None if owners is None or not (owners or way.has_arp) else tuple(owner.hex(":") for owner in owners)
-        return VipAnswer(vip=vip, source=source, device=way.device, macs=macs, ports=tuple(answers))
+        is_limited = address in self._limited
+        return VipAnswer(
+            vip=vip, source=source, device=way.device, macs=macs, ports=tuple(answers), is_limited=is_limited
+        )
+
+    async def _may_open_socket(self, vip: Vip, way: _Way, paths: list[Path]) -> bool:
+        """Wait for a turn if a socket makes the kernel ask for the VIP, and the master answer."""
+        address = vip.address.ip
+        is_neighbor = bool(paths) or (way.source is not None and address in way.source.network)
+        if vip.is_here or not is_neighbor:
+            return True
+        if address in self._limited:
+            return False
+        if address not in self._socket_turns:
+            turn = self._turns.wait(way.source_device, address, packets=1 if paths else KERNEL_REQUESTS)
+            self._socket_turns[address] = asyncio.ensure_future(turn)
+        if not await self._socket_turns[address]:
+            self._limited.add(address)
+        return address not in self._limited
 
     async def _ask_port(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
         if reason := self._why_not(vip, way, port):
@@ -207,6 +246,8 @@ class _Asker:
             obstacle = obstacle or "the IPVS table of this machine would take the connection"
         if obstacle:
             return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
+        if not await self._may_open_socket(vip, way, paths):
+            return seen or PortAnswer(port, Result.NOT_ASKED, ARP_LIMIT)
         answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
         if seen is not None and seen.is_partial:  # one more connection does not complete the test
             answer = replace(answer, detail=seen.detail, is_partial=True)

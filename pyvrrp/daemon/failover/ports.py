@@ -12,7 +12,7 @@ from functools import cache, partial
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import ARP_LIMIT, Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
@@ -209,6 +209,7 @@ class _VipResult:
     device: str
     macs: tuple[str, ...] | None
     ports: tuple[_PortResult, ...]
+    is_limited: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -283,11 +284,23 @@ class Survey:
         for vip in self.vips:
             if not only_failed or self._address_row(vip).verdict.is_failure:
                 vips.setdefault(vip.address.ip, replace(vip, is_here=False, ports=()))
-        answers = await self._ask(list(vips.values()))
-        self._addresses |= {answer.vip.address.ip: answer for answer in answers}
+        complete = {address for address, answer in self._addresses.items() if not answer.is_limited}
+        # If ARP is limited, the VIPs that came off worst get the first turns.
+        answers = await self._ask(sorted(vips.values(), key=lambda vip: vip.address.ip in complete))
+        for vip_answer in answers:
+            self._note_address(vip_answer)
         for place, answer in by_place(answers).items():
+            if answer.detail == ARP_LIMIT and self.observed[place].after is not None:
+                continue  # the earlier result stands
             self.observed[place].after = answer
             self.observed[place].unanswered += answer.unanswered
+
+    def _note_address(self, answer: VipAnswer) -> None:
+        """An earlier answer to ARP stands if this round had no time to ask."""
+        earlier = self._addresses.get(answer.vip.address.ip)
+        if earlier is not None and answer.is_limited and answer.macs is None:
+            answer = replace(answer, macs=earlier.macs)
+        self._addresses[answer.vip.address.ip] = answer
 
     async def ask_again(self, places: Collection[Place]) -> list[Place]:
         """Return those of the ports on which this director does not answer as master. Raises OSError."""
@@ -307,6 +320,11 @@ class Survey:
     def partly_tested(self) -> list[Place]:
         """The ports whose test may have missed a real server."""
         return [place for place, observed in self.observed.items() if observed.is_partly_tested]
+
+    @property
+    def limited(self) -> list[Address]:
+        """The VIPs whose last test was not complete, because the configuration limits ARP."""
+        return [address for address, answer in self._addresses.items() if answer.is_limited]
 
     @property
     def sources(self) -> tuple[str, ...]:
@@ -359,7 +377,8 @@ class Survey:
             note = f"{len(answer.macs)} MAC addresses answer: {', '.join(answer.macs)}" if answer.macs[1:] else ""
             return row(after=str(Result.ANSWERED), verdict=Verdict.GOOD, note=note)
         if answer.macs is None or address in self._in_cloud:
-            return row(after=str(Result.NOT_ASKED), verdict=Verdict.UNKNOWN)
+            note = ARP_LIMIT if answer.is_limited else ""
+            return row(after=str(Result.NOT_ASKED), verdict=Verdict.UNKNOWN, note=note)
         afters = (
             observation.after for port in vip.ports if (observation := self.observed.get((address, port))) is not None
         )
@@ -407,7 +426,7 @@ def _probe(vips: list[Vip], virtual: Collection[Address], *, thorough: bool) -> 
             )
             for reply in answer.ports
         )
-        results.append(_VipResult(_to_text(answer.source), answer.device, answer.macs, replies))
+        results.append(_VipResult(_to_text(answer.source), answer.device, answer.macs, replies, answer.is_limited))
     return _Results(tuple(results))
 
 
@@ -425,7 +444,10 @@ def _read_result(vip: Vip, result: _VipResult) -> VipAnswer:
         )
         for port, reply in zip(vip.ports, result.ports, strict=True)
     )
-    return VipAnswer(vip=vip, source=_to_address(result.source), device=result.device, macs=result.macs, ports=replies)
+    source = _to_address(result.source)
+    return VipAnswer(
+        vip=vip, source=source, device=result.device, macs=result.macs, ports=replies, is_limited=result.is_limited
+    )
 
 
 def _to_text(address: Address | None) -> str | None:

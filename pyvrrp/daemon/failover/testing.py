@@ -339,6 +339,7 @@ class FailoverTest:
             outcome,
             has_unknown_ports=has_unknown_ports,
             partly_tested=survey.partly_tested,
+            limited=survey.limited,
         )
 
     async def _was_master_again(self) -> bool:

@@ -6,11 +6,13 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from pyvrrp.checkers.ask.answers import PARTLY_TESTED, Place
+from pyvrrp.checkers.ask.answers import ARP_LIMIT, PARTLY_TESTED, Place
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
+from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
+from pyvrrp.sentences import listing
 
 
 class CheckOutcome(NamedTuple):
@@ -28,13 +30,17 @@ def conclude(
     *,
     has_unknown_ports: bool = False,
     partly_tested: Iterable[Place] = (),
+    limited: Sequence[Address] = (),
 ) -> Report:
     """Add the result to a report that has the rows of the new master.
 
     `has_unknown_ports`: a virtual server has a firewall mark, and no port was named.
     `partly_tested`: the ports whose test may have missed a real server.
+    `limited`: the VIPs whose test was not complete, because the configuration limits ARP.
     """
     ending, text = _ending(report, check, partly_tested, has_unknown_ports=has_unknown_ports)
+    if limited and ending is not Ending.FAILED:
+        text += f"; {ARP_LIMIT} for a complete test of {listing(limited, short=True)}"
     has_tcp = any(row.verdict is Verdict.GOOD and row.port.endswith("/tcp") for row in report.rows)
     only_connected = ending is Ending.PASSED and check is None and has_tcp
     return replace(report, ending=ending, reason=f"{report.master} took over{text}", only_connected=only_connected)

@@ -9,8 +9,9 @@ from typing import Final
 
 from pyvrrp.core.vrrp.messages import SendGratuitousArps
 from pyvrrp.model.addresses import VirtualAddress
+from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.model.config import Config
-from pyvrrp.units import Micros, seconds
+from pyvrrp.units import seconds
 
 _AT_ONCE: Final = 64
 """Packets that are sent before other events are handled. Each takes 0.01 to 0.1 ms."""
@@ -23,8 +24,8 @@ _REPEAT_DELAY_SECONDS: Final = 0.03
 
 Send = Callable[[str, VirtualAddress], None]
 """Sends one packet; the arguments are the instance and the address."""
-QueueKey = tuple[str | int, int]
-"""Interface, or number of a garp_group, and IP version."""
+QueueKey = LimitKey
+"""Each limit has its own queue."""
 
 
 class Announcer:
@@ -33,15 +34,9 @@ class Announcer:
     def __init__(self, send: Send, is_deadline_due: Callable[[], bool]) -> None:
         self._send = send
         self._is_deadline_due = is_deadline_due
-        self._intervals: dict[int, Micros] = {4: 0, 6: 0}
-        """By IP version."""
-        self._group_intervals: dict[QueueKey, Micros] = {}
-        self._group_of: dict[str, int] = {}
-        """Numbers of garp_groups, by interface."""
+        self._limits = NO_LIMITS
         self._queued: Counter[tuple[str, VirtualAddress]] = Counter()
         """How often an instance's address is in the queue."""
-        self._parents: dict[str, str] = {}
-        """Parent interfaces of VMACs."""
         self._max_repeats: dict[str, int] = {}
         """How often an instance repeats an address at most. More packets for it are not queued."""
         self._queues: dict[QueueKey, deque[tuple[str, VirtualAddress]]] = {}
@@ -54,12 +49,7 @@ class Announcer:
         """The scheduled call of `_send_some`. It is a timer while only repeats are left, and they must wait."""
 
     def configure(self, config: Config) -> None:
-        self._intervals = {4: config.global_defs.garp_interval, 6: config.global_defs.gna_interval}
-        self._parents = {vmac.name: vmac.parent for i in config.vrrp_instances for vmac in i.vmacs}
-        self._group_of, self._group_intervals = {}, {}
-        for number, group in enumerate(config.garp_groups):
-            self._group_of |= dict.fromkeys(group.interfaces, number)
-            self._group_intervals |= {(number, 4): group.garp_interval, (number, 6): group.gna_interval}
+        self._limits = ArpLimits.of(config)
         self._max_repeats = {
             i.name: max(i.garp.repeat, i.garp.refresh_repeat, i.garp.lower_prio_repeat) for i in config.vrrp_instances
         }
@@ -113,7 +103,7 @@ class Announcer:
 
     def _announce(self, instance: str, address: VirtualAddress) -> None:
         """Send one packet, or queue it if another one was sent less than an interval ago."""
-        key = self._queue_key(address)
+        key = self._limits.key(address.dev, address.interface.version)
         queue = self._queues.get(key)
         if queue is not None:
             item = instance, address
@@ -122,19 +112,12 @@ class Announcer:
                 queue.append(item)
             return
         self._send(instance, address)
-        if self._interval(key):
+        if self._limits.interval(key):
             self._queues[key] = deque()
             self._start_timer(key)
 
-    def _queue_key(self, address: VirtualAddress) -> QueueKey:
-        device = self._parents.get(address.dev, address.dev)
-        return self._group_of.get(device, device), address.interface.version
-
-    def _interval(self, key: QueueKey) -> Micros:
-        return self._group_intervals.get(key, self._intervals[key[1]])
-
     def _start_timer(self, key: QueueKey) -> None:
-        asyncio.get_running_loop().call_later(seconds(self._interval(key)), self._send_next, key)
+        asyncio.get_running_loop().call_later(seconds(self._limits.interval(key)), self._send_next, key)
 
     def _send_next(self, key: QueueKey) -> None:
         queue = self._queues[key]

@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
-from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.answers import ARP_LIMIT, Place, Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
@@ -53,7 +53,7 @@ class Seen:
     why_not: str = ""
     """Why nothing was tested."""
     not_tested: tuple[str, ...] = ()
-    """Sentences about what the pools need, but this machine cannot show."""
+    """Sentences about what was left out, and about what the pools need, but this machine cannot show."""
 
 
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
@@ -89,9 +89,12 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     if not vips:
         return Seen(why_not="no director is known to have a VIP" if case.instances else "there is no vrrp_instance")
     try:
-        return Seen(tuple(ask(vips, virtual=maker.virtual)))
+        answers = tuple(ask(vips, virtual=maker.virtual))
     except KernelError as error:
         return Seen(why_not=str(error))
+    if limited := [answer.vip.address.ip for answer in answers if answer.is_limited]:
+        return Seen(answers, not_tested=(f"The test of {listing(limited, short=True)} is not complete: {ARP_LIMIT}.",))
+    return Seen(answers)
 
 
 def _with_marked_ports(vip: Vip, frontends: Iterable[Frontend], *, adds_ports: bool) -> Vip:

@@ -169,7 +169,9 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
     found += refused_clusters(case)  # last, because another cluster explains no split brain
-    return found, replace(seen, not_tested=(*pool_nat.untested(case), *pool_traffic.untested_clients(case)))
+    not_tested = (*seen.not_tested, *network.untested(neighborhood))
+    not_tested += (*pool_nat.untested(case), *pool_traffic.untested_clients(case))
+    return found, replace(seen, not_tested=not_tested)
 
 
 def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:

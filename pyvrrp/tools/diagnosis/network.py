@@ -5,14 +5,17 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
+from itertools import zip_longest
 from shlex import join, quote
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.checkers.ask.answers import ARP_LIMIT
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, Membership
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.neighborhood import STEADY, Neighborhood, Place
+from pyvrrp.kernel.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood, Place
+from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
@@ -36,8 +39,6 @@ if TYPE_CHECKING:
 
 LISTEN_MAX_SECONDS: Final = 10.0
 """Maximum time to listen, unless the user sets it."""
-_ARP_SECONDS: Final = 0.5
-"""Time for an answer, also over Wi-Fi."""
 _REPLAYS: Final = (Reason.HMAC_REPLAY, Reason.AH_REPLAY)
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
@@ -52,10 +53,20 @@ def ask(case: Case) -> Neighborhood:
     devices = {device.name for device in case.host.devices.values() if device.up and device.carrier}
     # The others hear no master.
     own = [instance for instance in case.instances if instance.cloud is None and instance.interface in devices]
-    neighborhood = Neighborhood({place for instance in own for place in _places(instance) if place[0] in devices})
+    # If a limit leaves too little time, the first VIP of each instance matters most: it shows a split brain.
+    rounds = zip_longest(*map(_places, own))
+    vips = dict.fromkeys(place for places in rounds for place in places if place and place[0] in devices)
+    neighborhood = Neighborhood(vips, limits=ArpLimits.of(case.config))
     interfaces = {instance.interface for instance in own}
     neighborhood.ask([place for place in _own_places(case) if place[0] in interfaces])
     return neighborhood
+
+
+def untested(neighborhood: Neighborhood | None) -> Iterator[str]:
+    """Says for which addresses no question was sent."""
+    if neighborhood is not None and neighborhood.unasked:
+        addresses = listing([address for _, address in neighborhood.unasked], short=True)
+        yield f"Whether another machine has {addresses} was not tested: {ARP_LIMIT}. To ask longer, use --listen."
 
 
 def _own_places(case: Case) -> list[Place]:
@@ -155,9 +166,10 @@ def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> Non
                 doubtful[place] = macs, [(place[0], source) for source in senders if source.version == 4]
     if questions := {own for _, places in doubtful.values() for own in places}:
         neighborhood.ask(questions)
-        list(neighborhood.adverts(_ARP_SECONDS))
+        list(neighborhood.adverts(ANSWER_SECONDS))
     for place, (macs, places) in doubtful.items():
-        if strangers := macs.difference(*(answers.get(own, ()) for own in places)):
+        strangers = macs.difference(*(answers.get(own, ()) for own in places))
+        if strangers and set(places).isdisjoint(neighborhood.unasked):
             neighborhood.answers[place] = min(strangers)
         else:
             del neighborhood.answers[place]
