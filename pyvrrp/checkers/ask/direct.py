@@ -11,7 +11,7 @@ import itertools
 import os
 import socket
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
@@ -34,6 +34,9 @@ _OTHERS_SECONDS: Final = 0.02
 _BUFFER_BYTES: Final = 1 << 20
 _FRAMES_AT_ONCE: Final = 1000
 _JUMP_AT_LEAST: Final = 0x35
+_MIN_TTL_OPTIONS: Final = {4: (socket.IPPROTO_IP, 21), 6: (socket.IPPROTO_IPV6, 73)}
+"""IP_MINTTL and IPV6_MINHOPCOUNT, which Python lacks."""
+_HIGHEST_TTL: Final = 255
 
 
 def _ports_filter(protocol_at: int, icmp: int, ports_at: int) -> list[bpf.Instruction]:
@@ -152,18 +155,30 @@ class Direct:
         return list(found)
 
     async def ask_port(
-        self, device: str, path: Path, port: Port, seconds: float, *, is_balanced: bool, as_one_client: bool = False
+        self,
+        device: str,
+        path: Path,
+        port: Port,
+        seconds: float,
+        *,
+        is_balanced: bool,
+        as_one_client: bool = False,
+        vrf: str | None = None,
     ) -> PortAnswer:
         """Each attempt has another source port, so that a virtual server can choose another real server.
 
         `is_balanced`: the port may be a virtual server. `as_one_client`: all attempts have the same source port,
-        so they reach the same real server, and only make up for lost packets.
+        so they reach the same real server, and only make up for lost packets. `vrf`: that of the device.
         """
         probe = _Probe(path, port)
         payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
         used = [next(self._ports)] * len(payloads) if as_one_client else [next(self._ports) for _ in payloads]
+        sinks = ExitStack()
         try:
             for ours, payload in zip(used, payloads, strict=True):
+                if ours not in self._listeners and self._turns.is_limited(device, path.target):
+                    with suppress(OSError):  # the port is in use
+                        _open_sink(sinks, path.source.version, Port(ours, port.protocol), vrf)
                 self._listeners[ours] = probe.received
                 if payload is None:
                     self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
@@ -178,7 +193,25 @@ class Direct:
                 if self._listeners.pop(ours, None) is not None and port.protocol == "tcp":
                     for frame in probe.last_frames(ours, is_balanced=is_balanced):
                         self._send(device, frame)
+            sinks.close()
         return probe.answer
+
+
+def _open_sink(stack: ExitStack, version: int, port: Port, vrf: str | None) -> None:
+    """Open a socket that swallows the answers to a source port of our frames.
+
+    Otherwise the kernel would refuse each answer with a reset or an ICMP error, and first send ARP for the VIP.
+    """
+    family = socket.AF_INET if version == 4 else socket.AF_INET6
+    kind = socket.SOCK_STREAM if port.protocol == "tcp" else socket.SOCK_DGRAM
+    sink = stack.enter_context(socket.socket(family, kind))
+    if vrf is not None:
+        sink.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, vrf.encode())
+    sink.bind(("", port.number))
+    if port.protocol == "tcp":
+        # The kernel silently drops packets with a lower TTL. A socket filter would need CAP_NET_ADMIN on new kernels.
+        sink.setsockopt(*_MIN_TTL_OPTIONS[version], _HIGHEST_TTL)
+        sink.listen()
 
 
 class _Probe:

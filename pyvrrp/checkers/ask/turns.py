@@ -29,6 +29,10 @@ class Turns:
     def close(self) -> None:
         self.pace.close()
 
+    def is_limited(self, device: str, address: Address) -> bool:
+        limits = self.pace.limits
+        return limits.interval(limits.key(device, address.version)) > 0
+
     async def wait(self, device: str, address: Address, *, packets: int = 1, unless_announced: bool = False) -> bool:
         """Wait until the caller may ask for this address. Returns False if the time is used up.
 

@@ -89,6 +89,7 @@ class _Way:
     source_device: str
     """The instance's interface if `device` has no address."""
     bind_if: str | None
+    vrf: str | None
     obstacle: str
     """Why the packets of a socket would not leave this machine; empty if they would."""
     has_ipvs: bool
@@ -138,6 +139,7 @@ class _Machine:
             source=source,
             source_device=source_device,
             bind_if=bind_if,
+            vrf=self._vrf_of(source_device),
             obstacle=f"this machine has the address on {self._local[address]}" if is_kept else "",
             has_ipvs=self._has_ipvs,
             local=self._local,
@@ -230,7 +232,12 @@ class _Asker:
         if self._direct is not None and paths:
             is_balanced = port.is_virtual_server or way.has_ipvs
             probe = partial(
-                self._direct.ask_port, way.device, port=port, seconds=self._timeout, is_balanced=is_balanced
+                self._direct.ask_port,
+                way.device,
+                port=port,
+                seconds=self._timeout,
+                is_balanced=is_balanced,
+                vrf=way.vrf,
             )
             # A client can get any of the MAC addresses.
             seen = max(await asyncio.gather(*map(probe, paths)), key=lambda attempt: _BEST_FIRST.index(attempt.result))

@@ -63,7 +63,8 @@ class Announcer:
             items = [(burst.instance, address) for address in burst.addresses]
             self._first += items
             self._repeats += items * (burst.repeat - 1)
-        # In a mass takeover, a deadline is nearly always due. So each instance sends some packets without a check.
+        # In a mass takeover, a deadline is nearly always due. So some packets go out without a check.
+        # All instances share this budget: one with many addresses can use all of it.
         for _ in range(min(takeovers * _PACKETS_PER_CHECK, len(self._first))):
             self._announce(*self._first.popleft())
         if takeovers >= _MASS_TAKEOVER:

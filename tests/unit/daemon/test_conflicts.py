@@ -1,12 +1,16 @@
-"""Other machines with the addresses of a MASTER: when this is logged."""
+"""Other machines with the addresses of a MASTER: when the daemon searches for them, and when it logs them."""
 
 from __future__ import annotations
 
+from ipaddress import ip_address
 from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon.conflicts import RESOLVED_AFTER_SECONDS, Conflicts
+from pyvrrp.daemon.conflicts import FIRST_SCAN_SECONDS, RESOLVED_AFTER_SECONDS, Conflicts
+from pyvrrp.daemon.neighborhood import Pacing
+from pyvrrp.model.arp_limits import ArpLimits
+from pyvrrp.units import SECOND
 
 
 def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -30,3 +34,25 @@ def test_a_machine_that_comes_and_goes_is_logged_once(monkeypatch: pytest.Monkey
     assert lines(120 + RESOLVED_AFTER_SECONDS, {}, masters="") == [], "the other machine has the addresses now"
     assert lines(130 + RESOLVED_AFTER_SECONDS, other) == ["(V) another machine"]
     assert history.note.call_count == 4
+
+
+def test_daemons_that_take_over_together_do_not_search_together(monkeypatch: pytest.MonkeyPatch) -> None:
+    starts: list[float] = []
+    monkeypatch.setattr(Conflicts, "_schedule_scan", lambda _, seconds: starts.append(seconds))
+    for _ in range(250):
+        Conflicts(Mock(), Mock(), Mock(), Mock()).status_changed()
+    assert FIRST_SCAN_SECONDS <= min(starts) < max(starts) <= 25
+    running = [sum(start <= other < start + 2.5 for other in starts) for start in starts]
+    assert max(running) < 100, "a search takes 2.5 s, so 42 run together on average"
+
+
+def test_searches_without_enough_time_reach_all_addresses_and_keep_the_conflict() -> None:
+    places = [("eth0", ip_address(f"192.0.2.{number}")) for number in range(7)]
+    pacing, searches = Pacing(ArpLimits(intervals=[SECOND, 0])), []
+    for _ in range(4):
+        questions = pacing.in_order(places)
+        asked, unasked = questions[:3], questions[3:]
+        answers = [place for place in asked if place == places[4]]
+        pacing.prepare_next(questions, Mock(answers=answers, unasked=unasked))
+        searches.append([places.index(place) for place in asked])
+    assert searches == [[0, 1, 2], [3, 4, 5], [4, 6, 0], [4, 1, 2]]

@@ -23,7 +23,7 @@ order_frame(Start(options, None, config, None))
 WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
 LIMITS = {
     "supervisor": (SUPERVISOR, 186, 166),
-    "vrrp": (WORKER.format("vrrp"), 118, 152),
+    "vrrp": (WORKER.format("vrrp"), 119, 152),
     "checkers": (WORKER.format("checkers"), 101, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),

@@ -1,0 +1,90 @@
+"""When a question gets its turn. The clock is simulated, and the tests supply the frames."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from ipaddress import IPv4Address, IPv6Address
+from unittest.mock import Mock
+
+import pytest
+
+from pyvrrp.kernel import arp_pace
+from pyvrrp.kernel.arp_pace import ArpPace
+from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
+from pyvrrp.units import SECOND
+from pyvrrp.wire import neighbors
+
+MAC = bytes.fromhex("020000000002")
+VIP, VIP_6, STRANGER = IPv4Address("192.0.2.10"), IPv6Address("fd00::10"), IPv4Address("192.0.2.77")
+LIMITS = ArpLimits(intervals=[SECOND, SECOND], parents={"vrrp.5": "eth0"}, vips=[str(VIP), str(VIP_6)])
+ANNOUNCEMENT = neighbors.encode_arp(neighbors.gratuitous(MAC, VIP))
+
+
+@pytest.fixture(autouse=True)
+def clock(monkeypatch: pytest.MonkeyPatch) -> Mock:
+    made = Mock(now=0.0)
+    made.monotonic = lambda: made.now
+    monkeypatch.setattr(arp_pace, "time", made)
+    monkeypatch.setattr(arp_pace, "_listen", lambda: None)
+    return made
+
+
+def turns(pace: ArpPace, clock: Mock, device: str = "eth0", version: int = 4, packets: int = 1) -> list[int]:
+    """The seconds in which it gets a turn, of the next eight."""
+    found = []
+    for _ in range(8):
+        clock.now += 1
+        if not pace.take_turn(device, version, packets):
+            found.append(clock.now)
+    return found
+
+
+def test_without_a_limit_nothing_waits() -> None:
+    pace = ArpPace(NO_LIMITS)
+    assert [pace.take_turn("eth0", 4) for _ in range(3)] == [0, 0, 0]
+
+
+def test_questions_use_half_of_the_limit(clock: Mock) -> None:
+    assert turns(ArpPace(LIMITS), clock) == [2, 4, 6, 8]
+
+
+def test_a_turn_covers_the_repeats_of_the_kernel(clock: Mock) -> None:
+    assert turns(ArpPace(LIMITS), clock, packets=3) == [2, 8]
+
+
+@pytest.mark.parametrize(
+    ("frame", "is_own", "version", "counts"),
+    [
+        (ANNOUNCEMENT, True, 4, True),
+        (ANNOUNCEMENT, False, 4, True),
+        (neighbors.question(MAC, VIP), False, 4, True),
+        (neighbors.question(MAC, STRANGER), True, 4, True),
+        (neighbors.question(MAC, STRANGER), False, 4, False),
+        (ANNOUNCEMENT, True, 6, False),
+        (neighbors.unsolicited(MAC, VIP_6, router=False), False, 6, True),
+        (neighbors.question(MAC, VIP_6), False, 6, True),
+        (ANNOUNCEMENT[:20], False, 4, False),
+    ],
+)
+def test_packets_of_both_directors_count(clock: Mock, frame: bytes, is_own: bool, version: int, counts: bool) -> None:
+    pace = ArpPace(LIMITS)
+    clock.now = 10
+    pace.note("eth0", frame, is_own=is_own)
+    assert turns(pace, clock, version=version)[0] == (12 if counts else 11)
+
+
+@pytest.mark.parametrize(("device", "is_shared"), [("vrrp.5", True), ("eth1", True), ("eth2", False)])
+def test_a_vmac_and_a_group_share_the_limit(clock: Mock, device: str, is_shared: bool) -> None:
+    pace = ArpPace(replace(LIMITS, group_intervals=[[SECOND, 0]], groups={"eth0": 0, "eth1": 0}))
+    clock.now = 10
+    assert not pace.take_turn("eth0", 4)
+    assert bool(pace.take_turn(device, 4)) == is_shared
+
+
+def test_only_an_announcement_of_another_machine_names_the_owner() -> None:
+    pace = ArpPace(LIMITS)
+    pace.note("eth0", ANNOUNCEMENT, is_own=True)
+    pace.note("eth0", neighbors.question(MAC, STRANGER, VIP), is_own=False)
+    assert pace.announcer("eth0", VIP) is None
+    pace.note("eth0", ANNOUNCEMENT, is_own=False)
+    assert pace.announcer("vrrp.5", VIP) == MAC
