@@ -212,7 +212,7 @@ def test_each_machine_that_answers_arp_is_asked(lab: Lab, listeners: Listeners) 
 
 
 def test_without_root(lab: Lab, listeners: Listeners, monkeypatch: pytest.MonkeyPatch) -> None:
-    def refuse(sources: object) -> None:
+    def refuse(*_: object) -> None:
         raise PermissionError
 
     monkeypatch.setattr(vips, "Direct", refuse)
