@@ -88,7 +88,6 @@ def test_everything_together_keeps_the_limit(
     pair.hosts["d2"].run("ip", "addr", "add", f"{last}/{prefix}", "dev", device, "nodad")
     pair.until(lambda: f"another machine has {last}" in pair.daemons["d1"].log(), within=200, what="the search works")
     peaks = {name: peak_rate(ports[name], version) for name in ports}
-    print(peaks)
     assert max(peaks.values()) <= MOST, peaks
 
 
