@@ -12,7 +12,7 @@
 | show, and the exit statuses of status | `show`, `state_status` |
 | events; lvs diff; record | `events`, `lvs`, `record` |
 | **Commands that change the daemon** | |
-| reload; reload --plan FILE; restart | `reload`, `file_plan`, `restart` |
+| reload; its options --plan FILE and --wait; restart | `reload`, `file_plan`, `reload_wait`, `restart` |
 | failover and resume; their option --drain; their results | `failover`, `failover_drain`, `failover_report` |
 | server; drain and undrain; the option --unless-last | `server`, `drain`, `unless_last` |
 | their option --wait; slow starts; asking the daemon | `server_waits`, `slow_start_wait`, `server_reader` |
