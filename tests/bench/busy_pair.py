@@ -64,8 +64,7 @@ class BusyPair(InitBed):
         """The number of generated packets that have reached a real server. Only they have a wrong checksum."""
         total = 0
         for host in self.servers.values():
-            with inside(host.namespace):
-                names, values = re.findall(r"Tcp: (.*)", Path("/proc/thread-self/net/snmp").read_text())
+            names, values = re.findall(r"Tcp: (.*)", host.read_net("snmp"))
             total += int(values.split()[names.split().index("InCsumErrors")])
         return total
 

@@ -115,8 +115,7 @@ class PoolNetwork:
         return "".join(f"{name}:\n{(self._directory / f'{name}.log').read_text()}" for name in DIRECTORS)
 
     def _table(self, name: str, file: str) -> list[list[str]]:
-        with inside(self.hosts[name].namespace):
-            return [line.split() for line in Path("/proc/thread-self/net", file).read_text().splitlines()[1:]]
+        return [line.split() for line in self.hosts[name].read_net(file).splitlines()[1:]]
 
     def _settled_master(self) -> str | None:
         """Return the master, if both directors have their servers and the backup receives its advertisements."""

@@ -5,11 +5,10 @@ from __future__ import annotations
 import contextlib
 import re
 import socket
-from pathlib import Path
 
 from tests.kernel.helpers.traffic_bed import CLIENT, NAMES, PORT, VIP, Answers, TrafficBed, private
 from tests.topology.helpers.daemons import BIN
-from tests.topology.helpers.net import Host, inside
+from tests.topology.helpers.net import Host
 
 GATEWAY = "10.71.12.1"
 
@@ -67,8 +66,7 @@ class InitBed(TrafficBed):
         self.net.switch.run_ip(f"link set {self.net.port(host, 'eth1')} nomaster")
 
     def read_ipvs(self, file: str, director: str = "d1") -> str:
-        with inside(self.directors[director].namespace):
-            return Path("/proc/thread-self/net", file).read_text()
+        return self.directors[director].read_net(file)
 
     def in_use(self, director: str = "d1") -> set[str]:
         """Return the servers to which IPVS gives new connections."""

@@ -84,6 +84,11 @@ class Host:
     def index(self, device: str) -> int:
         return self._ask(SIOCGIFINDEX, device)
 
+    def read_net(self, file: str) -> str:
+        """A file of its /proc/net."""
+        with inside(self.namespace):
+            return Path("/proc/thread-self/net", file).read_text()
+
     def set_link(self, device: str, *, up: bool) -> None:
         flags = self._ask(SIOCGIFFLAGS, device) & 0xFFFF
         self._ask(SIOCSIFFLAGS, device, flags | IFF_UP if up else flags & ~IFF_UP)

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.cli import drain, server_reader
 from pyvrrp.cli.server_reader import ServerReader
 from pyvrrp.cli.server_waits import wait_for_clients
-from pyvrrp.core.lvs.messages import CheckFinished, StartCheck, TimePassed
+from pyvrrp.core.lvs.messages import CheckFinished, StartCheck
 from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import SilentError
@@ -55,13 +55,7 @@ class Daemon:
 
     def sleep(self, duration: float) -> None:
         self.meanwhile()
-        driver, end = self.driver, self.driver.at + max(1, round(duration * SECOND))
-        while (due := driver.balancer.deadline()) is not None and due <= end:
-            driver.at = max(driver.at, due)
-            for check in driver.handle(TimePassed(driver.at)):
-                if isinstance(check, StartCheck):
-                    driver.handle(CheckFinished(driver.at, check.id, "refused" if self.fails(check) else None))
-        driver.at = end
+        self.driver.run_until(self.driver.at + max(1, round(duration * SECOND)), self.fails)
 
     def report(self, *_: object) -> object:
         return to_json(Reading(reports=(report_on(self.driver.balancer.snapshot(None), SERVER, None, self.driver.at),)))

@@ -11,14 +11,11 @@ import pytest
 
 from pyvrrp.core.lvs.messages import (
     Action,
-    CheckFinished,
     Reconfigured,
     ReportChecker,
     ReportFirstFailure,
     ReportRealServer,
     ReportVirtualServer,
-    StartCheck,
-    TimePassed,
 )
 from pyvrrp.daemon.checkers.notifications import LvsNotifications, checker_text
 from pyvrrp.model.config import Config, GlobalDefs
@@ -28,7 +25,7 @@ from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.units import MINUTE, SECOND
 from tests.fakes.worker import WorkerWithScripts, open_fifos_at_once
-from tests.unit.core.lvs.helpers.samples import RS1, RS2, VIP, Driver, real_server, target_of, virtual_server
+from tests.unit.core.lvs.helpers.samples import RS1, RS2, VIP, Driver, real_server, virtual_server
 
 MAIL = Mail(notification_email=("a@x.org",), smtp_server=("127.0.0.1",))
 VS = "[192.0.2.10]:tcp:80"
@@ -93,14 +90,7 @@ def fail(driver: Driver, *servers: Any) -> list[Action]:
 
 def run(driver: Driver, seconds: int = 60) -> list[Action]:
     """Let time pass. Returns all actions."""
-    end, actions = driver.at + seconds * SECOND, list[Action]()
-    while (deadline := driver.balancer.deadline()) is not None and deadline <= end:
-        driver.at = max(driver.at, deadline)
-        for action in driver.handle(TimePassed(driver.at)):
-            if isinstance(action, StartCheck):
-                error = "refused" if target_of(action) in driver.dead else None
-                actions += driver.handle(CheckFinished(driver.at, action.id, error))
-    return actions
+    return driver.run_until(driver.at + seconds * SECOND)
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
@@ -105,6 +106,18 @@ class Driver:
         """The wanted pool of the only virtual server."""
         ((_, pool),) = self.balancer.wanted().values()
         return {str(at): destination.weight for at, destination in pool.items()}
+
+    def run_until(self, end: Micros, fails: Callable[[StartCheck], bool] | None = None) -> list[Action]:
+        """Let time pass, and return the actions after the results of checks. By default, those of `dead` fail."""
+        actions = []
+        while (due := self.balancer.deadline()) is not None and due <= end:
+            self.at = max(self.at, due)
+            for check in self.handle(TimePassed(self.at)):
+                if isinstance(check, StartCheck):
+                    has_failed = fails(check) if fails else target_of(check) in self.dead
+                    actions += self.handle(CheckFinished(self.at, check.id, "refused" if has_failed else None))
+        self.at = end
+        return actions
 
     def next_check(self, target: Endpoint | None = None) -> StartCheck:
         """Let time pass until a check (of this target) is due. The results of the others follow from `dead`."""

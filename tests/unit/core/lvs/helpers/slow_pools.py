@@ -7,12 +7,9 @@ from typing import Any
 
 from pyvrrp.core.lvs.messages import (
     Action,
-    CheckFinished,
     Event,
-    StartCheck,
     Started,
     TableRead,
-    TimePassed,
 )
 from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.daemon.checkers.notes import notes_of
@@ -31,7 +28,6 @@ from tests.unit.core.lvs.helpers.samples import (
     config,
     endpoint,
     real_server,
-    target_of,
     virtual_server,
 )
 
@@ -76,15 +72,7 @@ class BalancerWithKernel(Driver):
 
     def wait(self, seconds: int) -> list[int]:
         """Returns the weights at the end."""
-        end = self.at + seconds * SECOND
-        while (due := self.balancer.deadline()) is not None and due <= end:
-            self.at = max(self.at, due)
-            for action in self.handle(TimePassed(self.at)):
-                if isinstance(action, StartCheck):
-                    self.handle(
-                        CheckFinished(self.at, action.id, "refused" if target_of(action) in self.dead else None)
-                    )
-        self.at = end
+        self.run_until(self.at + seconds * SECOND)
         return self.in_kernel()
 
     def only_down(self, *dead: Endpoint) -> list[int]:

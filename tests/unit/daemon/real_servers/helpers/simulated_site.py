@@ -23,7 +23,6 @@ import pytest
 
 from pyvrrp.cli import drain as drain_cli
 from pyvrrp.cli import server_reader
-from pyvrrp.core.lvs.messages import CheckFinished, StartCheck, TimePassed
 from pyvrrp.core.vrrp.snapshot import AddressSnapshot
 from pyvrrp.daemon.checkers.status import pieces
 from pyvrrp.daemon.commands import run_command
@@ -130,14 +129,8 @@ class SimulatedSupervisor:
         return iter([SimpleNamespace(role="checkers")])
 
     def run_checks(self) -> None:
-        driver, now = self.driver, self._site.micros()
-        while (due := driver.balancer.deadline()) is not None and due <= now:
-            driver.at = max(driver.at, due)
-            for check in driver.handle(TimePassed(driver.at)):
-                if isinstance(check, StartCheck):
-                    fails = str(target_of(check).address) in self._site.dead | self.unreachable
-                    driver.handle(CheckFinished(driver.at, check.id, "refused" if fails else None))
-        driver.at = now
+        failing = self._site.dead | self.unreachable
+        self.driver.run_until(self._site.micros(), lambda check: str(target_of(check).address) in failing)
         self.shared.status_changed()
 
     async def read_snapshot(self, role: str, part: str) -> str | None:
