@@ -6,7 +6,7 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
@@ -15,6 +15,7 @@ from typing import Final
 
 from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.installation import diversions
+from pyvrrp.tools.installation.name import files_for_name
 from pyvrrp.tools.installation.system_files import (
     DEBIAN,
     EMPTY_CONFIGURATION,
@@ -26,6 +27,7 @@ from pyvrrp.tools.installation.system_files import (
     InstallError,
     SystemFile,
     leads_to_pyvrrp,
+    program_directory,
 )
 
 RECORD: Final = "/var/lib/pyvrrp/installed.json"
@@ -58,7 +60,8 @@ class Step:
 class Installed:
     """The system files below a root directory."""
 
-    def __init__(self, root: str) -> None:
+    def __init__(self, root: str, find_programs: Callable[[], Path] = program_directory) -> None:
+        """Read the record. `find_programs` returns the directory with the programs of this installation."""
         self._root = Path(root)
         if not self._root.is_dir():
             raise InstallError(f"{root} is not a directory")
@@ -72,6 +75,11 @@ class Installed:
                 self._digests, self._directories = dict(record["files"]), list(record["directories"])
             except (ValueError, KeyError, TypeError) as error:
                 raise InstallError(f"{self._record} is damaged. Delete it and run the command again") from error
+        link = self._rooted(RENAMED_PROGRAM)
+        if not self.has_name and link.is_symlink():
+            programs = find_programs()
+            if link.readlink() == programs / "pyvrrpd":  # and not that of another installation
+                self._recover_name(programs)
 
     @property
     def paths(self) -> Iterable[str]:
@@ -83,9 +91,9 @@ class Installed:
         """Whether this version or an earlier one has written files for the name keepalived."""
         return RENAMED_PROGRAM in self._digests or KEEPALIVED in self._digests
 
-    def adopt(self, written: Iterable[SystemFile]) -> None:
-        """Record those of these files that an earlier run has written. Its record was deleted."""
-        for file in written:
+    def _recover_name(self, programs: Path) -> None:
+        """Record the files for the name after the record was deleted. Otherwise its diversions would stay for ever."""
+        for file in files_for_name(programs, str(self._root)):
             is_changed_unit = file.path == RENAMED_UNIT and leads_to_pyvrrp(str(self._rooted(file.path)))
             if is_changed_unit or self._digest(file.path) == _digest(file):
                 self._digests[file.path] = _digest(file)

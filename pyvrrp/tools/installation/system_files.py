@@ -161,6 +161,11 @@ def name_files(places: Mapping[str, str], daemon: str) -> list[SystemFile]:
     ]
 
 
+def own_places() -> Mapping[str, str]:
+    """Return the directories of this installation."""
+    return DEBIAN if sys.prefix == PACKAGE else LOCAL
+
+
 def leads_to_pyvrrp(path: str) -> bool:
     """Return whether the program, a unit or the init script named keepalived, or a link to one, is for pyvrrpd."""
     file = Path(os.path.realpath(path))

@@ -16,7 +16,7 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import hear
 from pyvrrp.tools.diagnosis.programs import others, service
-from pyvrrp.tools.installation.command import _print_next_steps
+from pyvrrp.tools.installation.report import next_steps
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.unit.tools.diagnosis.helpers import clusters
@@ -64,7 +64,7 @@ def test_the_step_of_init(options: str, tmp_path: Path) -> None:
 @pytest.mark.parametrize("renamed", [False, True])
 def test_the_step_of_install(renamed: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     (tmp_path / "pyvrrpd").touch()
-    _print_next_steps(tmp_path, renamed=renamed)
+    next_steps(tmp_path, renamed=renamed)
     after_reload = capsys.readouterr().out.partition("systemctl daemon-reload\n")[2]
     block = after_reload.partition("\n\n")[0]
     assert_doctor_decides(block)
