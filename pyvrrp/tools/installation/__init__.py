@@ -11,5 +11,6 @@ This file imports nothing, because the packages are built without the Python pac
 | the files that this system needs for it | `name` |
 | letting dpkg keep the files of the package keepalived under other names | `diversions` |
 | keeping the drop-ins of the service in effect under both names | `drop_ins` |
+| letting pyvrrpd run under a unit or with drop-ins that were written for keepalived | `other_unit` |
 | moving a running daemon and the start at boot to the other name | `unit_rename` |
 """

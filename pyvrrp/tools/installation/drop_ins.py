@@ -17,7 +17,7 @@ KEEPALIVED: Final = "/etc/systemd/system/keepalived.service.d"
 BESIDE_UNIT: Final = "/usr/local/lib/systemd/system/keepalived.service.d"
 """A link to OWN, through which systemd also finds the files that are written later."""
 PROGRAM_FILE: Final = f"{OWN}/zz-pyvrrp-program.conf"
-"""Overrides an ExecStart= that would start the real keepalived. systemd reads drop-ins in the order of their names."""
+"""Has what the files of others lack (`other_unit`). systemd reads drop-ins in the order of their names."""
 _FORMER_NAME_FILE: Final = "keepalived-name.conf"
 """Versions before 0.3.0 wrote it, and an upgrade removes it."""
 
@@ -37,20 +37,11 @@ def links(root: str) -> dict[str, str]:
     return found
 
 
-def start_command(root: str, unit: str) -> str:
-    """Return the last ExecStart= of a unit file and the drop-ins, without PROGRAM_FILE. Empty if there is none."""
-    drop_ins = {name: f"{directory}/{name}" for directory in (OWN, KEEPALIVED) for name in names(root, directory)}
-    drop_ins.pop(Path(PROGRAM_FILE).name, None)
-    command = ""
-    for path in (unit, *(drop_ins[name] for name in sorted(drop_ins))):
-        file = Path(root, path[1:])
-        if not file.is_file():
-            continue
-        for line in file.read_text(errors="replace").replace("\\\n", " ").splitlines():
-            key, _, value = line.partition("=")
-            if key.strip() == "ExecStart":
-                command = value.strip()
-    return command
+def texts(root: str) -> list[str]:
+    """Return the drop-ins of both names in the order in which systemd reads them, without PROGRAM_FILE."""
+    files = {name: Path(root, folder[1:], name) for folder in (OWN, KEEPALIVED) for name in names(root, folder)}
+    files.pop(Path(PROGRAM_FILE).name, None)
+    return [file.read_text(errors="replace") for _, file in sorted(files.items()) if file.is_file()]
 
 
 def program_in(command: str) -> str | None:

@@ -6,9 +6,9 @@ import os
 from collections.abc import Iterable
 from pathlib import Path
 
-from pyvrrp.kernel.obstacles import is_script
-from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
+from pyvrrp.program_paths import KEEPALIVED
 from pyvrrp.tools.installation import diversions, drop_ins
+from pyvrrp.tools.installation.other_unit import missing_settings
 from pyvrrp.tools.installation.system_files import (
     EARLIER_IN_PATH,
     GENHASH,
@@ -18,6 +18,7 @@ from pyvrrp.tools.installation.system_files import (
     NAME_FILE,
     OWN_UNIT,
     PROGRAM_DROP_IN,
+    RENAMED_UNIT,
     SystemFile,
     has_init_scripts,
     leads_to_pyvrrp,
@@ -43,12 +44,9 @@ def files_for_name(programs: Path, root: str) -> list[SystemFile]:
         names = [file for file in names if not _is_other_program(root, file.path)]
     names += [SystemFile(path, link=target) for path, target in drop_ins.links(root).items()]
     own_programs = {file.path for file in names if file.link == daemon}
-    command = drop_ins.start_command(root, KEEPALIVED_UNIT)
-    program = drop_ins.program_in(command)
-    # A script is an operator's wrapper, because the real keepalived is compiled.
-    if program is not None and program not in own_programs and not is_script(f"{root}{program}"):
-        text = PROGRAM_DROP_IN.format(command=command.replace(program, RENAMED_PROGRAM))
-        names.append(SystemFile(drop_ins.PROGRAM_FILE, text))
+    own_unit = next(file.text for file in names if file.path == RENAMED_UNIT)
+    if lines := missing_settings(root, own_unit, daemon, own_programs):
+        names.append(SystemFile(drop_ins.PROGRAM_FILE, PROGRAM_DROP_IN.format(settings="\n".join(lines))))
     return names
 
 

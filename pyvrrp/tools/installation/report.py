@@ -12,7 +12,8 @@ from pyvrrp.kernel import selinux
 from pyvrrp.program_paths import KEEPALIVED
 from pyvrrp.tools.installation import drop_ins
 from pyvrrp.tools.installation.installed import Action, Installed, Step, file_error
-from pyvrrp.tools.installation.system_files import KEEPALIVED_UNIT, PACKAGE, SystemFile, leads_to_pyvrrp
+from pyvrrp.tools.installation.other_unit import hides_our_unit
+from pyvrrp.tools.installation.system_files import KEEPALIVED_UNIT, PACKAGE, SystemFile
 
 _DONE: Final = {
     Action.WRITE: "wrote",
@@ -61,12 +62,12 @@ def cautions(names: Iterable[SystemFile], root: str) -> None:
         return
     if KEEPALIVED not in paths:
         _print("", f"CAUTION: {KEEPALIVED} is still the real keepalived. Scripts must call it without its directory.")
-    if Path(root, KEEPALIVED_UNIT[1:]).is_file() and not leads_to_pyvrrp(f"{root}{KEEPALIVED_UNIT}"):
+    if hides_our_unit(root):
         _print("", f"CAUTION: pyvrrpd runs with the settings of {KEEPALIVED_UNIT}, which hides the unit of pyvrrp.")
         _print("systemd then has no watchdog for it, and does not notice a refused reload.")
     if drop_ins.PROGRAM_FILE in paths:
-        _print("", f"CAUTION: {drop_ins.PROGRAM_FILE} overrides your ExecStart=, which would start keepalived.")
-        _print("After you change that line, run: pyvrrp install --yes")
+        _print("", f"CAUTION: {drop_ins.PROGRAM_FILE} adapts your settings to pyvrrpd.")
+        _print("Repeat this command whenever you change Type= or ExecStart=.")
 
 
 def how_to_write(programs: Path, root: str, *, as_keepalived: bool) -> None:

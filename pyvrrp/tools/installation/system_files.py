@@ -108,11 +108,10 @@ _RENAMED_LOG: Final = """\
 LogExtraFields=OBJECT_SYSTEMD_UNIT=pyvrrp.service
 """
 PROGRAM_DROP_IN: Final = """\
-# Another file of this service would start the real keepalived. Written by: pyvrrp install --as-keepalived
-# After a change of ExecStart= in that file, run: pyvrrp install --yes
+# What pyvrrpd needs in addition to the other files of this service. Written by: pyvrrp install --as-keepalived
+# After a change of Type= or ExecStart= in those files, run: pyvrrp install --yes && systemctl daemon-reload
 [Service]
-ExecStart=
-ExecStart={command}
+{settings}
 """
 _AGAINST_KEEPALIVED: Final = re.compile(
     r"(^#.*\n)*(^(Conflicts=|After=|ExecStartPre=.*\\\n).*\bkeepalived\.service\b.*\n)+", re.MULTILINE

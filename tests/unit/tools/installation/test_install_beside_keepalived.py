@@ -215,11 +215,20 @@ def test_without_dpkg_the_programs_of_the_package_stay(
     assert set(system.contents()) == {system / path for path in (KEEPALIVED, GENHASH, KEEPALIVED_INIT)}
 
 
+def added_settings(system: System) -> list[str]:
+    file = system / drop_ins.PROGRAM_FILE
+    return file.read_text().partition("[Service]\n")[2].splitlines() if file.exists() else []
+
+
+def overrides_start(system: System) -> bool:
+    return "ExecStart=" in added_settings(system)
+
+
 def test_the_unit_of_a_role_is_accepted(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
     debian.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED} -D\n")
     assert debian.take_name() == 0
     assert f"CAUTION: pyvrrpd runs with the settings of {KEEPALIVED_UNIT}" in capsys.readouterr().out
-    assert not (debian / drop_ins.PROGRAM_FILE).exists(), "the diversion is enough, and the role can change options"
+    assert not overrides_start(debian), "the diversion is enough, and the role can change options"
 
 
 @pytest.mark.parametrize(
@@ -251,10 +260,87 @@ def test_a_line_with_our_link_is_overridden_only_after_the_package_has_replaced_
     """An override would hide later changes of the options."""
     system.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED} -D\n")
     assert system.take_name() == 0
-    assert not (system / drop_ins.PROGRAM_FILE).exists()
+    assert not overrides_start(system)
     system.add_package()
     assert system.upgrade() == 0
-    assert (system / drop_ins.PROGRAM_FILE).exists()
+    assert overrides_start(system)
+
+
+def test_the_last_drop_in_decides_what_the_service_starts(system: System) -> None:
+    system.add_package()
+    system.put(KEEPALIVED_UNIT, f"[Service]\nExecStart={KEEPALIVED} -n -f /unit\n")
+    for folder, name in ((drop_ins.OWN, "b"), (drop_ins.KEEPALIVED, "a")):
+        system.put(f"{folder}/{name}.conf", f"[Service]\nExecStart=\nExecStart={KEEPALIVED} -n -f /{name}\n")
+    assert system.take_name() == 0
+    assert added_settings(system)[-1] == f"ExecStart={RENAMED_PROGRAM} -n -f /b"
+
+
+NOTIFY = "NotifyAccess=main"
+STOP = "ExecStop=/bin/sh -c 'kill $MAINPID; while kill -0 $MAINPID 2>/dev/null; do sleep 0.05; done'"
+RELEASE = f"ExecStopPost=-{DAEMON} --release"
+
+
+@pytest.mark.parametrize(
+    ("unit", "expected"),
+    [
+        ("Type=forking; ExecStart={} $OPTIONS", [NOTIFY, STOP, f"{RELEASE} $OPTIONS"]),
+        ("KillMode=process; ExecStart=-{} -Dn -f /a.conf", [NOTIFY, STOP, f"{RELEASE} -Dn -f /a.conf"]),
+        ("Type=simple; ExecStart={} $OPTIONS", [NOTIFY, STOP, f"{RELEASE} $OPTIONS"]),
+        ("Type=notify; ExecStart={} --dont-fork", [STOP, f"{RELEASE} --dont-fork"]),
+        ("Type=forking; NotifyAccess=all; ExecStart={}; ExecStop=/stop; ExecStopPost=/log", [RELEASE]),
+        (
+            "ExecStart=/bin/ip netns exec a {} -n",
+            [NOTIFY, STOP, f"ExecStopPost=-/bin/ip netns exec a {DAEMON} --release -n"],
+        ),
+        # The service ends at the fork, and the daemon continues.
+        ("KillMode=process; ExecStart=/bin/nice -n 5 {} -D", []),
+        # With --release, the first one would start a daemon, and the second one would repeat a step of the start.
+        ("ExecStart=@{} keepalived -n", []),
+        ("ExecStart=/bin/sh -c '/prepare && exec {} -n'", []),
+    ],
+)
+def test_the_unit_of_a_role_gets_what_it_lacks_and_keeps_its_type(
+    system: System, unit: str, expected: list[str]
+) -> None:
+    system.put(KEEPALIVED_UNIT, "[Service]\n" + unit.format(KEEPALIVED).replace("; ", "\n"))
+    before = system.contents()
+    for _ in range(2):
+        assert system.take_name() == 0
+        assert added_settings(system) == expected
+    assert system.remove() == 0
+    assert system.contents() == before
+
+
+@pytest.mark.parametrize(
+    ("unit", "expected"),
+    [
+        ("ExecStart={} --dont-fork", [STOP]),
+        ("Type=forking; ExecStart={}", [STOP, "ExecStart=", f"ExecStart={RENAMED_PROGRAM} --dont-fork"]),
+    ],
+)
+def test_the_drop_in_of_the_former_guide_is_harmless(system: System, unit: str, expected: list[str]) -> None:
+    system.put(KEEPALIVED_UNIT, "[Service]\n" + unit.format(KEEPALIVED).replace("; ", "\n"))
+    system.put(f"{drop_ins.OWN}/role.conf", "[Service]\nType=notify\nExecStopPost=-/usr/bin/pyvrrpd --release\n")
+    assert system.take_name() == 0
+    assert added_settings(system) == expected
+
+
+@pytest.mark.parametrize(
+    ("drop_in", "expected"),
+    [
+        ("ExecStart=; ExecStart={} -D", ["ExecStart=", f"ExecStart={RENAMED_PROGRAM} -D --dont-fork"]),
+        ("Type=forking; ExecStart=; ExecStart={} -D", ["WatchdogSec=0"]),
+        ("Type=forking; ExecStart=; ExecStart=/opt/wrapper", ["WatchdogSec=0"]),
+        ("Type=forking", ["Type=notify"]),
+        ("ExecStart=; ExecStart={} -n -D", []),
+        ("Restart=always", []),
+    ],
+)
+def test_a_drop_in_for_a_forking_unit_works_with_ours(system: System, drop_in: str, expected: list[str]) -> None:
+    """The package of RHEL 8 has such a unit. With ours, the start would fail, or the watchdog would end the daemon."""
+    system.put(f"{drop_ins.KEEPALIVED}/override.conf", "[Service]\n" + drop_in.format(KEEPALIVED).replace("; ", "\n"))
+    assert system.take_name() == 0
+    assert added_settings(system) == expected
 
 
 def test_a_wrapper_script_is_not_overridden(system: System) -> None:
