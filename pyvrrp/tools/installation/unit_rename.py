@@ -11,6 +11,7 @@ a name keeps it loaded, even if it has no file. So the name under which no daemo
 from __future__ import annotations
 
 import os
+import re
 import subprocess
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
@@ -19,6 +20,8 @@ from typing import Final
 
 OWN: Final = "pyvrrp.service"
 KEEPALIVED: Final = "keepalived.service"
+_BOOTED: Final = Path("/run/systemd/system")
+"""It exists if systemd has booted this machine."""
 _OVERRIDES: Final = Path("/run/systemd/system.control")
 """Its files hide those in /etc, and a reboot removes them."""
 _PLACEHOLDER: Final = "pyvrrp-rename.service"
@@ -31,6 +34,13 @@ ExecStart=/bin/true
 KillSignal=SIGKILL
 SuccessExitStatus=SIGKILL
 """
+_KEEPS_WATCHDOG_SINCE: Final = 240
+"""From this version of systemd on, a running service keeps the WatchdogSec= of its start."""
+_NO_WATCHDOG_TEXT: Final = """\
+# Written by pyvrrp install. This systemd would end the daemon that was started without a watchdog. A reboot removes it.
+[Service]
+WatchdogSec=0
+"""
 
 
 class SystemdError(Exception):
@@ -39,9 +49,9 @@ class SystemdError(Exception):
 
 def running_unit(root: str, name: str = OWN) -> str | None:
     """Return the real name of the unit that this name stands for. None if it does not run."""
-    if root != "/" or not Path("/run/systemd/system").is_dir():
+    if root != "/" or not _BOOTED.is_dir():
         return None
-    shown = _show(name)
+    shown = _show("--property=Id,ActiveState", name)
     return None if shown.get("ActiveState", "inactive") in ("inactive", "failed") else shown["Id"]
 
 
@@ -57,8 +67,10 @@ def to_keepalived(root: str, unit: str) -> Iterator[None]:
     preparation: AbstractContextManager[None] = nullcontext()
     running = running_unit(root)
     if running == OWN:
+        _keep_watchdog_off(OWN, KEEPALIVED)
         preparation = _free_name(KEEPALIVED)
     elif running is None and running_unit(root, KEEPALIVED) == KEEPALIVED:  # the real keepalived
+        _keep_watchdog_off(KEEPALIVED, KEEPALIVED)
         preparation = _free_name(OWN)
     with preparation:
         yield
@@ -69,8 +81,23 @@ def from_keepalived(root: str, unit: str) -> None:
     """Go back to pyvrrp.service, which is in the file `unit` again."""
     _move_boot_links(root, unit)
     if running_unit(root) == KEEPALIVED:
+        _keep_watchdog_off(KEEPALIVED, OWN)
         with _alias(KEEPALIVED, Path(unit)):
             pass
+
+
+def _keep_watchdog_off(running: str, new_name: str) -> None:
+    """Protect a daemon that was started without a watchdog from that of our unit, until the next boot.
+
+    systemd 239 (RHEL 8) applies a new WatchdogSec= to a running service, and then stops it.
+    """
+    version = re.search(r"\d+", _show("--property=Version").get("Version", ""))
+    if version is None or int(version[0]) >= _KEEPS_WATCHDOG_SINCE:
+        return
+    if _show("--property=WatchdogUSec", running).get("WatchdogUSec") == "0":
+        folder = _OVERRIDES / f"{new_name}.d"
+        folder.mkdir(parents=True, exist_ok=True)
+        (folder / "zz-pyvrrp-watchdog.conf").write_text(_NO_WATCHDOG_TEXT)
 
 
 def _move_boot_links(root: str, unit: str) -> None:
@@ -86,7 +113,7 @@ def _move_boot_links(root: str, unit: str) -> None:
 @contextmanager
 def _free_name(name: str) -> Iterator[None]:
     """Let systemd have no unit with this name until it reads the files that the body writes."""
-    if _show(KEEPALIVED).get("Id") == OWN:  # an alias already, as in version 0.1.0
+    if _show("--property=Id", KEEPALIVED).get("Id") == OWN:  # an alias already, as in version 0.1.0
         yield
         _systemctl("daemon-reload")
         return
@@ -116,9 +143,9 @@ def _alias(name: str, unit: Path) -> Iterator[None]:
         _systemctl("daemon-reload")
 
 
-def _show(unit: str) -> dict[str, str]:
-    """Return the name and the state of a unit; nothing if systemd does not answer, as in a chroot."""
-    command = ["systemctl", "show", "--property=Id,ActiveState", unit]
+def _show(*arguments: str) -> dict[str, str]:
+    """Return properties of a unit or of systemd itself; nothing if systemd does not answer, as in a chroot."""
+    command = ["systemctl", "show", *arguments]
     lines = subprocess.run(command, capture_output=True, text=True, check=False).stdout.splitlines()
     return dict(line.split("=", 1) for line in lines if "=" in line)
 
