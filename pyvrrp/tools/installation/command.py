@@ -75,6 +75,8 @@ def remove(*, as_keepalived: bool, root: str) -> int:
         steps = _name_removals(installed) if as_keepalived else installed.removals(installed.paths)
         paths = {step.file.path for step in steps}
         had_name = installed.has_name
+        if had_name:
+            steps = installed.leftovers() + steps
         if not as_keepalived and sys.prefix != PACKAGE and paths & {OWN_UNIT, RENAMED_UNIT}:
             _check_service(root, renamed=RENAMED_UNIT in paths)
         installed.carry_out(steps)
@@ -100,6 +102,8 @@ def _plan(installed: Installed, needed: list[SystemFile], names: list[SystemFile
     else:
         former = set()
     steps = installed.additions(wanted) + installed.removals(former - {file.path for file in wanted})
+    if names:
+        steps = installed.leftovers() + steps
     # A link replaces the directory that has these files.
     return sorted(steps, key=lambda step: not step.file.path.startswith(f"{drop_ins.BESIDE_UNIT}/"))
 

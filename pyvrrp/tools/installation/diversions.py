@@ -5,6 +5,10 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 from shutil import which
+from typing import Final
+
+_UNKNOWN_PACKAGE: Final = 1
+"""An exit status of dpkg-query."""
 
 
 class DiversionError(Exception):
@@ -29,6 +33,13 @@ def is_of_a_package(root: str, path: str) -> bool:
     return are_available(root) and _dpkg_divert(root, "--listpackage", path) not in ("", "LOCAL")
 
 
+def is_purged(root: str, package: str) -> bool:
+    """Return whether dpkg knows no configuration files of a package."""
+    command = ["dpkg-query", "--admindir", _database(root), "--show", "--showformat=${Conffiles}", package]
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return done.returncode in (0, _UNKNOWN_PACKAGE) and not done.stdout
+
+
 def add(root: str, path: str, other_name: str) -> None:
     """Add a diversion, unless the file has one. It moves no file, and the package need not be installed."""
     if find(root, path) is None:
@@ -41,8 +52,12 @@ def remove(root: str, path: str) -> None:
         _dpkg_divert(root, "--local", "--no-rename", "--remove", path)
 
 
+def _database(root: str) -> str:
+    return str(Path(root, "var/lib/dpkg"))
+
+
 def _dpkg_divert(root: str, *arguments: str) -> str:
-    command = ["dpkg-divert", "--admindir", str(Path(root, "var/lib/dpkg")), *arguments]
+    command = ["dpkg-divert", "--admindir", _database(root), *arguments]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode:
         raise DiversionError(f"dpkg-divert {' '.join(arguments)} failed: {done.stderr.strip()}")

@@ -139,6 +139,21 @@ class Installed:
         """Return the steps that remove those of these files that were written."""
         return [Step(self._removal(path), SystemFile(path)) for path in sorted(set(paths) & self._digests.keys())]
 
+    def leftovers(self) -> list[Step]:
+        """Return the step that removes the saved init script after a purge of the package keepalived.
+
+        dpkg leaves a diverted configuration file, and would ask about it at the installation of another version.
+        """
+        saved = SAVED_AS[KEEPALIVED_INIT]
+        if not self._has_diversions or not self._rooted(saved).is_file():
+            return []
+        # An operator's script for a build from source must return to its place.
+        is_for_package = f"\nDAEMON={KEEPALIVED}\n".encode() in self._rooted(saved).read_bytes()
+        has_program = self._rooted(self.saved_as(KEEPALIVED)).exists()
+        if is_for_package and not has_program and diversions.is_purged(str(self._root), "keepalived"):
+            return [Step(Action.REMOVE, SystemFile(saved))]
+        return []
+
     def _removal(self, path: str) -> Action:
         if self._rooted(PACKAGE).is_dir() and path in {place.format_map(DEBIAN) for place in FILES.values()}:
             return Action.LEAVE  # the package has it too
@@ -172,7 +187,7 @@ class Installed:
         if step.action in (Action.REMOVE, Action.LEAVE):
             if path in SAVED_AS:
                 self._give_back(path)
-            del self._digests[path]
+            self._digests.pop(path, None)
 
     def saved_as(self, path: str) -> str:
         """Return where a file of the package keepalived is saved. The operator may have diverted it before."""

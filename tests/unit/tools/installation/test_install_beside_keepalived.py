@@ -163,6 +163,41 @@ def test_an_upgrade_repairs_a_link_that_the_package_has_replaced(debian: System)
     assert (debian / KEEPALIVED_INIT).stat().st_mode & 0o777 == 0o755
 
 
+REMOVED_PACKAGE = f"""Package: keepalived
+Status: deinstall ok config-files
+Version: 1
+Architecture: all
+Conffiles:
+ {KEEPALIVED_INIT} {"0" * 32}
+"""
+
+
+@pytest.mark.parametrize("gives_name_back", [False, True])
+@pytest.mark.parametrize(
+    ("status", "program", "has_program", "stays"),
+    [
+        ("", KEEPALIVED, False, False),
+        (REMOVED_PACKAGE, KEEPALIVED, False, True),
+        ("", KEEPALIVED, True, True),
+        ("", "/usr/local/sbin/keepalived", False, True),
+    ],
+    ids=["purged", "removed", "built for /usr", "built for /usr/local"],
+)
+def test_the_saved_init_script_goes_after_a_purge(
+    debian: System, status: str, program: str, has_program: bool, stays: bool, gives_name_back: bool
+) -> None:
+    """Otherwise dpkg asks about it at the installation of a later version."""
+    debian.add_package()
+    script = f"#!/bin/sh\nDAEMON={program}\n"
+    debian.put(KEEPALIVED_INIT, script)
+    assert debian.take_name() == 0
+    debian.put("/var/lib/dpkg/status", status)
+    if not has_program:
+        (debian / f"{KEEPALIVED}.distrib").unlink()
+    assert (debian.remove(only_name=True) if gives_name_back else debian.upgrade()) == 0
+    assert (script in [file.read_text() for file in (debian / "/etc/init.d").iterdir()]) == stays
+
+
 def test_a_diversion_of_the_operator_is_used(debian: System, capsys: pytest.CaptureFixture[str]) -> None:
     debian.dpkg_divert("--local", "--no-rename", "--divert", f"{KEEPALIVED}.real", "--add", KEEPALIVED)
     debian.put(f"{KEEPALIVED}.real", "the real program")
