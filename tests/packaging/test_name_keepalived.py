@@ -27,6 +27,7 @@ from tests.releases import unpack
 pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
 
 UNITS = "/etc/systemd/system"
+NO_OPTIONS = "KEEPALIVED_OPTIONS= DAEMON_ARGS="
 ALIAS_RELEASE, SHELL_RELEASE = "3e632a49", "949b8bc4"
 """In the first one, keepalived.service was an alias. In the second one, it was a shell that forwarded signals."""
 
@@ -122,7 +123,7 @@ def add_settings(director: BootedDirector) -> None:
 def assert_is_renamed(director: BootedDirector) -> None:
     assert director.show("Id") == "keepalived.service"
     assert director.show("MainPID", "keepalived") == director("cat /run/keepalived.pid")
-    assert director.show("Environment") == "keepalived=1 pyvrrp=1"
+    assert director.show("Environment") == f"{NO_OPTIONS} keepalived=1 pyvrrp=1"
     assert director("systemctl is-enabled keepalived") == "enabled"
     assert "keepalived.service" in director.show("Wants", "multi-user.target")
     assert director("systemctl list-units --no-legend --plain '*keepalived*' 'pyvrrp*'").count(".service") == 1
@@ -148,7 +149,7 @@ def test_a_running_daemon_gets_the_name_and_gives_it_back(director: BootedDirect
             assert_is_renamed(director)
             director("pyvrrp install --as-keepalived --remove")
             assert (director.show("Id"), director.show("ActiveState", "keepalived")) == ("pyvrrp.service", "inactive")
-            assert director.show("Environment") == "pyvrrp=1"
+            assert director.show("Environment") == f"{NO_OPTIONS} pyvrrp=1"
             assert director("systemctl is-enabled pyvrrp") == "enabled"
         director("pyvrrp install --as-keepalived --yes")
     # The processes are still in the control group of pyvrrp.service.

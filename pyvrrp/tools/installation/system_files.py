@@ -46,7 +46,7 @@ FILES: Final[Mapping[str, str]] = {
 }
 """Path in `conf/` → path on the system."""
 MODES: Final = {"keepalived.conf": 0o640, "init.d/keepalived": 0o755}
-"""Permissions other than 644. The configuration can have passwords."""
+"""Permissions other than 644. The configuration can have passwords, but its sample in FILES has none."""
 LOCAL: Final = {
     "units": "/etc/systemd/system",
     "presets": "/etc/systemd/system-preset",
@@ -143,7 +143,9 @@ def files(places: Mapping[str, str], daemon: str, kill_mode: str | None = None) 
 
     `kill_mode` is KillMode= of the unit; by default that of keepalived on this system.
     """
-    return [_file(source, path, places, daemon, kill_mode) for source, path in FILES.items()]
+    return [
+        SystemFile(path.format_map(places), _text(source, places, daemon, kill_mode)) for source, path in FILES.items()
+    ]
 
 
 def name_files(places: Mapping[str, str], daemon: str) -> list[SystemFile]:
@@ -156,7 +158,10 @@ def name_files(places: Mapping[str, str], daemon: str) -> list[SystemFile]:
         SystemFile(GENHASH, link=daemon),
         SystemFile(RENAMED_UNIT, _RENAMED_HEAD + unit),
         SystemFile(ALIAS, link=Path(RENAMED_UNIT).name),
-        *(_file(source, path, places, daemon) for source, path in NAME_FILES.items()),
+        *(
+            SystemFile(path, _text(source, places, daemon), mode=MODES.get(source, 0o644))
+            for source, path in NAME_FILES.items()
+        ),
     ]
 
 
@@ -185,10 +190,6 @@ def has_name_keepalived() -> bool:
 def has_init_scripts(root: str = "/") -> bool:
     """Return False on RHEL without chkconfig. That package cannot be installed once /etc/init.d is a directory."""
     return Path(root, "etc/init.d").is_dir() or not Path(root, "etc/rc.d").is_dir()
-
-
-def _file(source: str, path: str, places: Mapping[str, str], daemon: str, kill_mode: str | None = None) -> SystemFile:
-    return SystemFile(path.format_map(places), _text(source, places, daemon, kill_mode), mode=MODES.get(source, 0o644))
 
 
 def _text(source: str, places: Mapping[str, str], daemon: str, kill_mode: str | None = None) -> str:

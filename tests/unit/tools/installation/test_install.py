@@ -113,7 +113,9 @@ def test_the_sample_is_not_the_configuration(root: Path) -> None:
     assert write(root) == 0
     configuration = root / "etc/keepalived/keepalived.conf"
     assert (configuration.read_text(), configuration.stat().st_mode & 0o777) == ("", 0o640)
-    assert "#vrrp_instance" in (root / "usr/local/share/pyvrrp/keepalived.conf").read_text()
+    sample = root / "usr/local/share/pyvrrp/keepalived.conf"
+    assert "#vrrp_instance" in sample.read_text()
+    assert sample.stat().st_mode & 0o777 == 0o644
 
 
 def test_an_upgrade_keeps_the_former_sample(root: Path) -> None:
@@ -180,6 +182,7 @@ def test_the_service_reads_the_options_of_keepalived(root: Path) -> None:
     files = [line.partition("=-")[2] for line in unit if line.startswith("EnvironmentFile=")]
     assert files == ["/etc/sysconfig/keepalived", "/etc/default/keepalived", "/etc/default/pyvrrp"]
     assert "ExecStart=/opt/pyvrrp/bin/pyvrrpd --dont-fork $KEEPALIVED_OPTIONS $DAEMON_ARGS" in unit
+    assert "Environment=KEEPALIVED_OPTIONS= DAEMON_ARGS=" in unit, "systemd 257 warns about a variable that is not set"
 
 
 def test_removal_leaves_nothing_behind(root: Path, capsys: pytest.CaptureFixture[str]) -> None:
