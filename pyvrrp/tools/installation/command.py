@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import subprocess
 import sys
 from collections.abc import Iterable
 from contextlib import nullcontext
 from pathlib import Path
+from shutil import which
 from typing import Final
 
 from pyvrrp.kernel import selinux
@@ -111,6 +113,9 @@ def _plan(installed: Installed, needed: list[SystemFile], names: list[SystemFile
 def _write(steps: list[Step], installed: Installed, root: str, *, with_name: bool) -> None:
     with unit_rename.to_keepalived(root, RENAMED_UNIT) if with_name else nullcontext():
         installed.carry_out(steps)
+    # A new directory inherits the type lib_t, and confined users and programs may not control such a unit.
+    if with_name and _has_selinux(root) and which("restorecon"):
+        subprocess.run(["restorecon", "-R", Path(RENAMED_UNIT).parent.parent], check=False)
 
 
 def _has_selinux(root: str) -> bool:
