@@ -17,11 +17,11 @@ from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.distribution import install_python_package, this_distribution
 
 _TOOLS: Final = re.compile(r"(?<![a-z])(ansible|puppet|salt|chef)(stack)?(?![a-z])", re.IGNORECASE)
+_RIVAL_EFFECT: Final = "it changes the same addresses and services as pyvrrpd"
 
 
 def others(case: Case) -> Iterator[ConfigProblem]:
     running = {process.name for process in case.host.processes}
-    effect = "it changes the same addresses and services as pyvrrpd"
     for process in rivals(case.host):
         if process.unit == "keepalived.service" and case.host.lost_program:
             continue  # `service` has the cause, and the right command
@@ -30,25 +30,21 @@ def others(case: Case) -> Iterator[ConfigProblem]:
         if process.unit == "keepalived.service" and case.host.has_name_keepalived:
             command = "systemctl daemon-reload && systemctl restart keepalived"
             hint = "the service then runs pyvrrpd, and the other director takes over meanwhile"
-        message = f"{process.name} is running (pid {process.pid})"
-        yield finding("other-program", message, effect, command, _rival_severity(case, process.unit), hint)
+        yield _rival(case, process.unit, f"{process.name} is running (pid {process.pid})", command, hint)
     for unit in sorted(case.host.enabled_units - {f"{CONNTRACKD}.service"}):
         if unit.removesuffix(".service") not in running:
-            message = f"{unit} starts at the next boot"
-            yield finding(
-                "other-program", message, effect, f"systemctl disable {quote(unit)}", _rival_severity(case, unit)
-            )
+            yield _rival(case, unit, f"{unit} starts at the next boot", f"systemctl disable {quote(unit)}")
     wanted = {(instance.interface, instance.virtual_router_id) for instance in case.instances}
     same = [daemon for daemon in case.host.daemons if daemon.routers & wanted]
     for daemon in same[1:]:
         message = f"a second pyvrrpd (pid {daemon.pid}, {daemon.config_file}) has the same virtual routers"
-        yield finding("other-program", message, effect, f"kill {daemon.pid}")
+        yield finding("other-program", message, _RIVAL_EFFECT, f"kill {daemon.pid}")
 
 
-def _rival_severity(case: Case, unit: str | None) -> Severity:
-    """systemd stops keepalived.service when it starts ours."""
-    is_replaced = case.before_start and unit == "keepalived.service"
-    return Severity.NOTICE if is_replaced else Severity.WARNING
+def _rival(case: Case, unit: str | None, message: str, command: str, hint: str | None = None) -> ConfigProblem:
+    if case.before_start and unit == "keepalived.service":  # systemd stops it when it starts ours
+        return finding("other-program", message, "the service of pyvrrpd will replace it", severity=Severity.NOTICE)
+    return finding("other-program", message, _RIVAL_EFFECT, command, hint=hint)
 
 
 def service(case: Case) -> Iterator[ConfigProblem]:
@@ -97,6 +93,9 @@ def automation(case: Case) -> Iterator[ConfigProblem]:
             effect = "if its next run starts the service keepalived, that stops pyvrrpd"
             command = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
             hint = "then restart the service, on the backup first. Ignore this if the tool starts the service pyvrrp"
+            if case.before_start:  # the next command may take the name
+                command = ""
+                hint = "ignore this if you are taking that name now. Otherwise run pyvrrp doctor after the start"
             yield finding("automation", message, effect, command, Severity.NOTICE, hint)
             return
 

@@ -10,10 +10,10 @@ from typing import Final
 
 from pyvrrp.kernel import selinux
 from pyvrrp.program_paths import KEEPALIVED
-from pyvrrp.tools.installation import drop_ins
+from pyvrrp.tools.installation import drop_ins, unit_rename
 from pyvrrp.tools.installation.installed import Action, Installed, Step, file_error
 from pyvrrp.tools.installation.other_unit import hides_our_unit
-from pyvrrp.tools.installation.system_files import KEEPALIVED_UNIT, PACKAGE, SystemFile
+from pyvrrp.tools.installation.system_files import KEEPALIVED_UNIT, SystemFile
 
 _DONE: Final = {
     Action.WRITE: "wrote",
@@ -27,9 +27,12 @@ _DONE: Final = {
 
 def additions(steps: Sequence[Step], labeled: Iterable[str], installed: Installed, *, done: bool) -> None:
     """List the steps of an installation, and the programs that get another label."""
-    if sys.prefix == PACKAGE:
+    if not steps:
         _print("The package pyvrrp has installed the system files.")
-    _list(steps, done=done)
+    unchanged = [step for step in steps if done and step.action is Action.UNCHANGED]
+    _list([step for step in steps if step not in unchanged], done=done)
+    if unchanged:
+        _print(f"{Action.UNCHANGED:9} {len(unchanged)} of {len(steps)} files")
     for program in labeled:
         _print(f"{'labeled' if done else 'label':9} {program} as {selinux.PROGRAM_TYPE}, for SELinux")
     if any(step.action is Action.KEEP for step in steps):
@@ -50,8 +53,8 @@ def removals(steps: Sequence[Step], root: str, *, only_name: bool) -> None:
         _unused_settings(root)
     if root == "/":
         _print("", "To let systemd notice it:", "    systemctl daemon-reload")
-        if only_name:
-            _print("    systemctl try-restart pyvrrp")
+        if only_name and unit_rename.running_unit(root):  # with systemd 239, try-restart could miss the daemon
+            _print("    systemctl restart pyvrrp    # on the master, this causes a failover")
 
 
 def cautions(names: Iterable[SystemFile], root: str) -> None:
@@ -83,17 +86,17 @@ def refusal(error: Exception) -> None:
 
 
 def next_steps(programs: Path, *, renamed: bool) -> None:
-    _print("", "No service was started or stopped. To use the files:")
-    _print("    systemctl daemon-reload")
+    """Print the steps that remain on this machine. `renamed`: pyvrrpd has just got the name keepalived."""
     if renamed:
-        _print("    pyvrrp doctor --before-start && systemctl try-restart pyvrrp && systemctl enable --now pyvrrp")
-        _print("", "If a daemon is running, the other director takes over during that restart.")
-        _print("A running keepalived continues until then, but systemctl cannot reload it.")
+        enable = "" if unit_rename.boot_links("/", unit_rename.KEEPALIVED) else "systemctl enable keepalived && "
+        _print("", "Unless your command line continues with a restart, run this. On the master, it causes a failover:")
+        _print(f"    systemctl daemon-reload && pyvrrp doctor --before-start && {enable}systemctl restart keepalived")
+    elif unit_rename.running_unit("/"):
+        _print("", "To let the running daemon use the files, without a failover:")
+        _print("    systemctl daemon-reload && pyvrrp restart")
     else:
-        _print("    pyvrrp doctor --before-start && systemctl enable --now pyvrrp    # start it now and at each boot")
-        _print(
-            "    pyvrrp restart                   # if it was running: with the installed version, without a failover"
-        )
+        _print("", "To start the daemon now and at each boot:")
+        _print("    systemctl daemon-reload && pyvrrp doctor --before-start && systemctl enable --now pyvrrp")
     if (programs / "pyvrrpd").stat().st_uid:
         _print("", f"CAUTION: the service runs as root, but another user owns {programs} and can change the program.")
 

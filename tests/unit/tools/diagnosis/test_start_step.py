@@ -11,11 +11,13 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.errors import Severity
+from pyvrrp.kernel.listeners import Process
 from pyvrrp.tools.diagnosis import answers, asking, doctor, openings, pool_nat
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import hear
-from pyvrrp.tools.diagnosis.programs import others, service
+from pyvrrp.tools.diagnosis.programs import automation, others, service
+from pyvrrp.tools.installation import unit_rename
 from pyvrrp.tools.installation.report import next_steps
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.kernel.helpers.connection_table import fake_connections
@@ -61,14 +63,34 @@ def test_the_step_of_init(options: str, tmp_path: Path) -> None:
     assert ("net.ipv4.ip_forward=1" in step) == ("NAT" in options)
 
 
-@pytest.mark.parametrize("renamed", [False, True])
-def test_the_step_of_install(renamed: bool, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize(
+    ("renamed", "is_running", "is_enabled", "expected"),
+    [
+        (False, False, False, [START]),
+        (False, True, True, ["pyvrrp restart"]),
+        (True, True, True, ["systemctl restart keepalived"]),
+        (True, False, False, ["systemctl enable keepalived", "systemctl restart keepalived"]),
+    ],
+)
+def test_the_step_of_install(
+    renamed: bool,
+    is_running: bool,
+    is_enabled: bool,
+    expected: list[str],
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    """It is one line, with only the commands that this machine needs."""
+    monkeypatch.setattr(unit_rename, "running_unit", lambda *_: unit_rename.OWN if is_running else None)
+    monkeypatch.setattr(unit_rename, "boot_links", lambda *_: [tmp_path] if is_enabled else [])
     (tmp_path / "pyvrrpd").touch()
     next_steps(tmp_path, renamed=renamed)
-    after_reload = capsys.readouterr().out.partition("systemctl daemon-reload\n")[2]
-    block = after_reload.partition("\n\n")[0]
-    assert_doctor_decides(block)
-    assert "systemctl restart" not in commands_run(block, doctor_status=1), "that starts a stopped service"
+    (line,) = re.findall(r"(?m)^    (.*)", capsys.readouterr().out)
+    reload, *commands = commands_run(line, doctor_status=0).splitlines()
+    assert reload == "systemctl daemon-reload"
+    assert [command for command in commands if "doctor" not in command] == expected
+    assert commands_run(line, doctor_status=1).count("systemctl") == 1, "after a problem, nothing is started"
 
 
 @pytest.mark.parametrize("before_start", [False, True])
@@ -94,6 +116,18 @@ def test_what_the_start_corrects_is_no_problem() -> None:
     assert problems() == ["pyvrrpd", "keepalived.service", "ucarp.service"]
     case.before_start = True
     assert problems() == ["ucarp.service"]
+
+
+def test_the_notices_before_a_start_have_no_commands() -> None:
+    """The next commands of the block replace keepalived, or take its name. Others would only confuse."""
+    process = Process(name="keepalived", pid=7, unit="keepalived.service")
+    units = frozenset({"keepalived.service"})
+    for processes in ((), (process,)):
+        host = replace(HOST, processes=processes, enabled_units=units, first_comments=lambda _: "# Ansible managed")
+        case = case_of(web(), host)
+        case.before_start = True
+        found = [(finding.severity, finding.command) for finding in (*others(case), *automation(case))]
+        assert found == [(Severity.NOTICE, "")] * 2
 
 
 def master_without_gateway(conf: str, monkeypatch: pytest.MonkeyPatch, version: int = 4) -> Case:
