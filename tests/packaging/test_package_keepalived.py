@@ -97,7 +97,9 @@ def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(dire
     director.write("/etc/systemd/system/user.service", "[Unit]\nAfter=pyvrrp.service\n[Service]\nExecStart=sleep 999\n")
     director("systemctl daemon-reload; systemctl start user")
     director("systemd-run --unit watch -p StandardOutput=truncate:/run/watched ip monitor address")
-    assert "Ansible manages" in director(TAKE_NAME)
+    said = director(TAKE_NAME)
+    assert "names Ansible" in said
+    assert re.findall(r"systemctl [\w -]*\w", said) == ["systemctl daemon-reload", "systemctl restart keepalived"]
     assert running_program(director) == "pyvrrpd"
     assert len(re.findall(f"Deleted .* {VIP}/", director("cat /run/watched"))) == 1
     assert director("ps -o args= -p $(cat /run/keepalived.pid)") == "/usr/sbin/keepalived --dont-fork"

@@ -84,15 +84,18 @@ def _lost_program(program: LostProgram) -> ConfigProblem:
 
 
 def automation(case: Case) -> Iterator[ConfigProblem]:
-    """A role for keepalived starts keepalived.service. It is a notice, because the role may be one for pyvrrp."""
+    """A role for keepalived starts keepalived.service. It is a notice, because a comment proves no such role."""
     if case.host.has_name_keepalived:
         return
     for file in dict.fromkeys((case.file, *(place.file for place in case.source.places))):
         if found := _TOOLS.search(case.host.first_comments(file)):
-            message = f"{found[1].capitalize()} manages {file}, and pyvrrp does not have the name keepalived"
-            effect = "if its next run starts the service keepalived, that stops pyvrrpd"
+            tool = found[1].capitalize()
+            message = f"a comment in {file} names {tool}, and pyvrrp does not have the name keepalived"
+            effect = f"if {tool} manages this machine and starts the service keepalived, that stops pyvrrpd"
             command = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
-            hint = "then restart the service, on the backup first. Ignore this if the tool starts the service pyvrrp"
+            hint = (
+                "then restart the service keepalived, on the backup first. Ignore this if no tool starts that service"
+            )
             if case.before_start:  # the next command may take the name
                 command = ""
                 hint = "ignore this if you are taking that name now. Otherwise run pyvrrp doctor after the start"
