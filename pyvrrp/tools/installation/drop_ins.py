@@ -18,8 +18,8 @@ BESIDE_UNIT: Final = "/usr/local/lib/systemd/system/keepalived.service.d"
 """A link to OWN, through which systemd also finds the files that are written later."""
 PROGRAM_FILE: Final = f"{OWN}/zz-pyvrrp-program.conf"
 """Has what the files of others lack (`other_unit`). systemd reads drop-ins in the order of their names."""
-_FORMER_NAME_FILE: Final = "keepalived-name.conf"
-"""Versions before 0.3.0 wrote it, and an upgrade removes it."""
+_OUR_NAMES: Final = (Path(PROGRAM_FILE).name, "keepalived-name.conf")
+"""Versions before 0.3.0 wrote the second one, and an upgrade removes it."""
 
 
 def links(root: str) -> dict[str, str]:
@@ -27,7 +27,7 @@ def links(root: str) -> dict[str, str]:
     own, other = Path(root, OWN[1:]), Path(root, KEEPALIVED[1:])
     target = os.path.relpath(own.parent.resolve() / own.name, Path(root, BESIDE_UNIT[1:]).parent.resolve())
     found = {BESIDE_UNIT: target}
-    files = [name for name in names(root, OWN) if name not in (_FORMER_NAME_FILE, Path(PROGRAM_FILE).name)]
+    files = [name for name in names(root, OWN) if name not in _OUR_NAMES]
     if other.exists() and other.resolve() != own.resolve():
         for name in files:
             if (other / name).exists():
@@ -38,10 +38,10 @@ def links(root: str) -> dict[str, str]:
 
 
 def texts(root: str) -> list[str]:
-    """Return the drop-ins of both names in the order in which systemd reads them, without PROGRAM_FILE."""
+    """Return the drop-ins of both names in the order in which systemd reads them, without ours."""
     files = {name: Path(root, folder[1:], name) for folder in (OWN, KEEPALIVED) for name in names(root, folder)}
-    files.pop(Path(PROGRAM_FILE).name, None)
-    return [file.read_text(errors="replace") for _, file in sorted(files.items()) if file.is_file()]
+    others = [file for name, file in sorted(files.items()) if name not in _OUR_NAMES and file.is_file()]
+    return [file.read_text(errors="replace") for file in others]
 
 
 def program_in(command: str) -> str | None:

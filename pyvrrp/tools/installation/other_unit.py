@@ -62,6 +62,9 @@ def missing_settings(root: str, own_unit: str, daemon: str, own_programs: Contai
     # A script is an operator's wrapper, because the real keepalived is compiled.
     if program is None or (program not in own_programs and is_script(f"{root}{program}")):
         return lines
+    # With this socket, the daemon knows that systemd runs it, and can ask for more time to stop.
+    if service.value("Type") not in _NOTIFY_TYPES and not service.value("NotifyAccess"):
+        lines.append("NotifyAccess=main")
     if hides_our_unit(root):
         lines += _for_stop(service, program, daemon, ServiceSettings(own_unit).value("ExecStop"))
     return lines + _for_start(service, program, is_pyvrrpd=program in own_programs)
@@ -93,13 +96,10 @@ def _for_stop(service: ServiceSettings, program: str, daemon: str, own_stop: str
     before, _, options = service.value("ExecStart").partition(program)
     if re.search(r"""[@'"]""", before):  # we cannot tell how to give the program another option
         return []
-    kind = service.value("Type")
-    is_followed = kind in ("forking", *_NOTIFY_TYPES) or service.has_dont_fork
+    is_followed = service.value("Type") in ("forking", *_NOTIFY_TYPES) or service.has_dont_fork
     if not is_followed and service.value("KillMode") in ("process", "none"):
         return []  # the service may end at the fork, and the cleanup would then stop the daemon
     lines = []
-    if kind not in _NOTIFY_TYPES and not service.value("NotifyAccess"):
-        lines.append("NotifyAccess=main")
     if not service.value("ExecStop"):
         lines.append(f"ExecStop={own_stop}")
     if not any("--release" in command for command in service.values("ExecStopPost")):

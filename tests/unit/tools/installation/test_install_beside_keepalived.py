@@ -328,10 +328,10 @@ RELEASE = f"ExecStopPost=-{DAEMON} --release"
             [NOTIFY, STOP, f"ExecStopPost=-/bin/ip netns exec a {DAEMON} --release -n"],
         ),
         # The service ends at the fork, and the daemon continues.
-        ("KillMode=process; ExecStart=/bin/nice -n 5 {} -D", []),
+        ("KillMode=process; ExecStart=/bin/nice -n 5 {} -D", [NOTIFY]),
         # With --release, the first one would start a daemon, and the second one would repeat a step of the start.
-        ("ExecStart=@{} keepalived -n", []),
-        ("ExecStart=/bin/sh -c '/prepare && exec {} -n'", []),
+        ("ExecStart=@{} keepalived -n", [NOTIFY]),
+        ("ExecStart=/bin/sh -c '/prepare && exec {} -n'", [NOTIFY]),
     ],
 )
 def test_the_unit_of_a_role_gets_what_it_lacks_and_keeps_its_type(
@@ -364,9 +364,9 @@ def test_the_drop_in_of_the_former_guide_is_harmless(system: System, unit: str, 
     ("drop_in", "expected"),
     [
         ("ExecStart=; ExecStart={} -D", ["ExecStart=", f"ExecStart={RENAMED_PROGRAM} -D --dont-fork"]),
-        ("Type=forking; ExecStart=; ExecStart={} -D", ["WatchdogSec=0"]),
+        ("Type=forking; ExecStart=; ExecStart={} -D", ["WatchdogSec=0", NOTIFY]),
         ("Type=forking; ExecStart=; ExecStart=/opt/wrapper", ["WatchdogSec=0"]),
-        ("Type=forking", ["Type=notify"]),
+        ("Type=forking", ["Type=notify", NOTIFY]),
         ("ExecStart=; ExecStart={} -n -D", []),
         ("Restart=always", []),
     ],
