@@ -112,6 +112,42 @@ def test_a_script_of_the_daemon_stops_it(director: BootedDirector) -> None:
     assert "init.d" not in director("pyvrrp check", None)
 
 
+@pytest.mark.keepalived
+@pytest.mark.parametrize(
+    ("path", "settings"),
+    [
+        ("keepalived.service", "ExecStart={} --dont-fork"),
+        ("keepalived.service", "Type=notify; KillMode=process; ExecStart={} -n -p /run/other.pid"),
+        ("keepalived.service", "Type=forking; PIDFile=/run/keepalived.pid; ExecStart={} -D"),
+        ("keepalived.service.d/a.conf", "Type=forking; PIDFile=/run/keepalived.pid; ExecStart=; ExecStart={} -D"),
+    ],
+    ids=["simple", "notify", "forking", "forking drop-in"],
+)
+def test_each_kind_of_unit_keeps_the_vip_in_a_restart_and_loses_it_in_a_crash(
+    director: BootedDirector, path: str, settings: str
+) -> None:
+    director.write(f"{UNITS}/{path}", "[Service]\n" + settings.format("/usr/sbin/keepalived").replace("; ", "\n"))
+    director("systemctl daemon-reload; systemctl start keepalived")
+    director.until(HAS_VIP)
+    install_as_pip(director)
+    director("/opt/pyvrrp/bin/pyvrrp install --as-keepalived --yes")
+    director.write(f"{UNITS}/keepalived.service.d/once.conf", "[Service]\nRestart=no\n")
+    director.write(CONF, "global_defs {\n keep_state_on_restart\n}" + INSTANCE.replace("0.1", "20\n priority 255"))
+    director("systemctl daemon-reload; systemctl restart keepalived")
+    is_master = f"pyvrrp show web | grep -q MASTER && {HAS_VIP}"
+    director.until(is_master)
+    assert director.show("WatchdogUSec", "keepalived") == "0", "none that the daemon would not answer"
+
+    earlier = director.journal()
+    director("systemctl restart keepalived")
+    director.until(is_master)
+    assert "Entering STOP STATE" not in director.journal().removeprefix(earlier)
+    assert "has no effect" not in director.journal()
+
+    director("systemctl kill --signal=KILL keepalived")
+    director.until(f"! {HAS_VIP}")
+
+
 def add_settings(director: BootedDirector) -> None:
     """Drop-ins for both names, and a running unit that keeps keepalived.service loaded."""
     for name in ("pyvrrp", "keepalived"):

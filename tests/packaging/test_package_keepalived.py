@@ -119,6 +119,7 @@ def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(dire
         assert "pyvrrpd does not run" in director("pyvrrp doctor --listen 0", 1)
         director(REPAIR)
         assert running_program(director) == "pyvrrpd"
+    director("[ ! -e /etc/init.d/keepalived.orig ]")  # dpkg would ask about it
     with director.stays_master():
         director(f"{DPKG} --install /tmp/upgrade.deb /tmp/user.deb")
     assert director("systemctl is-enabled keepalived") == "enabled"
@@ -153,6 +154,19 @@ def test_a_role_writes_its_own_unit_and_pyvrrp_is_removed(director: BootedDirect
 
     director(f"{DPKG} --remove pyvrrp")
     director(HAS_VIP, 1)
+    assert_keepalived_is_intact(director)
+
+
+def test_a_removal_after_a_failed_upgrade_prints_the_repair(director: BootedDirector) -> None:
+    """dpkg runs no prerm for a package that is only unpacked."""
+    install = f"{DPKG} --install /tmp/files/pyvrrp.deb"
+    director.write(CONF, INSTANCE)
+    director(f"{install}; {TAKE_NAME}")
+    said = director(f"{DPKG} --unpack /tmp/files/pyvrrp.deb; {DPKG} --remove pyvrrp")
+    assert "still has the name keepalived" in said
+    director(f"{install}; systemctl restart keepalived")
+    assert running_program(director) == "pyvrrpd"
+    assert "CAUTION" not in director(f"{DPKG} --remove pyvrrp")
     assert_keepalived_is_intact(director)
 
 

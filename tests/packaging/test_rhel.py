@@ -92,3 +92,7 @@ def test_install_and_the_command_of_doctor_give_the_programs_their_type(director
     (found,) = findings()
     director(found["command"])
     assert "label" not in director("pyvrrp install")
+
+    # The directory of the renamed unit is new, and would have the type lib_t.
+    director.write("/usr/local/sbin/restorecon", '#!/bin/sh\nfind "$2" -name keepalived.service >/run/relabeled\n')
+    director("chmod +x /usr/local/sbin/restorecon; pyvrrp install --as-keepalived --yes; [ -s /run/relabeled ]")

@@ -93,9 +93,7 @@ def automation(case: Case) -> Iterator[ConfigProblem]:
             message = f"a comment in {file} names {tool}, and pyvrrp does not have the name keepalived"
             effect = f"if {tool} manages this machine and starts the service keepalived, that stops pyvrrpd"
             command = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
-            hint = (
-                "then restart the service keepalived, on the backup first. Ignore this if no tool starts that service"
-            )
+            hint = "then restart the service, on the backup first. Ignore this if no tool starts keepalived"
             if case.before_start:  # the next command may take the name
                 command = ""
                 hint = "ignore this if you are taking that name now. Otherwise run pyvrrp doctor after the start"
