@@ -23,6 +23,7 @@ _DONE: Final = {
     Action.REMOVE: "removed",
     Action.LEAVE: "left",
 }
+_RESTART: Final = "Unless your command line continues with a restart, run this. On the master, it causes a failover:"
 
 
 def additions(steps: Sequence[Step], labeled: Iterable[str], installed: Installed, *, done: bool) -> None:
@@ -51,10 +52,13 @@ def removals(steps: Sequence[Step], root: str, *, only_name: bool) -> None:
         _print("", "Files that are left were changed, or belong to the package pyvrrp.")
     if only_name:
         _unused_settings(root)
-    if root == "/":
+    if root != "/":
+        return
+    # With systemd 239, the daemon can stay in keepalived.service.
+    if only_name and (unit_rename.running_unit(root) or unit_rename.running_unit(root, unit_rename.KEEPALIVED)):
+        _print("", _RESTART, "    systemctl daemon-reload && systemctl restart pyvrrp")
+    else:
         _print("", "To let systemd notice it:", "    systemctl daemon-reload")
-        if only_name and unit_rename.running_unit(root):  # with systemd 239, try-restart could miss the daemon
-            _print("    systemctl restart pyvrrp    # on the master, this causes a failover")
 
 
 def cautions(names: Iterable[SystemFile], root: str) -> None:
@@ -89,7 +93,7 @@ def next_steps(programs: Path, *, renamed: bool) -> None:
     """Print the steps that remain on this machine. `renamed`: pyvrrpd has just got the name keepalived."""
     if renamed:
         enable = "" if unit_rename.boot_links("/", unit_rename.KEEPALIVED) else "systemctl enable keepalived && "
-        _print("", "Unless your command line continues with a restart, run this. On the master, it causes a failover:")
+        _print("", _RESTART)
         _print(f"    systemctl daemon-reload && pyvrrp doctor --before-start && {enable}systemctl restart keepalived")
     elif unit_rename.running_unit("/"):
         _print("", "To let the running daemon use the files, without a failover:")
