@@ -2,13 +2,46 @@
 #
 #     ansible-playbook -i inventory.ini deploy.yml -e release=1.4.2
 
-- name: Deploy to the real servers
+- name: Find the servers that a failed run has left out of the pool
   hosts: real_servers
+  become: true
+  gather_facts: false
+  any_errors_fatal: true
+  vars:
+    director: &director "{{ groups.directors | first }}"  # with share_drains, any director will do
+  tasks:
+    - name: Ask the director
+      ansible.builtin.command: pyvrrp show {{ inventory_hostname }} --json
+      delegate_to: "{{ director }}"
+      register: shown
+      check_mode: false
+      changed_when: false
+      failed_when: false
+      ignore_unreachable: true
+
+    - name: Stop if the director cannot tell
+      ansible.builtin.fail:
+        msg:
+          - "{{ shown.stderr | default(shown.msg, true) }}"
+          - If the director {{ director }} is down, name another one with "-e director=NAME".
+      when: shown.rc | default(1) != 0
+
+    - name: Sort the servers
+      ansible.builtin.group_by:
+        key: out_of_pool
+      changed_when: false
+      vars:
+        pools: "{{ (shown.stdout | from_json).lvs.virtual_servers }}"
+        entries: "{{ pools | map(attribute='real_servers') | flatten | rejectattr('sorry') | list }}"
+      when: entries | selectattr('alive') | rejectattr('drained') | list != entries
+
+- name: Deploy to the real servers, first to those that are out of the pool
+  hosts: out_of_pool:real_servers
   serial: 1
   become: true
   gather_facts: false
   vars:
-    director: "{{ groups.directors | first }}"  # with share_drains, any director will do
+    director: *director
     deploy_command: /usr/local/bin/deploy {{ release | quote }}
     release_file: /var/lib/deployed-release
   tasks:
@@ -20,17 +53,24 @@
       check_mode: true
       register: noted
 
+    - name: Stop at a server that has this release, but is down or was drained by hand
+      ansible.builtin.fail:
+        msg: >-
+          This server is out of the pool. Repair it, and run "pyvrrp undrain {{ inventory_hostname }} --wait 2m" on a
+          director. Or leave it out, with "--limit '!{{ inventory_hostname }}'".
+      when: noted is not changed and 'out_of_pool' in group_names
+
     - name: Deploy while the server is drained
       when: noted is changed
       block:
-        - name: Drain the server, unless it is the last one that serves
-          ansible.builtin.command: pyvrrp drain {{ inventory_hostname }} --unless-last --wait 20m
-          delegate_to: "{{ director }}"
-
-        - name: Forget the old release  # so that each later run repairs a failed deployment, also a rollback
+        - name: Forget the old release  # first, so that a run with any release repairs what a later step leaves behind
           ansible.builtin.file:
             path: "{{ release_file }}"
             state: absent
+
+        - name: Drain the server, unless it is the last one that serves
+          ansible.builtin.command: pyvrrp drain {{ inventory_hostname }} --unless-last --wait 20m
+          delegate_to: "{{ director }}"
 
         - name: Deploy
           ansible.builtin.command: "{{ deploy_command }}"
@@ -41,3 +81,10 @@
 
         - name: Note the release
           ansible.builtin.copy: *note_release
+
+      rescue:
+        - name: Say how to go on
+          ansible.builtin.fail:
+            msg: >-
+              This server may stay drained. Correct the cause above, and run the playbook again, or go back with
+              "-e release=FORMER".

@@ -9,7 +9,7 @@
   any_errors_fatal: true
   tasks:
     - name: Ask for the state
-      ansible.builtin.shell: pyvrrp show --exit-code
+      ansible.builtin.shell: pyvrrp show --exit-code --json
       register: state
       check_mode: false
       changed_when: false
@@ -40,46 +40,112 @@
         deb: /var/cache/pyvrrp.deb
       register: installed
       when: not (ansible_check_mode and copied is changed)
-      failed_when: installed is failed or 'is still running' in installed.stderr | default('')
 
-- name: Test the new files on all running directors, before any of them changes
-  hosts: backups:masters
+    - name: Make sure that the daemon has switched
+      when: "'stopped' not in group_names and not ansible_check_mode"
+      block:
+        - name: Ask for the versions
+          ansible.builtin.shell: dpkg-query --show --showformat '${Version}\n' pyvrrp && pyvrrp show vrrp --json
+          register: versions
+          changed_when: false
+
+        - name: Refuse to continue with the old program
+          ansible.builtin.fail:
+            msg: The daemon still runs the old program. Run "pyvrrp restart" on this director, which says why.
+          vars:
+            daemon: "{{ (versions.stdout_lines[1:] | join | from_json).daemon }}"
+          when: >-
+            not versions.stdout.startswith(daemon.version)
+            or (installed is changed and daemon.started == (state.stdout | from_json).daemon.started)
+
+- name: Test the new files on all directors, before any of them changes
+  hosts: stopped:backups:masters
   become: true
   gather_facts: false
   any_errors_fatal: true
+  vars:
+    configuration: "{{ lookup('ansible.builtin.template', inventory_hostname + '.conf') }}"
   tasks:
-    - name: Plan the change
-      ansible.builtin.command:
-        cmd: pyvrrp reload --plan --strict -
-        stdin: "{{ lookup('ansible.builtin.template', inventory_hostname + '.conf') }}"
-      no_log: true  # otherwise Ansible writes the file, with its key and passwords, into the director's journal
-      register: plan
-      check_mode: false
-      changed_when: "'Changes by' in plan.stdout"
-      failed_when: false
+    # Keep each no_log. Otherwise Ansible writes the file, with its key and passwords, into its output or the journal.
+    - name: Read the template
+      block:
+        - name: Try the template  # with -vvv, a lookup that fails prints the file despite no_log
+          ansible.builtin.template: &configuration_file
+            src: "{{ inventory_hostname }}.conf"
+            dest: /etc/keepalived/keepalived.conf
+            mode: "0600"
+          no_log: true
+          diff: false
+          check_mode: true
+          changed_when: false
+      rescue:
+        - name: Refuse a wrong template  # Ansible's message goes on with the whole file
+          ansible.builtin.fail:
+            msg: "{{ inventory_hostname }}.conf: {{ ansible_failed_result.msg.splitlines()[0].split('String:')[0] }}"
 
-    - name: Refuse a damaged file, and a change that can cause a split brain
-      ansible.builtin.fail:
-        msg: "{{ plan.stdout_lines + plan.stderr_lines }}"
-      when: plan.rc != 0
+    - name: Test the file of a stopped director
+      when: "'stopped' in group_names and not (ansible_check_mode and state.rc == 127)"
+      block:
+        - name: Check the file
+          ansible.builtin.command:
+            cmd: pyvrrp check --json -
+            stdin: "{{ configuration }}"
+            chdir: /etc/keepalived  # for relative includes
+          no_log: true
+          register: checked
+          check_mode: false
+          changed_when: false
+          failed_when: false
+
+        - name: Refuse a file with an error
+          ansible.builtin.fail:
+            msg: "{{ errors + checked.stderr_lines }}"
+          vars:
+            report: "{{ checked.stdout | default('{}', true) | from_json }}"
+            errors: "{{ report.problems | default([]) | selectattr('severity', 'in', ['fatal', 'error']) | list }}"
+          when: not checked.stdout or errors | length > 0
+
+    - name: Test the file of a running director
+      when: "'stopped' not in group_names"
+      block:
+        - name: Plan the change
+          ansible.builtin.command:
+            cmd: pyvrrp reload --plan --strict --json -
+            stdin: "{{ configuration }}"
+          no_log: true
+          register: planned
+          check_mode: false
+          changed_when: false
+          failed_when: false
+
+        - name: Read the plan
+          ansible.builtin.set_fact:
+            plan: "{{ planned.stdout | default('{}', true) | from_json }}"
+          changed_when: plan.changes | default([]) | length > 0
+
+        - name: Refuse a file with a new error, and a change that can cause a split brain
+          ansible.builtin.fail:
+            msg: "{{ errors + effects + planned.stderr_lines }}"
+          vars:
+            errors: "{{ (plan.problems | default([]) + plan.messages | default([])) | unique | list }}"
+            effects: "{{ plan.changes | default([]) | selectattr('risks') | map(attribute='effect') | list }}"
+          # --check has not upgraded the package, and one before 0.11.0 has status 2 for these options.
+          when: planned.rc != 0 and not (ansible_check_mode and planned.rc == 2)
 
 - name: Configure the directors, the master last
   hosts: stopped:backups:masters
   serial: 1
   become: true
   gather_facts: false
+  vars:
+    check_timeout: 5m  # for the results of the trackers and health checks
+    # The trackers and checks that are new for any director. After a failed run, they are new only for the master.
+    untested: >-
+      {{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='plan.untested', default=[]) | flatten }}
   tasks:
     - name: Write the configuration
-      ansible.builtin.template:
-        src: "{{ inventory_hostname }}.conf"
-        dest: /etc/keepalived/keepalived.conf
-        mode: "0600"
-        validate: pyvrrp check %s
+      ansible.builtin.template: *configuration_file
       diff: false  # it contains the signing key
-
-    - name: Reload
-      ansible.builtin.command: pyvrrp reload
-      when: "'stopped' not in group_names and plan is changed"
 
     - name: Check the machine before the start
       ansible.builtin.command: pyvrrp doctor --before-start
@@ -92,6 +158,25 @@
         state: started
         enabled: true
       when: not (ansible_check_mode and state.rc == 127)
+
+    - name: Apply the file
+      when:
+        - not ansible_check_mode
+        - "'stopped' in group_names or plan.changes | length > 0 or untested | length > 0"
+      block:
+        - name: Reload  # and wait for the trackers and health checks, also after a start
+          ansible.builtin.command: pyvrrp reload --wait {{ check_timeout }} --json
+          register: reloaded
+          failed_when: reloaded.rc not in [0, 6]
+
+        - name: Continue only if each new or changed tracker and health check has passed
+          ansible.builtin.fail:
+            msg:
+              - "{{ failures }}"
+              - This director has the new file, and the next ones do not. Correct the file, and run the playbook again.
+          vars:
+            failures: "{{ (reloaded.stdout | from_json).not_passed | selectattr('name', 'in', untested) | list }}"
+          when: reloaded.rc == 6 or failures | length > 0
 
     - name: Continue only if this director is MASTER or BACKUP
       ansible.builtin.command: pyvrrp show --exit-code

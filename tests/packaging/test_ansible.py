@@ -9,12 +9,16 @@ import shlex
 import shutil
 import subprocess
 import sys
-from contextlib import ExitStack, closing
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from itertools import cycle, product
 from pathlib import Path
+from typing import Any
 
 import pytest
 import yaml
 
+from tests.markers import MARKER
 from tests.packaging.helpers.booted_pair import SYSTEM
 from tests.packaging.helpers.director import CONF, HAS_VIP, BootedDirector
 from tests.releases import ROOT
@@ -50,7 +54,7 @@ def block(language: str, word: str) -> str:
     return text
 
 
-class Site:
+class AnsibleProject:
     """A copy of the example's folder, and machines without pyvrrp for its inventory."""
 
     def __init__(self, stack: ExitStack, directory: Path) -> None:
@@ -60,6 +64,9 @@ class Site:
         self.folder = shutil.copytree(ROOT / "examples/ansible", directory / "ansible")
         self._write_program("ssh", SSH)
         self.output = ""
+        self.machines: list[BootedDirector] = []
+        self.secrets: set[str] = set()
+        """No output and no journal may have one of these."""
 
     def _write_program(self, name: str, text: str) -> None:
         (self._directory / name).write_text(text)
@@ -75,6 +82,7 @@ class Site:
             rm -rf {CONF} /var/lib/pyvrrp /var/lib/man-db/auto-update /var/lib/apt/lists/*_*
         """)
         self._write_program(f"enter-{address}", f'#!/bin/sh\nexec {shlex.join(machine._enter("")[:-1])} "$1"\n')
+        self.machines.append(machine)
         return machine
 
     def run(self, command: str, status: int = 0) -> dict[str, int]:
@@ -102,6 +110,8 @@ class Site:
         self.output = done.stdout
         sys.stdout.write(f"$ {command}\n{done.stdout}")
         assert done.returncode == status
+        logs = done.stdout + "".join(machine("journalctl --all --output json") for machine in self.machines)
+        assert [secret for secret in self.secrets if secret in logs] == []
         return {host: int(count) for host, count in re.findall(r"(?m)^(\S+) +: ok=\d+ +changed=(\d+)", done.stdout)}
 
     def configure(self, options: str = "", status: int = 0) -> dict[str, int]:
@@ -115,9 +125,17 @@ class Site:
             assert old in path.read_text()
             path.write_text(path.read_text().replace(old, new))
 
+    @contextmanager
+    def edited(self, old: str, new: str) -> Iterator[None]:
+        texts = {path: path.read_text() for path in self.folder.glob("*.conf")}
+        self.edit(old, new)
+        yield
+        for path, text in texts.items():
+            path.write_text(text)
+
     def changed_by(self, task: str) -> list[str]:
         """The hosts that this task has changed in the last run, in their order."""
-        return re.findall(rf"TASK \[{task}\] \*+\n+changed: \[([^] ]+)", self.output)
+        return re.findall(rf"(?s)TASK \[{task}\] \*+\n(?:(?!TASK \[).)*?changed: \[([^] ]+)", self.output)
 
 
 def fingerprint(director: BootedDirector) -> str:
@@ -127,7 +145,7 @@ def fingerprint(director: BootedDirector) -> str:
     return f"{files} {daemon['started']} {daemon['last_reload']}"
 
 
-def raise_version(site: Site) -> None:
+def raise_version(site: AnsibleProject) -> None:
     site.run("""
         dpkg-deb -R pyvrrp_*.deb ../new; rm pyvrrp_*.deb
         sed -i 's/^Version: .*/&.1/' ../new/DEBIAN/control
@@ -135,9 +153,11 @@ def raise_version(site: Site) -> None:
     """)
 
 
-def install(site: Site, first: BootedDirector, second: BootedDirector) -> None:
+def install(site: AnsibleProject, first: BootedDirector, second: BootedDirector) -> None:
     """The pool comes later, because doctor would prevent the start on a kernel without IPVS."""
     site.run(block("sh", "pyvrrp init"))
+    site.secrets.update(re.findall(r"hex:(\w{16})", (site.folder / "first.conf").read_text()))
+    assert site.secrets
     site.run("sed -i.complete -E '/^virtual_server/,$d; /keep_connections|share_drains|track_virtual/d' *.conf")
     site.configure("--check")
     for director in (first, second):
@@ -148,7 +168,7 @@ def install(site: Site, first: BootedDirector, second: BootedDirector) -> None:
     second.until("pyvrrp show | grep -q 'this machine can take over'")
 
 
-def change_and_upgrade(site: Site, directors: list[BootedDirector]) -> None:
+def change_and_upgrade(site: AnsibleProject, directors: list[BootedDirector]) -> None:
     before = list(map(fingerprint, directors))
     assert site.configure() == {"first": 0, "second": 0}
 
@@ -160,10 +180,8 @@ def change_and_upgrade(site: Site, directors: list[BootedDirector]) -> None:
 
     site.run("for file in *.conf; do mv $file.complete $file; done")
     raise_version(site)
-    site.configure("--check --diff")
+    site.configure("--check --diff -vvv")
     assert site.changed_by("Write the configuration") == ["second", "first"]
-    assert "hex:" in (site.folder / "first.conf").read_text()
-    assert "hex:" not in site.output, "the signing key is secret"
     assert list(map(fingerprint, directors)) == before
 
     site.configure()
@@ -172,11 +190,10 @@ def change_and_upgrade(site: Site, directors: list[BootedDirector]) -> None:
     for director in directors:
         assert director("dpkg-query -W pyvrrp").endswith(".1")
         director(f"pyvrrp show | grep {SERVERS[0]}")
-        assert "hex:" not in director("journalctl --all --no-pager"), "the signing key is secret"
     assert site.configure() == {"first": 0, "second": 0}
 
 
-def validate(site: Site, director: BootedDirector) -> None:
+def validate(site: AnsibleProject, director: BootedDirector) -> None:
     """The task of the guide, with a daemon that cannot see the temporary files of Ansible."""
     hardened = (ROOT / "conf/pyvrrp.service.d/hardened.conf").read_text()
     director.write(f"{SYSTEM}/pyvrrp.service.d/hardened.conf", hardened)
@@ -191,20 +208,36 @@ def validate(site: Site, director: BootedDirector) -> None:
     assert "can cause a split brain" in site.output
     assert director(f"cat {CONF}") == running
 
+    template.write_text(running.replace("vrrp_instance", "vrrp_instanse"))
+    site.run("ansible-playbook -i inventory.ini validate.yml", status=2)
+    assert "an error that the running configuration does not have" in site.output
+
     template.write_text(f"{running}\ninclude part.conf\n")
-    assert site.run("ansible-playbook -i inventory.ini validate.yml") == {"second": 1}
+    assert site.run("ansible-playbook -i inventory.ini validate.yml --diff") == {"second": 1}
     as_member = "setpriv --reuid nobody --regid pyvrrp --clear-groups pyvrrp reload --plan"
     assert "cannot be read: Permission denied" in director(f"{as_member} {CONF}", status=1)
     assert "run the command as root" in director(f"echo 'include {CONF}' | {as_member} -", status=4)
 
 
-def deploy(site: Site, directors: list[BootedDirector], servers: list[BootedDirector]) -> None:
+def boot_servers(site: AnsibleProject) -> list[BootedDirector]:
+    servers = [site.boot(address) for address in SERVERS]
+    for server in servers:
+        server.write(f"{SYSTEM}/web.service", WEB)
+        server.write("/usr/local/bin/deploy", DEPLOY)
+        server("chmod +x /usr/local/bin/deploy; systemctl daemon-reload; systemctl start web")
+    return servers
+
+
+def real_servers(director: BootedDirector) -> list[dict[str, Any]]:
+    return list(json.loads(director("pyvrrp show --json"))["lvs"]["virtual_servers"][0]["real_servers"])
+
+
+def deploy(site: AnsibleProject, directors: list[BootedDirector], servers: list[BootedDirector]) -> None:
     def releases() -> list[str]:
         return [server("cat /run/releases 2>/dev/null || true") for server in servers]
 
     def drained() -> list[list[str]]:
-        pools = (json.loads(director("pyvrrp show --json"))["lvs"]["virtual_servers"][0] for director in directors)
-        return [[server["address"] for server in pool["real_servers"] if server["drained"]] for pool in pools]
+        return [[server["address"] for server in real_servers(director) if server["drained"]] for director in directors]
 
     site.deploy("--check")
     assert releases() == ["", ""]
@@ -222,23 +255,156 @@ def deploy(site: Site, directors: list[BootedDirector], servers: list[BootedDire
 
     site.run(f"cp {ROOT}/examples/ansible/deploy.yml .")
     site.deploy("-e director=second")
-    assert releases() == ["1.4.2\n1.4.2", "1.4.2"], "the former release is deployed again where the new one failed"
+    assert releases() == ["1.4.2\n1.4.2"] * 2, "the former release is deployed again where a run has failed"
     assert drained() == [[], []]
 
 
-def test_the_playbooks_run_a_site(package: Path, tmp_path: Path) -> None:
+@pytest.fixture
+def site(package: Path, tmp_path: Path) -> Iterator[AnsibleProject]:
     with ExitStack() as stack:
-        site = Site(stack, tmp_path)
+        site = AnsibleProject(stack, tmp_path)
         shutil.copy(next(package.glob("pyvrrp_*.deb")), site.folder)
-        master, backup = directors = [site.boot("192.0.2.1"), site.boot("192.0.2.2")]
-        servers = [site.boot(address) for address in SERVERS]
-        for server in servers:
-            server.write(f"{SYSTEM}/web.service", WEB)
-            server.write("/usr/local/bin/deploy", DEPLOY)
-            server("chmod +x /usr/local/bin/deploy; systemctl daemon-reload; systemctl start web")
-        install(site, master, backup)
-        with master.stays_master():
-            change_and_upgrade(site, directors)
-            deploy(site, directors, servers)
-            assert "Entering MASTER STATE" not in backup.journal()
-            validate(site, backup)
+        yield site
+
+
+def test_the_playbooks_run_a_site(site: AnsibleProject) -> None:
+    master, backup = directors = [site.boot("192.0.2.1"), site.boot("192.0.2.2")]
+    servers = boot_servers(site)
+    install(site, master, backup)
+    with master.stays_master():
+        change_and_upgrade(site, directors)
+        deploy(site, directors, servers)
+        assert "Entering MASTER STATE" not in backup.journal()
+        validate(site, backup)
+
+
+CHECKED = f"""
+vrrp_script app {{
+    script "/bin/true"
+    interval 1
+    timeout 20
+    fall 2
+}}
+vrrp_instance old {{
+    interface eth0
+    virtual_router_id 20
+    priority {{{{ 100 if inventory_hostname == 'first' else 90 }}}}
+    authentication {{
+        auth_type PASS
+        auth_pass {MARKER}
+    }}
+    virtual_ipaddress {{
+        192.0.2.20/24
+    }}
+}}
+"""
+"""Without enable_script_security, `pyvrrp check` has status 6 for its script, but finds no error."""
+POOL = """
+virtual_server 192.0.2.10 80 {
+    protocol TCP
+    lb_algo rr
+    lb_kind DR
+    delay_loop 1
+    real_server 192.0.2.21 80 {
+        MISC_CHECK {
+            misc_path /bin/false
+        }
+    }
+}
+"""
+SLOW_FAILURE = '"/usr/bin/timeout 8 /bin/sleep 60"'
+NOT_PASSED = "Correct the file, and run the playbook again"
+REFUSED_CHANGES = [
+    ("vrrp_instance main", "vrrp_instanse main", "`vrrp_instanse` is not a keyword"),
+    ("key 1 hex:", "kye 1 hex:", "`kye` is not a keyword"),
+    ("key 1 hex:", "key 1\nhex:", "`hex:***` is not a keyword"),
+    ("auth_pass ", "auth_pas ", "`auth_pas` is not a keyword"),
+    ("virtual_router_id 10", "virtual_router_id 11", "can cause a split brain"),
+    ("virtual_router_id 10", "virtual_router_id {{ 10 }", "unexpected '}'"),
+    ("virtual_router_id 10", "virtual_router_id {{ number }}", "'number' is undefined"),
+]
+
+
+def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
+    master, backup = directors = [site.boot("192.0.2.1"), site.boot("192.0.2.2")]
+    install(site, master, backup)
+    site.secrets.add(MARKER)
+    site.edit("vrrp_instance main {", f"{CHECKED}vrrp_instance main {{\ntrack_script {{\napp\n}}")
+    site.configure("--diff -vvv")
+    master.until("pyvrrp show --exit-code >/dev/null")
+    before = fingerprint(master)
+
+    def fails(reason: str, options: str = "") -> None:
+        site.configure(options, status=2)
+        assert reason in site.output
+        assert fingerprint(master) == before
+
+    with master.stays_master():
+        for old, new, reason in REFUSED_CHANGES:
+            files = [director(f"cat {CONF}") for director in directors]
+            with site.edited(old, new):
+                fails(reason, "--diff -vvv")
+            assert [director(f"cat {CONF}") for director in directors] == files
+
+        for command in ('"/bin/false"', SLOW_FAILURE):
+            with site.edited('"/bin/true"', command):
+                fails(NOT_PASSED)
+                backup("pyvrrp show --exit-code", status=11)
+            backup("pyvrrp reload --previous --wait 2m")
+
+        with site.edited("vrrp_script app {", f"{POOL}vrrp_script app {{"):  # this failure causes no FAULT
+            fails(NOT_PASSED)
+            fails(NOT_PASSED)  # the backup has the file already
+
+        backup("systemctl stop pyvrrp")
+        with site.edited("key 1 hex:", "kye 1 hex:"):
+            fails("`kye` is not a keyword", "--diff -vvv")
+        with site.edited('"/bin/true"', f"{SLOW_FAILURE}\nweight -20"):
+            fails(NOT_PASSED)
+            assert site.changed_by("Start and enable the service") == ["second"]
+
+        site.configure()
+        backup("pyvrrp show --exit-code", status=10)
+        assert site.configure() == {"first": 0, "second": 0}
+
+
+def test_the_next_deployment_repairs_each_failure(site: AnsibleProject) -> None:
+    """Each step fails on each server. In turn, the next run goes back, repeats the release, or has a later one."""
+    director = site.boot("192.0.2.1")
+    servers = boot_servers(site)
+    site.run(block("sh", "pyvrrp init"))
+    site.run(
+        f"cat pyvrrp_*.deb | ../enter-192.0.2.1 'cat >/tmp/pyvrrp.deb'; ../enter-192.0.2.1 'cat >{CONF}' <first.conf"
+    )
+    director("dpkg --force-unsafe-io -i /tmp/pyvrrp.deb")
+    director.start()
+    site.run("sed -i 's/--wait 20m/--wait 30s/' deploy.yml")  # for a run that begins with the last server
+    plays = yaml.safe_load((site.folder / "deploy.yml").read_text())
+    steps = plays[-1]["tasks"][-1]["block"]
+    release = 0
+    site.deploy(f"-e release={release}")
+
+    def repair(release: int) -> None:
+        site.deploy(f"-e release={release}")
+        assert [server("tail -n 1 /run/releases") for server in servers] == [str(release)] * 2
+        assert [(server["alive"], server["drained"]) for server in real_servers(director)] == [(True, False)] * 2
+
+    # A step that fails has had no effect or all of it. So the failure comes before the first step, or after one.
+    for (position, address), advance in zip(product(range(len(steps) + 1), SERVERS), cycle((0, 1, 2))):
+        steps.insert(position, {"fail": {}, "when": f"inventory_hostname == '{address}'"})
+        (site.folder / "failing.yml").write_text(json.dumps(plays))
+        del steps[position]
+        site.run(f"ansible-playbook -i inventory.ini failing.yml -e release={release + 1}", status=2)
+        assert "run the playbook again" in site.output
+        release += advance
+        repair(release)
+
+    site.deploy(f"-e release=broken --limit {SERVERS[1]}", status=2)  # its service stays stopped
+    repair(release)
+
+    director(f"pyvrrp drain {SERVERS[1]}")
+    site.deploy(f"-e release={release}", status=2)
+    director(re.findall(r"pyvrrp undrain \S+ --wait 2m", site.output)[-1])
+    site.deploy(f"-e release={release} -e director=second", status=2)
+    assert "-e director=NAME" in site.output
+    assert site.deploy(f"-e release={release}") == dict.fromkeys(SERVERS, 0)
