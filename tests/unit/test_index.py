@@ -21,6 +21,7 @@ import pytest
         "observe",
         "tools.diagnosis",
         "tools.init",
+        "tools.installation",
     ],
 )
 def test_the_index_names_each_module_once(name: str) -> None:
