@@ -520,3 +520,12 @@ def checks_of_a_pool(count: int) -> Life:
     yield "start the checks", start_all
     yield "all fail", lambda: [balancer.handle(CheckFinished(6 * SECOND, check, "refused")) for check in checks]
     assert balancer.wanted()[VIP][1] == {}
+
+
+def test_a_worker_without_pools_does_not_miss_ipvs() -> None:
+    driver = Driver(config(virtual_server(real_server(RS1))))
+    driver.handle(IpvsFailed(0, "initialize ipvs: this kernel has no IPVS", absent=True))
+    assert not driver.balancer.summary().ipvs_ready
+    driver.reload(config())
+    summary = driver.balancer.summary()
+    assert (summary.ipvs_ready, summary.ipvs_problem) == (True, None)
