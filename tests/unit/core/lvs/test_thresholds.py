@@ -155,7 +155,7 @@ def test_show_does_not_call_a_server_up_that_the_kernel_lacks(refused: str) -> N
 
     lines = first_lines(Driver(config(virtual_server(A, B)), table={}), read)
     name = RS1 if refused == "server" else "TCP 192.0.2.10:80"
-    assert lines[0] == f"No client gets to {name}, which the kernel's IPVS table lacks. The log has the reason."
+    assert lines[0] == f"The kernel's IPVS table lacks {name}, so no client is sent there. The log has the reason."
     assert not [line for line in lines if " up" in line]
 
 
