@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import json
 import subprocess
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from ipaddress import ip_address, ip_interface
 
@@ -23,8 +25,9 @@ from tests.topology.helpers.switch_port import SwitchPort, peak_rate
 
 pytestmark = pytest.mark.root
 
-MOST = 12
-"""The limit is 10 a second. An announcement does not wait after a question, and the kernel needs a client's address."""
+MOST = 13
+"""The limit is 10 a second. An announcement does not wait after a question, and in each network, the kernel of the
+master asks for the director that connects to it."""
 LIMITS = "global_defs {\n vrrp_garp_interval 0.1\n vrrp_gna_interval 0.1\n}\n"
 GROUP = "garp_group {\n garp_interval 0.1\n interfaces {\n eth0\n eth1\n }\n}\n"
 IPV4 = tuple(f"192.0.2.{number}/24" for number in range(100, 120))
@@ -43,9 +46,9 @@ def pair(tmp_path, stack: ExitStack) -> Lab:
     return stack.enter_context(closing(Lab(tmp_path, segments=2)))
 
 
-def failover_test(lab: Lab) -> subprocess.CompletedProcess[str]:
+def failover_test(lab: Lab, *options: str) -> subprocess.CompletedProcess[str]:
     socket = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
-    return pyvrrp("failover", "--test", "--port", "80", "--socket", socket)
+    return pyvrrp("failover", "--test", "--port", "80", "--socket", socket, *options)
 
 
 @pytest.mark.parametrize(
@@ -104,6 +107,37 @@ def test_a_dead_port_is_found_while_the_announcements_use_up_the_limit(lab: Lab,
     result = failover_test(lab)
     assert result.returncode == 1
     assert "does not serve 192.0.2.119 80/tcp" in " ".join((result.stdout + result.stderr).split())
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("vips", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+def test_commands_keep_the_limit_in_a_quiet_network(lab: Lab, stack: ExitStack, vips: tuple[str, ...]) -> None:
+    """They get many turns, so they also open sockets. Two `doctor` commands run at the same time."""
+    addresses = [ip_interface(vip).ip for vip in vips]
+    listeners = stack.enter_context(closing(Listeners()))
+    ports = [stack.enter_context(closing(SwitchPort(lab, name))) for name in lab.hosts]
+    for number, host in enumerate(lab.hosts.values(), 1):
+        host.run("ip", "addr", "add", f"fd00::{number}/64", "dev", "eth0", "nodad")
+        listeners.tcp(host, 80)
+        for address in addresses:
+            listeners.dns(host, str(address))
+    options = {"interval": CALM, "vips": vips, "more": "garp_master_repeat 1\n garp_master_delay 0"}
+    lab.start("d1", OURS, LIMITS, instance(priority=150, **options))
+    lab.until_master("d1", str(addresses[0]))
+    lab.start("d2", OURS, LIMITS, instance(**options))
+    lab.until_backup("d2")
+    for _ in range(2):
+        result = failover_test(lab, "--port", "53/udp")
+        assert result.returncode == 0, result
+
+    def doctor_on(name: str) -> str:
+        return pyvrrp("doctor", "--json", "--port", "80", "--netns", lab.hosts[name].namespace).stdout
+
+    with ThreadPoolExecutor() as threads:
+        reports = [json.loads(text) for text in threads.map(doctor_on, lab.hosts)]
+    assert any(ARP_LIMIT in sentence for whole in reports for sentence in whole["not_tested"])
+    assert not any(of(whole["findings"], "address-in-use", "vip-unreachable") for whole in reports)
+    assert max(peak_rate([port], addresses[0].version) for port in ports) <= MOST
 
 
 def test_a_search_names_the_addresses_for_which_it_had_no_time(lab: Lab) -> None:
