@@ -51,7 +51,8 @@ vrrp_instance WEB6 {
 ```
 
 `use_vmac` is optional, and works with IPv4 too. It puts the VIPs on a macvlan device, here `vrrp.60`, whose MAC address
-moves with them, so clients need no gratuitous ARP. Switches and hypervisors must allow that MAC address. Packets
+moves with them. Switches and hypervisors must allow that MAC address. IPv4 neighbors still learn the real one,
+unless you [set `arp_announce`](troubleshooting.md#the-vip-has-moved-but-clients-do-not-follow). Packets
 for the VIPs arrive on the new device, which matters for firewall rules. If instances have the same id, later ones get
 `vrrp6.60`, `vrrp1.60` and so on, and keep that name at a reload. `use_vmac NAME` makes it independent of their order.
 
