@@ -359,7 +359,8 @@ def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
         backup("systemctl stop pyvrrp")
         with site.edited("key 1 hex:", "kye 1 hex:"):
             fails("`kye` is not a keyword", "--diff -vvv")
-        with site.edited('"/bin/true"', f"{SLOW_FAILURE}\nweight -20"):
+        weighted = f"vrrp_script slow {{\nscript {SLOW_FAILURE}\ninterval 20\nweight -20\n}}\n"
+        with site.edited("vrrp_instance old {", f"{weighted}vrrp_instance old {{\ntrack_script {{\nslow\n}}"):
             fails(NOT_PASSED)
             assert site.changed_by("Start and enable the service") == ["second"]
 
