@@ -82,7 +82,7 @@ _LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""
 _MARGIN: Final = 4
 """Lines of the screen for the command itself, the prompt after it, and the number of other findings."""
-_START_ANYWAY: Final = "To start anyway, run the commands after the first `&&`."
+_START_ANYWAY: Final = "To start pyvrrpd anyway, start it without this check."
 WRONG: Final = 1
 UNUSABLE: Final = 3
 PROBLEM: Final = "problem"

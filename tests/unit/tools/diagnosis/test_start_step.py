@@ -211,5 +211,5 @@ def test_the_last_line_says_how_to_start_anyway(
     options = {"listen": 0, "json_output": False, "config_id": None, "netns": None}
     status = doctor.check_director(str(file), before_start=before_start, **options)
     lines = capsys.readouterr().out.splitlines()
-    assert (lines[-1] == "# To start anyway, run the commands after the first `&&`.") is (before_start and status == 1)
+    assert (lines[-1] == "# To start pyvrrpd anyway, start it without this check.") is (before_start and status == 1)
     assert len(lines) <= 22, "the answer in the first line stays on the screen"
