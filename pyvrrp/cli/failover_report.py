@@ -6,12 +6,17 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from shlex import quote
+from typing import Final
 
+from pyvrrp.checkers.ask.answers import Result
+from pyvrrp.checkers.ask.deliveries import MANUAL
 from pyvrrp.cli.output import say
 from pyvrrp.cli.show import print_lines
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict, describe_rows, row_lines
 from pyvrrp.sentences import listing
 from pyvrrp.units import seconds
+
+_CLIENT_CHECK: Final = "--check 'ssh CLIENT COMMAND'"
 
 
 def _print_table(rows: Sequence[PortRow], *, with_before: bool) -> None:
@@ -47,9 +52,13 @@ def print_report(report: Report, name: str) -> None:
         say(f"Nobody had the addresses for {seconds(report.gap):.2f} s, until {report.master} was master.")
     if report.is_back:
         say(f"This director is master of {name} again." if report.master else f"This director is master of {name}.")
+    if report.gateway_note and report.ending is not Ending.INTERRUPTED:
+        say(report.gateway_note)
+        if report.has_gateway_followed is None:
+            say(f"To test from a client behind a router, use {_CLIENT_CHECK}.")
     say(f"The test {report.ending.verb}: {report.reason}.")
     if report.ending is not Ending.INTERRUPTED:
-        for text in _advice(report, name):
+        for text in _advice(report):
             say(text)
 
 
@@ -65,26 +74,30 @@ def _port_options(rows: Sequence[PortRow]) -> str:
     return " ".join(f"--port {quote(word)}" for word in words or ["none"])
 
 
-def _advice(report: Report, name: str) -> Iterator[str]:
+def _advice(report: Report) -> Iterator[str]:
+    """No advice may lead to a test that passes although no client is served."""
     failed = [row for row in report.rows if row.verdict.is_failure]
     has_failed_there = any(run.failure for run in report.checks if run.stage is Stage.OTHER)
-    command = f"pyvrrp failover {quote(name)} --test"
     if failed or has_failed_there:
         yield f"To find the cause, run pyvrrp doctor on {report.master}. If a service starts slowly, add --timeout."
     elif report.ending is Ending.FAILED and report.master is None:
         yield "Check that the other director runs, and look at pyvrrp show or the log there."
+        yield "If it is master too, a firewall, the switch or the hypervisor drops VRRP (IP protocol 112)."
+    is_silent = any(row.after == Result.SILENT for row in failed)
+    if is_silent or has_failed_there or report.has_gateway_followed is False:
+        yield f"The cause can be a router, a switch or a hypervisor: {MANUAL}."
     if hidden := [row for row in failed if row.verdict is Verdict.HIDDEN]:
         yield f"A firewall may open {describe_rows(hidden)} only to some clients, and keep this director out."
     if failed and report.is_guessed:
         yield "No service is tracked or bound to a VIP, so the ports of all programs were tested."
     if hidden:
-        yield f"If so, name the other ports with --port: {command} {_port_options(report.rows)}"
+        yield f"To test from one of those clients instead, use {_port_options(report.rows)} {_CLIENT_CHECK}."
     elif failed and report.is_guessed:
-        yield f"If clients do not use these ports, name the others with --port: {command} {_port_options(report.rows)}"
+        yield "If clients do not use these ports, name the ports that they use with --port."
     elif report.checks:
         return
     elif report.ending is Ending.INCONCLUSIVE and report.rows:
-        yield f"To send a request of your own, add --check COMMAND. To test only the handover: {command} --port none"
+        yield "To send a request of your own, add --check COMMAND."
     elif report.only_connected:
         yield "The test only connected, so it does not see an error page. To send a request, add --check COMMAND."
     elif report.ending is Ending.PASSED and not any(row.port for row in report.rows):

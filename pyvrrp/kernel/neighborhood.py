@@ -5,9 +5,9 @@ from __future__ import annotations
 import socket
 import time
 from collections import deque
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.arp_pace import ASKING_SECONDS, ArpPace
@@ -27,6 +27,13 @@ ANSWER_SECONDS: Final = 0.5
 
 Place: TypeAlias = tuple[str, Address]
 """A network device, and a VIP that its network knows."""
+
+
+class _Question(NamedTuple):
+    device: str
+    address: Address
+    source: Address | None = None
+    """None for a probe, which changes no cache."""
 
 
 class Neighborhood:
@@ -49,10 +56,12 @@ class Neighborhood:
         self.carp: dict[tuple[str, int], Address] = {}
         """The senders of CARP, by device and virtual host ID."""
         self._places: set[Place] = set()
+        self._ordinary_answers: dict[Place, set[bytes]] = {}
+        """The answers while `ask_from` runs."""
         self._capture = Capture(None, all_groups=all_groups, own=False)
         self._own = {self._capture.mac(name) for _, name in socket.if_nameindex()}
         self._pace = ArpPace(limits)
-        self._waiting: dict[LimitKey, deque[Place]] = {}
+        self._waiting: dict[LimitKey, deque[_Question]] = {}
         """The questions that wait for their turns."""
         self._asking_seconds = asking_seconds
         self._has_new_questions = False
@@ -63,7 +72,7 @@ class Neighborhood:
     @property
     def unasked(self) -> list[Place]:
         """The addresses for which a limit has left no time yet."""
-        return [place for queue in self._waiting.values() for place in queue]
+        return [(device, address) for queue in self._waiting.values() for device, address, _ in queue]
 
     def ask(self, places: Collection[Place]) -> None:
         """Ask who has these addresses. `adverts` collects the answers.
@@ -71,32 +80,50 @@ class Neighborhood:
         With a limit, `adverts` also sends the questions: in this order, and before those of earlier calls.
         """
         self._places.update(places)
-        limited: list[tuple[LimitKey, Place]] = []
-        for device, address in list(places)[:_MAX_PROBES]:
-            key = self._pace.limits.key(device, address.version)
+        self._ask([_Question(*place) for place in places])
+
+    def ask_from(self, sources: Mapping[Place, Address]) -> dict[Place, set[bytes]]:
+        """Ask for each address from an address of this machine, and return the MAC addresses that answer.
+
+        The IP filter of a hypervisor drops probes, but not these questions. Routers with proxy ARP answer them too, so
+        their answers are not added to `answers`.
+        """
+        self._ask([_Question(*place, source) for place, source in sources.items()])
+        self._ordinary_answers = {place: set() for place in sources}
+        list(self.adverts(ANSWER_SECONDS))
+        for key, queue in self._waiting.items():
+            self._waiting[key] = deque(question for question in queue if question.source is None)
+        found = self._ordinary_answers
+        self._ordinary_answers = {}
+        return found
+
+    def _ask(self, questions: list[_Question]) -> None:
+        limited: list[tuple[LimitKey, _Question]] = []
+        for question in questions[:_MAX_PROBES]:
+            key = self._pace.limits.key(question.device, question.address.version)
             if self._pace.limits.interval(key):
-                limited.append((key, (device, address)))
+                limited.append((key, question))
             else:
-                self._send(device, address)
-        for key, place in reversed(limited):
-            self._waiting.setdefault(key, deque()).appendleft(place)
+                self._send(question)
+        for key, question in reversed(limited):
+            self._waiting.setdefault(key, deque()).appendleft(question)
             self._has_new_questions = True
 
-    def _send(self, device: str, address: Address) -> None:
+    def _send(self, question: _Question) -> None:
         with suppress(KernelError):  # the device is down
-            if (mac := self._capture.mac(device)) is not None:
-                self._capture.send(device, neighbors.question(mac, address))
+            if (mac := self._capture.mac(question.device)) is not None:
+                self._capture.send(question.device, neighbors.question(mac, question.address, question.source))
 
     def _send_waiting(self) -> float:
         """Send the questions whose turns have come. Returns the seconds until the next attempt; 0 if none is left."""
         delays = []
         for queue in self._waiting.values():
             while queue:
-                device, address = queue[0]
+                device, address, _ = queue[0]
                 if delay := self._pace.take_turn(device, address.version):
                     delays.append(delay)
                     break
-                self._send(*queue.popleft())
+                self._send(queue.popleft())
                 self._answers_due = time.monotonic() + ANSWER_SECONDS
         return min(delays, default=0.0)
 
@@ -122,9 +149,22 @@ class Neighborhood:
                 yield at, device, seen
             elif isinstance(seen, Carp):
                 self.carp[device, seen.virtual_host_id] = seen.source
+            elif self._ordinary_answers:
+                self._note_ordinary_answer(device, frame)
             elif (answer := claimed_address(frame, answers_only=True)) is not None:
                 address, mac = answer
-                # Another of our interfaces can be in the same network. All masters have the same virtual MAC address.
-                if (device, address) in self._places and (mac not in self._own or is_virtual_mac(mac)):
+                if (device, address) in self._places and self._is_foreign(mac):
                     self.answers.setdefault((device, address), mac)
                     self.all_answers.setdefault((device, address), set()).add(mac)
+
+    def _note_ordinary_answer(self, device: str, frame: bytes) -> None:
+        from pyvrrp.wire.probes import owner  # the search of the daemon does not load it
+
+        if (answer := owner(frame)) is not None:
+            address, mac = answer
+            if (device, address) in self._ordinary_answers and self._is_foreign(mac):
+                self._ordinary_answers[device, address].add(mac)
+
+    def _is_foreign(self, mac: bytes) -> bool:
+        """Another of our interfaces can be in the same network. All masters have the same virtual MAC address."""
+        return mac not in self._own or is_virtual_mac(mac)

@@ -8,7 +8,7 @@ from contextlib import closing, suppress
 from functools import cache, lru_cache
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_network
 from itertools import islice
-from socket import IPPROTO_TCP
+from socket import IPPROTO_TCP, if_indextoname
 from typing import Final, NamedTuple
 
 from pyvrrp.core.drain.routes import RouteEntry
@@ -76,6 +76,20 @@ def look_up(address: Address, source: Address | None = None) -> tuple[int, Addre
     """`find_route`, and the table that has the route. `source`: an address of this machine, for policy rules."""
     found = attributes(_ask(Packet(address, source), 0), RTMSG.size)
     return *_hop(found), int.from_bytes(found.get(RTA_TABLE, b""), sys.byteorder)
+
+
+class Gateway(NamedTuple):
+    address: Address
+    device: str
+
+
+def default_gateway(source: Address) -> Gateway | None:
+    """Return the gateway of packets from this address of this machine to other networks; None if there is none."""
+    try:
+        device, address, _ = look_up(ip_address(_UNROUTED[family(source)][0]), source)
+        return None if address is None else Gateway(address, if_indextoname(device))
+    except (KernelError, OSError):  # there is no route, or the device has gone
+        return None
 
 
 def next_hops(packets: Sequence[Packet]) -> list[tuple[int, Address | None] | None]:

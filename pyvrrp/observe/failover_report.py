@@ -143,6 +143,10 @@ class Report:
     """The last run of the check in each stage. The caller adds them."""
     drain: str | None = None
     """With --drain: the id of the drain that continues after the test (`Status.drains`)."""
+    has_gateway_followed: bool | None = None
+    """Whether the default gateway has sent all VIPs to the other director, and then back. None: it is not known."""
+    gateway_note: str = ""
+    """One sentence that says which VIPs the gateway has followed, and why clients of the others were not tested."""
 
 
 def describe_rows(rows: Iterable[PortRow]) -> str:

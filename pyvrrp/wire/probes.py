@@ -1,8 +1,9 @@
-"""Frames that test a TCP or UDP port of a neighbor; the replies to them, and to ARP and neighbor discovery."""
+"""Frames that test a port of a neighbor or ping it; the replies to them, and to ARP and neighbor discovery."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
+from enum import Enum, auto
 from ipaddress import IPv4Address, IPv6Address
 from struct import Struct
 from struct import error as struct_error
@@ -10,7 +11,7 @@ from typing import Final
 
 from pyvrrp.errors import WireError
 from pyvrrp.net import Address
-from pyvrrp.wire import neighbors
+from pyvrrp.wire import icmp, neighbors
 from pyvrrp.wire.checksum import checksum, pseudo_header4, pseudo_header6
 from pyvrrp.wire.ip import encode_ipv4_header
 
@@ -25,10 +26,12 @@ _ETHERNET: Final = Struct("!6s6sH")
 _IPV6: Final = Struct("!IHBB16s16s")
 _TCP: Final = Struct("!HHIIBBHHH")
 _UDP: Final = Struct("!HHHH")
+_ECHO: Final = Struct("!BBHI")
 _TTL: Final = 64
 _MSS_OPTION: Final = b"\x02\x04\x04\xc4"
 """1220 bytes. Some firewalls drop a SYN without this option."""
 _UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 1}
+_TIME_EXCEEDED: Final = {ICMP: 11, neighbors.IPPROTO_ICMPV6: 3}
 _PORT_UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 4}
 """The type and the code of ICMP errors."""
 
@@ -68,6 +71,28 @@ class Unreachable:
     original: Segment
 
 
+class EchoKind(Enum):
+    REQUEST = auto()
+    REPLY = auto()
+    EXPIRED = auto()
+    """A router reports that the TTL of the request has run out."""
+
+
+@dataclass(frozen=True, slots=True)
+class Echo:
+    """A ping, or an answer to it."""
+
+    kind: EchoKind
+    number: int
+    """The identifier and the sequence number together."""
+
+
+def echo_frame(path: Path, number: int, ttl: int) -> bytes:
+    version = path.source.version
+    protocol = ICMP if version == 4 else neighbors.IPPROTO_ICMPV6
+    return _frame(path, protocol, _ECHO.pack(icmp.REQUEST[version], 0, 0, number), 2, ttl)
+
+
 def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int, acknowledged: int = 0) -> bytes:
     options = _MSS_OPTION if flags & SYN else b""
     length = (_TCP.size + len(options)) << 2
@@ -79,17 +104,18 @@ def udp_frame(path: Path, source_port: int, port: int, payload: bytes) -> bytes:
     return _frame(path, UDP, _UDP.pack(source_port, port, _UDP.size + len(payload), 0) + payload, 6)
 
 
-def _frame(path: Path, protocol: int, message: bytes, checksum_at: int) -> bytes:
+def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int = _TTL) -> bytes:
     source, target, length = path.source, path.target, len(message)
     if isinstance(source, IPv4Address) and isinstance(target, IPv4Address):
         kind, pseudo = neighbors.ETHERTYPE_IPV4, pseudo_header4(source, target, protocol, length)
-        header = encode_ipv4_header(source, target, 0, length, _TTL, 0, protocol)
+        header = encode_ipv4_header(source, target, 0, length, ttl, 0, protocol)
     else:
         assert isinstance(source, IPv6Address)
         assert isinstance(target, IPv6Address)
         kind, pseudo = neighbors.ETHERTYPE_IPV6, pseudo_header6(source, target, protocol, length)
-        header = _IPV6.pack(6 << 28, length, protocol, _TTL, source.packed, target.packed)
-    total = checksum(pseudo + message) or (0xFFFF if protocol == UDP else 0)
+        header = _IPV6.pack(6 << 28, length, protocol, ttl, source.packed, target.packed)
+    covered = message if protocol == ICMP else pseudo + message
+    total = checksum(covered) or (0xFFFF if protocol == UDP else 0)
     message = message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
     return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message
 
@@ -123,6 +149,32 @@ def decode(frame: bytes) -> Segment | Unreachable | None:
     if original is None or message[0] != _UNREACHABLE[protocol]:
         return None
     return Unreachable(source, message[1] == _PORT_UNREACHABLE[protocol], original)
+
+
+def decode_echo(frame: bytes) -> Echo | None:
+    """None for other frames, and for damaged ones."""
+    found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
+    if found is None:
+        return None
+    protocol, _, _, message = found
+    if protocol not in _TIME_EXCEEDED or not message or message[0] != _TIME_EXCEEDED[protocol]:
+        return _echo(*found)
+    inner = _packet(message[8:])
+    original = None if inner is None else _echo(*inner)
+    if original is None or original.kind is not EchoKind.REQUEST:
+        return None
+    return Echo(EchoKind.EXPIRED, original.number)
+
+
+def _echo(protocol: int, source: Address, _target: Address, message: bytes) -> Echo | None:
+    if protocol not in (ICMP, neighbors.IPPROTO_ICMPV6) or len(message) < _ECHO.size:
+        return None
+    message_type, _, _, number = _ECHO.unpack_from(message)
+    if message_type == icmp.REQUEST[source.version]:
+        return Echo(EchoKind.REQUEST, number)
+    if message_type == icmp.REPLY[source.version]:
+        return Echo(EchoKind.REPLY, number)
+    return None
 
 
 def _is_ip(frame: bytes) -> bool:

@@ -7,5 +7,6 @@ All that causes ARP or neighbor discovery waits for its turn (`turns`), if the c
 The program on the server sees a TCP connection only with `thorough`. Never use that periodically: MariaDB
 and MySQL block a host that often connects without logging in.
 
+`gateway` finds out where the default gateway sends the packets for a VIP, and `deliveries` has its results.
 `local` notices requests of other programs that do not leave this machine.
 """

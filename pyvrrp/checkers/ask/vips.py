@@ -61,7 +61,7 @@ async def ask_async(
     watch the `Reaction` to TCP connections, and open several connections to each virtual server.
     If the configuration limits ARP, the first VIPs get the first turns, and all together can take some seconds longer.
     """
-    machine = _Machine({*virtual, *(vip.address.ip for vip in vips)})
+    machine = Machine({*virtual, *(vip.address.ip for vip in vips)})
     ways = [machine.way_to(vip) for vip in vips]
     turns = Turns(next((vip.arp_limits for vip in vips if not vip.is_here), NO_LIMITS))
     direct = None
@@ -78,7 +78,7 @@ async def ask_async(
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class _Way:
+class Way:
     """How this machine reaches a VIP."""
 
     device: str
@@ -97,7 +97,7 @@ class _Way:
     """All addresses of this machine."""
 
 
-class _Machine:
+class Machine:
     """The devices and addresses of this machine."""
 
     def __init__(self, virtual: Collection[Address]) -> None:
@@ -113,7 +113,7 @@ class _Machine:
                 own.append(ip_interface((entry.address, entry.prefix_length)))
         self._has_ipvs = _has_virtual_servers()
 
-    def way_to(self, vip: Vip) -> _Way:
+    def way_to(self, vip: Vip) -> Way:
         address = vip.address.ip
         holder, interface = (rt.main_name(name) or name for name in (vip.device, vip.interface))
         device, found = holder, self._devices.get(holder)
@@ -133,7 +133,7 @@ class _Machine:
         elif vip.is_here:
             bind_if = self._vrf_of(holder)
         is_kept = not vip.is_here and address in self._local
-        return _Way(
+        return Way(
             device=device,
             has_arp=holder not in self._without_arp,
             source=source,
@@ -173,7 +173,7 @@ class _Asker:
         self._left = MAX_PORTS
         self._connections_left = _MAX_CONNECTIONS
 
-    async def ask_vip(self, vip: Vip, way: _Way) -> VipAnswer:
+    async def ask_vip(self, vip: Vip, way: Way) -> VipAnswer:
         allowed, self._left = self._left, max(0, self._left - len(vip.ports))
         why_not = f"more than {MAX_PORTS} ports"
         address = vip.address.ip
@@ -202,7 +202,7 @@ class _Asker:
             vip=vip, source=source, device=way.device, macs=macs, ports=tuple(answers), is_limited=is_limited
         )
 
-    async def _may_open_socket(self, vip: Vip, way: _Way, paths: list[Path]) -> bool:
+    async def _may_open_socket(self, vip: Vip, way: Way, paths: list[Path]) -> bool:
         """Wait for a turn if a socket makes the kernel ask for the VIP, and the master answer."""
         address = vip.address.ip
         is_neighbor = bool(paths) or (way.source is not None and address in way.source.network)
@@ -217,7 +217,7 @@ class _Asker:
             self._limited.add(address)
         return address not in self._limited
 
-    async def _ask_port(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
+    async def _ask_port(self, vip: Vip, way: Way, paths: list[Path], port: Port) -> PortAnswer:
         if reason := self._why_not(vip, way, port):
             return PortAnswer(port, Result.NOT_ASKED, reason)
         async with self._slots:
@@ -225,7 +225,7 @@ class _Asker:
         reason = _why_no_proof(vip, way, answer)
         return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
 
-    async def _combine(self, vip: Vip, way: _Way, paths: list[Path], port: Port) -> PortAnswer:
+    async def _combine(self, vip: Vip, way: Way, paths: list[Path], port: Port) -> PortAnswer:
         """Frames go where those of a new client go, so their result counts. A socket follows routes, and shows how
         the program reacts to a connection."""
         seen = None
@@ -261,7 +261,7 @@ class _Asker:
         return answer if seen is None or answer.result is Result.ANSWERED else seen
 
     async def _count_unanswered(
-        self, vip: Vip, way: _Way, answer: PortAnswer, connect: Callable[[], Awaitable[PortAnswer]]
+        self, vip: Vip, way: Way, answer: PortAnswer, connect: Callable[[], Awaitable[PortAnswer]]
     ) -> PortAnswer:
         """One answer of a virtual server shows only that one of its real servers works."""
         port = answer.port
@@ -281,7 +281,7 @@ class _Asker:
         sender = next((result.sender for result in failed if result.sender is not None), None)
         return replace(answer, detail=detail, sender=sender, unanswered=len(failed))
 
-    def _why_not(self, vip: Vip, way: _Way, port: Port) -> str:
+    def _why_not(self, vip: Vip, way: Way, port: Port) -> str:
         if port.number == 0:
             return "the virtual server is for all ports"
         if port.protocol != "tcp" and not port.is_dns and not (self._thorough and port.protocol == "udp"):
@@ -292,7 +292,7 @@ class _Asker:
             return f"this machine has no IPv{vip.address.version} address on {way.device}"
         return ""
 
-    def _options(self, vip: Vip, way: _Way, port: Port) -> ConnectOptions:
+    def _options(self, vip: Vip, way: Way, port: Port) -> ConnectOptions:
         return ConnectOptions(
             target=Endpoint(vip.address.ip, port.number),
             bindto=None if way.source is None else Endpoint(way.source.ip, 0),
@@ -305,7 +305,7 @@ def _as_partial(answer: PortAnswer, reason: str) -> PortAnswer:
     return replace(answer, detail=f"{PARTLY_TESTED}: {reason}", is_partial=True)
 
 
-def _why_no_proof(vip: Vip, way: _Way, answer: PortAnswer) -> str:
+def _why_no_proof(vip: Vip, way: Way, answer: PortAnswer) -> str:
     """Why this failure is caused by the place of this machine in the network; empty if clients see it too."""
     if answer.result is Result.SILENT and not vip.is_here and way.source_device != way.device:
         return f"this machine has no IPv{vip.address.version} address on {way.device}"

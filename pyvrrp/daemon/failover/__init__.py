@@ -2,8 +2,9 @@
 
 drain         `failover --drain` and `resume --drain`; the drain then continues in `daemon.drain`
 last_resort   hands over again after this director has been master as a last resort
-testing       --test, which uses the next three
+testing       --test, which uses the next four
 ports         asks the ports of the VIPs
+gateway       asks the default gateway where it sends the VIPs
 checks        --check; `tools.failover_client` runs the command
 verdicts      decides whether a test has passed; `observe.failover_report` is the result
 

@@ -327,6 +327,11 @@ class Survey:
         return [address for address, answer in self._addresses.items() if answer.is_limited]
 
     @property
+    def master_macs(self) -> dict[Address, str]:
+        """The MAC address that has answered for each VIP after the handover."""
+        return {address: answer.macs[0] for address, answer in self._addresses.items() if answer.macs}
+
+    @property
     def sources(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(str(answer.source) for answer in self._addresses.values() if answer.source))
 

@@ -25,6 +25,7 @@ from pyvrrp.daemon.commands import failover
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
 from pyvrrp.daemon.failover import drain as failover_drain
 from pyvrrp.daemon.failover.checks import CallerSilentError, Check
+from pyvrrp.daemon.failover.gateway import GatewayTest, add_result
 from pyvrrp.daemon.failover.ports import Survey, read_ipvs_table
 from pyvrrp.daemon.failover.verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.errors import KernelError, reason_of
@@ -171,6 +172,7 @@ class FailoverTest:
         self._takes_back = 0
         """The value for `VrrpInstance.takes_back`."""
         self._survey: Survey | None = None
+        self._gateway = GatewayTest(self._running.config, ())
         self._report = Report(ending=Ending.INTERRUPTED, reason="")
         self._loop = asyncio.get_running_loop()
         self._examination = self._loop.create_task(self._examine())
@@ -228,7 +230,7 @@ class FailoverTest:
             self._finish_drains()
             if self._is_handed_over and not (asyncio.current_task() or self.task).cancelling():  # the daemon stops
                 await self._running.reapply()
-        report = self._report
+        report = add_result(self._report, self._gateway.histories)
         text = f"failover test {report.ending.verb}"
         reason = f"{report.reason}; the test only connected" if report.only_connected else report.reason
         level = Level.INFO if report.ending is Ending.PASSED else Level.WARNING
@@ -256,6 +258,8 @@ class FailoverTest:
                 self._end_with(Ending.INCONCLUSIVE, f"the check fails already ({failure}), so nothing was handed over")
                 return
             await survey.ask_before()
+            self._gateway = GatewayTest(self._running.config, survey.vips)
+            await self._gateway.ask_before()
             await self._ask_backups(survey)
             if await self._hand_over():
                 await self._test_master(survey)
@@ -323,15 +327,22 @@ class FailoverTest:
         return False
 
     async def _test_master(self, survey: Survey) -> None:
+        began = self._loop.time()
         is_patient = self._has_own_timeout or survey.may_start_late
-        deadline = self._loop.time() + (self._timeout if is_patient else _SHORT_WAIT_SECONDS)
+        deadline = began + (self._timeout if is_patient else _SHORT_WAIT_SECONDS)
         await self._test_ports(survey, deadline)
         outcome = None
-        if self.check is not None and not any(row.verdict.is_failure for row in self._report.rows):
-            outcome = await self._check_master(survey, deadline)
+        gateway_failure = ""
+        if not any(row.verdict.is_failure for row in self._report.rows):
+            gateway_failure = await self._test_gateway(survey, max(deadline, began + _STAY_SECONDS))
+            if self.check is not None and not gateway_failure:
+                outcome = await self._check_master(survey, deadline)
         if await self._was_master_again():
             reason = f"{self._report.master} took over, but did not stay master: see pyvrrp show or the log there"
             self._report = replace(self._report, ending=Ending.FAILED, reason=reason, rows=())
+            return
+        if gateway_failure:
+            self._end_with(Ending.FAILED, f"{self._report.master} took over, but {gateway_failure}")
             return
         has_unknown_ports = survey.has_marks and self._named is None
         self._report = conclude(
@@ -368,6 +379,14 @@ class FailoverTest:
                     return
                 only_failed = False
                 await asyncio.sleep(settled_at - self._loop.time())
+
+    async def _test_gateway(self, survey: Survey, deadline: float) -> str:
+        """Ask until the gateway has followed, or until the deadline. Returns the failure; empty if there is none."""
+        while failure := await self._gateway.ask_there(survey.master_macs):
+            if self._loop.time() >= deadline + self._gateway.extra_seconds or await self._was_master_again():
+                break
+            await asyncio.sleep(_RETRY_SECONDS)
+        return failure
 
     async def _check_master(self, survey: Survey, deadline: float) -> CheckOutcome:
         """Run the check until it succeeds, or until the deadline."""
@@ -481,6 +500,11 @@ class FailoverTest:
                     self._fail_also(f"this director is master again, but no longer serves {names}")
                     return
                 await asyncio.sleep(_RETRY_SECONDS)
+        while failure := await self._gateway.ask_back():
+            if self._loop.time() >= end + self._gateway.extra_seconds:
+                self._fail_also(f"this director is master again, but {failure}")
+                return
+            await asyncio.sleep(_RETRY_SECONDS)
         try:
             while failure := await self._run_check(Stage.BACK):
                 if self._loop.time() >= end:

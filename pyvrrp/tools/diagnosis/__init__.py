@@ -42,6 +42,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon; weights that are too small | `running`, `weights` |
 | other masters, and other machines that have our addresses | `network` |
+| where the default gateway sends the VIPs; `arp_announce` for `use_vmac` | `gateway` |
 | other clusters that use our virtual router ID | `other_clusters` |
 | where advertisements were last seen; unicast addresses of another interface (also for check) | `lost_adverts` |
 | connecting to the VIPs; connecting to the real servers | `asking`, `answers` |

@@ -8,6 +8,7 @@ from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
 from pyvrrp.checkers.ask.answers import ARP_LIMIT, Place, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.checkers.ask.deliveries import MANUAL
 from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
@@ -54,6 +55,8 @@ class Seen:
     """Why nothing was tested."""
     not_tested: tuple[str, ...] = ()
     """Sentences about what was left out, and about what the pools need, but this machine cannot show."""
+    gateway_note: str = ""
+    """A sentence about the VIPs that the default gateway sends to the master."""
 
 
 def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
@@ -266,7 +269,8 @@ def _fails_there(answer: VipAnswer, failed: PortAnswer, what: str, master: str) 
         )
         return finding(REFUSED, message, "clients are refused", command, hint=hint, machine=master)
     message, effect = f"{client} gets no answer from {what}", "clients may get none either"
-    hint = "this is right if the firewall of the master opens the port to some clients only"
+    hint = "this is right if the firewall of the master opens the port to some clients only."
+    hint += f" Otherwise a switch or a hypervisor may drop the packets: {MANUAL}"
     return finding(SILENT, message, effect, command, Severity.NOTICE, hint, machine=master)
 
 
@@ -315,6 +319,8 @@ def describe(seen: Seen) -> Iterator[str]:
     without = (answer.vip.address.ip for answer in seen.answers if not answer.ports)
     if shown := [address for address in without if not address.is_link_local]:
         yield f"No port of {listing(shown, short=True)} was tested: no service is known. To name one, use --port."
+    if seen.gateway_note:
+        yield seen.gateway_note
     if any(answer.vip.is_here and answer.ports for answer in seen.answers):
         yield "To test the firewall and the network too, run pyvrrp doctor on the backup."
 

@@ -14,6 +14,7 @@ _CAUSES_HERE: Final = {
     REFUSED: _NOT_LISTENING,
     SILENT: ("service-stuck",),
     NO_MASTER: ("service-bind", "service-down", "tracker"),
+    "gateway": ("two-masters", "address-in-use"),
     "ports": _NOT_LISTENING,
 }
 """For the check of a symptom on this machine, those that explain it."""

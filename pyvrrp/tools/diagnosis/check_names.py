@@ -14,7 +14,8 @@ CHECKS: Final = {
         "service": "pyvrrpd or a tracked service does not start at boot, or no service runs where one is needed.",
         "stop-order": "A shutdown stops a service before its drain (`drain_timeout`).",
         "other-program": "keepalived, a second pyvrrpd or a similar program runs, or starts at boot.",
-        "automation": "Ansible, Puppet, Salt or Chef manages the file, and may start keepalived in place of pyvrrpd.",
+        "automation": "A comment in the file names Ansible, Puppet, Salt or Chef, which may start keepalived"
+        " in place of pyvrrpd.",
         "status": "`pyvrrp show` reports a fault whose cause no other check has found.",
         "tracker": "A tracked script, process, unit or interface fails, here or on the other director.",
         "tracker-weight": "The weight of a tracker is too small to cause a failover.",
@@ -39,6 +40,7 @@ CHECKS: Final = {
         "own-address": "A VIP is this machine's own address, or another program has added it.",
         "left-address": "A VIP is still on this machine, although no daemon runs.",
         "vmac-route": "The route of a VMAC device wins over that of its parent, which then answers no ARP.",
+        "vmac-arp": "With `use_vmac`, neighbors can learn the real MAC address, because `arp_announce` is not 2.",
         "firewall": "The firewall drops advertisements, clients, health checks or other packets that are needed.",
         "nftables": "The daemon's own nftables rules cannot be loaded, or are missing.",
         "rp-filter": "Reverse path filtering drops advertisements, or clients that arrive through a tunnel.",
@@ -62,6 +64,7 @@ CHECKS: Final = {
         "sync-group": "One member of a sync group does not receive the master's advertisements.",
         "address-in-use": "A machine that does not advertise has a VIP.",
         "duplicate-address": "Another machine has this machine's own address.",
+        "gateway": "The default gateway does not send the packets for a VIP to the master, or does not answer the VIP.",
     },
     "The service on the VIPs": {
         "vip-unreachable": "Nobody answers ARP or neighbor discovery for a VIP, although there is a master.",

@@ -17,6 +17,7 @@ from shlex import quote
 from typing import Any, Final, TextIO
 
 from pyvrrp.checkers.ask.answers import Port
+from pyvrrp.checkers.ask.deliveries import GatewayAnswer
 from pyvrrp.config import load
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -36,7 +37,7 @@ from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic
+from pyvrrp.tools.diagnosis import gateway, ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.case import Case
@@ -160,18 +161,21 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
             heard = network.hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
         case.host = replace(case.host, heard=heard)
     seen = Seen(why_not="--listen 0 skips that")
+    deliveries: Sequence[GatewayAnswer] = ()
     if ports or listen != 0:
         with _progress("Connecting to the VIPs …"):
             seen = ask_vips(case, ports)
+            deliveries = gateway.ask(case, seen.answers)
     failed = diagnose(case, [partial(failures, seen=seen)])
     found = [*diagnose(case, NETWORK), *without_symptoms((*failed, *found), found)]
+    found += list(without_symptoms(gateway.wrong_deliveries(deliveries), found))
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
     found += refused_clusters(case)  # last, because another cluster explains no split brain
-    not_tested = (*seen.not_tested, *network.untested(neighborhood))
+    not_tested = (*seen.not_tested, *network.untested(neighborhood), *gateway.untested(deliveries))
     not_tested += (*pool_nat.untested(case), *pool_traffic.untested_clients(case))
-    return found, replace(seen, not_tested=not_tested)
+    return found, replace(seen, not_tested=not_tested, gateway_note=gateway.describe_success(deliveries))
 
 
 def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:
@@ -344,6 +348,7 @@ def to_json(findings: Iterable[ConfigProblem], status: int, seen: Seen | None = 
     asked = {}
     if seen is not None:
         asked = {"asked": as_rows(seen.answers), "not_asked": seen.why_not or None, "not_tested": seen.not_tested}
+        asked["gateway_note"] = seen.gateway_note or None
     return json.dumps({"findings": rows, "status": status, **asked}) + "\n"
 
 
@@ -408,7 +413,9 @@ def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor |
     """Is this machine ready, and would somebody take over? A takeover is no comfort while clients may not be served."""
     is_silent = seen is not None and has_failures(seen)
     answer = _readiness(findings, goal, is_silent=is_silent)
-    is_in_doubt = is_silent or any(_LABELS[found.severity] == PROBLEM for found in findings)
+    is_in_doubt = is_silent or any(
+        _LABELS[found.severity] == PROBLEM or found.check == gateway.GATEWAY for found in findings
+    )
     if successor is not None and not (successor.address and is_in_doubt):
         answer = f"{answer.removesuffix('.')}{successor.ending}"
     is_ready = all(_LABELS[found.severity] == NOTICE for found in findings)
@@ -424,6 +431,8 @@ def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool)
         return f"{number} problems must be corrected." if number > 1 else "One problem must be corrected."
     if is_silent:
         return "No problem was found here, but a VIP did not answer: test it from a client."
+    if any(found.check == gateway.GATEWAY for found in findings):
+        return "No problem was found here, but the gateway does not answer a VIP: test it from a client."
     if counts[UNCHECKED]:
         return "It is not known whether this machine is ready: some checks could not run."
     if trackers := [found for found in findings if found.check == "tracker"]:
@@ -447,6 +456,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     neighbor_routes,
     other_prefixes,
     hidden_own_addresses,
+    gateway.revealed_macs,
     return_paths,
     unlisted_directors,
     load_balancing.forwarding,

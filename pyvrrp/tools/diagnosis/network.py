@@ -15,6 +15,7 @@ from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, Membership
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood, Place
+from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
@@ -66,7 +67,8 @@ def untested(neighborhood: Neighborhood | None) -> Iterator[str]:
     """Says for which addresses no question was sent."""
     if neighborhood is not None and neighborhood.unasked:
         addresses = listing([address for _, address in neighborhood.unasked], short=True)
-        yield f"Whether another machine has {addresses} was not tested: {ARP_LIMIT}. To ask longer, use --listen."
+        advice = "To allow more time, give --listen a longer duration."
+        yield f"Whether another machine has {addresses} was not tested: {ARP_LIMIT}. {advice}"
 
 
 def _own_places(case: Case) -> list[Place]:
@@ -102,6 +104,7 @@ def hear(case: Case, neighborhood: Neighborhood, seconds: float) -> Heard:
                     for address in filter(owners.__contains__, advert.addresses):
                         heard.elsewhere[owners[address]] = advert.source, device
         _find_strangers(case, heard, neighborhood)
+        _ask_from_own_addresses(case, heard, neighborhood)
     heard.used.update(number for _, number in heard.carp)
     return heard
 
@@ -173,6 +176,44 @@ def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> Non
             neighborhood.answers[place] = min(strangers)
         else:
             del neighborhood.answers[place]
+
+
+def _ask_from_own_addresses(case: Case, heard: Heard, neighborhood: Neighborhood) -> None:
+    """Find a second master behind an IP filter, which drops probes because they have no source address."""
+    mastered = case.mastered
+    vips: dict[Place, Address] = {}
+    for instance in case.instances:
+        if instance.cloud is not None or heard.senders.get(instance.name) or _addresses_in_use(heard, instance):
+            continue
+        for device, address in _places(instance):
+            source = _own_address_near(case, device, address) if address in mastered.get(instance.name, ()) else None
+            if source is not None:
+                vips[device, address] = source
+                break  # a second master has all VIPs of the instance
+    if not vips:
+        return
+    gateways: dict[Place, Address] = {}
+    for device, source in {(device, source) for (device, _), source in vips.items()}:
+        gateway = default_gateway(source)
+        if gateway is not None and gateway.device == device and gateway.address not in case.config.vips:
+            gateways[device, gateway.address] = source
+    answers = neighborhood.ask_from(gateways | vips)
+    # With proxy ARP, a router answers for each address, perhaps with the virtual MAC address of a pair of routers.
+    proxies = {mac for place in gateways for mac in answers[place]}
+    own_macs = {device.mac for device in case.host.devices.values()}
+    for place in vips:
+        for mac in sorted(answers[place] - proxies):
+            if not is_virtual_mac(mac) or mac.hex(":") in own_macs:
+                neighborhood.answers.setdefault(place, mac)
+
+
+def _own_address_near(case: Case, device: str, vip: Address) -> Address | None:
+    """An address of this machine in the network of the VIP. Routers may answer others with proxy ARP."""
+    found = case.host.devices.get(device)
+    held = () if found is None or not found.is_asked else found.addresses
+    if vip.version == 6:  # a link-local address is enough for neighbor discovery
+        return next((own.ip for own in held if own.version == 6 and own.ip not in case.config.vips), None)
+    return next((own.ip for own in held if vip in own.network and own.ip not in case.config.vips), None)
 
 
 def _places(instance: VrrpInstance) -> list[Place]:
@@ -325,6 +366,7 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
                 hint = f"if it is the other director: {advice}"
                 if _has_direct_servers(case, address):
                     hint += f". If it is a real server, run pyvrrp doctor --real-server {address} there"
+                hint += ". A switch can also give an old answer from its cache (EVPN with ARP suppression)"
                 hint += ". This shows its other addresses"
                 command = f"ping -c 2 ff02::1%{quote(device)} && ip neighbor | grep -i {mac_text(mac)}"
             yield finding("address-in-use", message, _BOTH, command, hint=hint)

@@ -195,7 +195,9 @@ class PoolNetwork:
         self._check_roles()
         report = json.loads(output.getvalue())
         blank = dict.fromkeys(("check", "effect", "command", "machine"), "")
-        untested = (blank | {"severity": "not checked", "message": text} for text in report.get("not_tested", ()))
+        # The sentence about the director's own gateway must not excuse a wrong gateway of a real server.
+        texts = (text for text in report.get("not_tested", ()) if "behind a router" not in text)
+        untested = (blank | {"severity": "not checked", "message": text} for text in texts)
         return [*report["findings"], *untested]
 
     def shell(self, name: str, command: str) -> subprocess.CompletedProcess[str]:

@@ -143,13 +143,14 @@ def test_a_pair_that_works_then_mistakes(lab: Lab, run: Run, listeners: Listener
     assert f"A firewall may open {VIP} 8404/tcp only to some clients" in output
     assert lab.holders() == ["d1"]
 
-    # The result outlasts the daemon, and the printed command works.
+    # The result outlasts the daemon, and the printed options work.
     assert pyvrrp("restart", "--socket", socket_of(lab)).returncode == 0
     last = f"ago, failed: 192.0.2.2 took over, but does not serve {VIP} 443/tcp, 500/udp and 8404/tcp"
     lab.until(lambda: last in pyvrrp("show", "--socket", socket_of(lab)).stdout, what="show has the last test")
-    command = shlex.split(output.splitlines()[-1].partition(": pyvrrp ")[2])
-    assert command == ["failover", "VI_1", "--test", "--port", "53/udp", "--port", "80"]
-    assert pyvrrp(*command, "--timeout", "1", "--socket", socket_of(lab)).returncode == 0
+    *options, check = shlex.split(output.splitlines()[-1].partition(", use ")[2].removesuffix("."))
+    assert options == ["--port", "53/udp", "--port", "80", "--check"]
+    assert check == "ssh CLIENT COMMAND"
+    assert pyvrrp("failover", "--test", *options, "true", "--timeout", "1", "--socket", socket_of(lab)).returncode == 0
     events = map(json.loads, pyvrrp("events", "--json", "--socket", socket_of(lab)).stdout.splitlines())
     assert [event["state"] for event in events if event["kind"] == "test"][:2] == ["passed", "failed"]
 
@@ -222,7 +223,7 @@ def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     listeners.tcp(lab.hosts["d1"], 80)
     status, output = run(timeout=0)
     assert (status, rows(output)[1]) == (1, f"{VIP}|80/tcp|answers|refused")
-    assert output.endswith("--test --port none\n")
+    assert output.endswith("name the ports that they use with --port.\n")
     for host in lab.hosts.values():
         listeners.tcp(host, 443, address=VIP)
     assert run("443", timeout=0)[0] == 0, "the other VIP does not have this port here either"

@@ -158,9 +158,7 @@ class RoutedNetwork:
 
     def is_served(self, vip: str = VIP, seconds: float = 1.5) -> bool:
         """Whether the client can connect to port 80 of the VIP in this time."""
-        with inside(self.client.namespace):
-            line = socket.socket(socket.AF_INET6 if ":" in vip else socket.AF_INET)
-        with line:
+        with _tcp_socket(self.client, vip) as line:
             line.settimeout(seconds)
             return line.connect_ex((vip, 80)) == 0
 
@@ -173,9 +171,9 @@ class RoutedNetwork:
         def visit() -> None:
             while not is_over.wait(0.1):
                 began = time.time()
-                holders = self.lab.holders(vip)
+                holders = self._holders(vip)
                 was_served = self.is_served(vip, 0.3)
-                stayed = [name for name in self.lab.holders(vip) if name in holders]
+                stayed = [name for name in self._holders(vip) if name in holders]
                 visits.append(Visit(began, stayed, was_served))
 
         thread = threading.Thread(target=visit)
@@ -185,6 +183,20 @@ class RoutedNetwork:
         finally:
             is_over.set()
             thread.join()
+
+    def _holders(self, vip: str) -> list[str]:
+        """`Lab.holders` for other threads, in which its netlink sockets would belong to the wrong namespace."""
+        names = []
+        for name, host in self.lab.hosts.items():
+            with _tcp_socket(host, vip) as line, suppress(OSError):
+                line.bind((vip, 0))
+                names.append(name)
+        return names
+
+
+def _tcp_socket(host: Host, vip: str) -> socket.socket:
+    with inside(host.namespace):
+        return socket.socket(socket.AF_INET6 if ":" in vip else socket.AF_INET)
 
 
 def _configure(host: Host, device: str, ipv4: str, ipv6: str) -> None:

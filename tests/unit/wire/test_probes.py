@@ -1,11 +1,12 @@
-"""The frames that ask a port, compared with those of scapy."""
+"""The frames that ask a port or ping, compared with those of scapy."""
 
 from __future__ import annotations
 
 from ipaddress import ip_address
 
 import pytest
-from scapy.layers.inet import TCP, UDP
+from scapy.layers.inet import ICMP, IP, TCP, UDP
+from scapy.layers.inet6 import ICMPv6EchoReply, ICMPv6TimeExceeded, IPv6
 from scapy.layers.l2 import Ether
 
 from pyvrrp.wire import neighbors, probes
@@ -20,8 +21,6 @@ def frames(source: str, target: str) -> list[bytes]:
 
 @pytest.mark.parametrize(("source", "target"), PAIRS)
 def test_checksums_and_fields(source: str, target: str) -> None:
-    import scapy.layers.inet6  # noqa: F401
-
     for frame, layer in zip(frames(source, target), (TCP, UDP), strict=True):
         packet = Ether(frame)
         del packet[layer].chksum
@@ -41,3 +40,29 @@ def test_damaged_frames_raise_nothing(source: str, target: str) -> None:
                 damaged = frame[:place] + (byte and byte + frame[place + 1 :])
                 probes.decode(damaged)
                 probes.owner(damaged)
+
+
+@pytest.mark.parametrize(("source", "target"), PAIRS)
+def test_pings_and_their_answers(source: str, target: str) -> None:
+    path = probes.Path(b"\2" * 6, b"\4" * 6, ip_address(source), ip_address(target))
+    request = probes.echo_frame(path, 0x10002, 1)
+    packet = Ether(request)
+    ethernet = Ether(src="04:04:04:04:04:04", dst="02:02:02:02:02:02")
+    if ":" in source:
+        assert packet.hlim == 1
+        del packet[2].cksum
+        header = ethernet / IPv6(src=target, dst=source)
+        reply = header / ICMPv6EchoReply(id=1, seq=2)
+        expired = header / ICMPv6TimeExceeded() / request[14:]
+    else:
+        assert packet.ttl == 1
+        del packet[2].chksum
+        header = ethernet / IP(src=target, dst=source)
+        reply = header / ICMP(type="echo-reply", id=1, seq=2)
+        expired = header / ICMP(type="time-exceeded") / request[14:]
+    assert bytes(packet) == request
+    for kind, frame in zip(probes.EchoKind, (request, bytes(reply), bytes(expired)), strict=True):
+        assert probes.decode_echo(frame) == probes.Echo(kind, 0x10002)
+        for length in range(len(frame)):
+            assert probes.decode_echo(frame[:length]) is None
+    assert [probes.decode_echo(frame) for frame in frames(source, target)] == [None, None]

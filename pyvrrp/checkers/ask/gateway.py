@@ -1,0 +1,406 @@
+"""Finds out where the default gateway sends the packets for a VIP. Clients behind it depend on its neighbor cache.
+
+All pings are frames to a MAC address, so the routes and the firewall of this machine do not matter. Gateways drop
+different kinds of pings, so `_Ping` has several.
+
+Only the master sends from the VIP. Some gateways learn MAC addresses from such packets, and would send the clients to
+a backup.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import select
+import socket
+import time
+from collections.abc import Collection, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from ipaddress import ip_address
+from typing import Final
+
+from pyvrrp.checkers.ask.answers import ARP_LIMIT, Vip
+from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
+from pyvrrp.checkers.ask.direct import Direct
+from pyvrrp.checkers.ask.turns import Turns
+from pyvrrp.checkers.ask.vips import TIMEOUT_SECONDS, Machine, Way
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import bpf
+from pyvrrp.kernel.raw_sockets import mac_address
+from pyvrrp.kernel.route_lookups import default_gateway
+from pyvrrp.net import Address
+from pyvrrp.wire import neighbors, probes
+from pyvrrp.wire.frames import is_virtual_mac
+from pyvrrp.wire.probes import ACK, SYN, EchoKind, Path, Segment
+
+MAX_VIPS: Final = 32
+"""Routers limit the packets for their CPU, so more pings could be lost."""
+_WAITS_SECONDS: Final = (0.1, 0.3, 0.8)
+"""How long each attempt waits for the answers."""
+_GAP_SECONDS: Final = 0.02
+"""The time between the pings for two VIPs."""
+_TTL: Final = 8
+"""An EVPN fabric routes a packet twice on its way to a neighbor."""
+_ETH_P_ALL: Final = 3
+_BUFFER_BYTES: Final = 1 << 20
+_FRAMES_AT_ONCE: Final = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    vip: Vip
+    earlier: GatewayAnswer | None = None
+    """The same gateway is asked again. A backup may lack the route to it."""
+    master_mac: str = ""
+    """On a backup: the MAC address that answers for the VIP."""
+
+
+class _Ping(Enum):
+    """The pings for one VIP. All but the last go to the MAC address of the gateway."""
+
+    THROUGH = auto()
+    """From the own address to the VIP. The gateway forwards it as it forwards the packets of clients."""
+    FROM_VIP = auto()
+    """From the VIP to the gateway. The answer takes the same way."""
+    FROM_VIP_EXPIRING = auto()
+    """From the VIP with the TTL 1, as traceroute sends it. A gateway that drops pings may still report the error."""
+    FROM_OWN = auto()
+    FROM_OWN_EXPIRING = auto()
+    """These two are the same from the own address, for comparison."""
+    DIRECT = auto()
+    """From a backup to the MAC address of the master, for comparison."""
+
+
+_FROM_VIP: Final = frozenset({_Ping.FROM_VIP, _Ping.FROM_VIP_EXPIRING})
+_FOR_COMPARISON: Final = frozenset({_Ping.FROM_OWN, _Ping.FROM_OWN_EXPIRING, _Ping.DIRECT})
+
+
+def ask_gateways(questions: Sequence[Question], *, virtual: Collection[Address] = ()) -> list[GatewayAnswer]:
+    """Ask in the network namespace of this thread. Returns one answer for each question.
+
+    Raises KernelError, OSError. `virtual`: the VIPs of all instances, which are not this machine's own addresses.
+    """
+    all_vips = {*virtual, *(question.vip.address.ip for question in questions)}
+    machine = Machine(all_vips)
+    targets = []
+    for question in questions:
+        way = machine.way_to(question.vip)
+        targets.append(_Target(question, way, _find_gateway(question, way, all_vips)))
+    _leave_out_surplus(_with_gateway(targets))
+    if _with_gateway(targets):
+        try:
+            asyncio.run(_find_macs(_with_gateway(targets)))
+            _ping(_with_gateway(targets))
+        except PermissionError:
+            for target in _with_gateway(targets):
+                target.leave_out("that needs root, or the capability CAP_NET_RAW")
+    return [target.answer for target in targets]
+
+
+@dataclass(slots=True)
+class _Target:
+    """One VIP, and what is known about it so far."""
+
+    question: Question
+    way: Way
+    answer: GatewayAnswer
+
+    @property
+    def gateway(self) -> tuple[str, str]:
+        """The device and the address."""
+        return self.way.device, self.answer.gateway
+
+    @property
+    def own_address(self) -> Address:
+        assert self.way.source is not None
+        return self.way.source.ip
+
+    def leave_out(self, doubt: str) -> None:
+        self.answer = _not_asked(self.question, doubt)
+
+
+def _with_gateway(targets: Sequence[_Target]) -> list[_Target]:
+    return [target for target in targets if target.answer.gateway]
+
+
+def _not_asked(question: Question, doubt: str) -> GatewayAnswer:
+    return GatewayAnswer(vip=str(question.vip.address.ip), doubt=doubt)
+
+
+def _find_gateway(question: Question, way: Way, all_vips: Collection[Address]) -> GatewayAnswer:
+    """Return an answer that has only the gateway, or the reason why none can be asked."""
+    vip, earlier = question.vip, question.earlier
+    address = vip.address.ip
+    if earlier is not None and not earlier.gateway:
+        return earlier
+    if not way.has_arp:
+        return _not_asked(question, f"the VIP is on {vip.device}, which has no neighbors")
+    if way.source is None or way.source_device != way.device:
+        return _not_asked(question, f"this director has no IPv{address.version} address of its own on {way.device}")
+    if vip.is_here and address not in way.local:
+        return _not_asked(question, "this director no longer has the VIP")
+    if earlier is not None:
+        return GatewayAnswer(vip=str(address), gateway=earlier.gateway, gateway_mac=earlier.gateway_mac)
+    found = default_gateway(address if vip.is_here else way.source.ip)
+    if found is None or found.address in all_vips:
+        return _not_asked(question, f"this director has no default gateway for IPv{address.version}")
+    if found.device not in (way.device, vip.device):
+        return _not_asked(question, f"the default gateway is on {found.device}, but the VIP is on {way.device}")
+    return GatewayAnswer(vip=str(address), gateway=str(found.address))
+
+
+def _leave_out_surplus(targets: Sequence[_Target]) -> None:
+    """A ping makes the gateway ask for the VIP, now or some seconds later. So a limit for ARP allows only one VIP."""
+    gateways = set()
+    count = 0
+    for target in targets:
+        vip = target.question.vip
+        limit = vip.arp_limits.key(target.way.device, vip.address.version)
+        if vip.arp_limits.interval(limit) and target.gateway in gateways:
+            target.leave_out("the configuration limits ARP or neighbor discovery, so only one VIP is tested")
+        elif count == MAX_VIPS:
+            target.leave_out(f"the gateway is asked for only {MAX_VIPS} VIPs")
+        else:
+            gateways.add(target.gateway)
+            count += 1
+
+
+async def _find_macs(targets: Sequence[_Target]) -> None:
+    """Add the MAC addresses of the gateways to the answers. Raises OSError."""
+    unknown = [target for target in targets if not target.answer.gateway_mac]
+    if not unknown:
+        return
+    owners: dict[tuple[str, str], list[bytes] | None] = {}
+    sources = list({target.own_address for target in unknown})
+    with closing(Turns(unknown[0].question.vip.arp_limits)) as turns, closing(Direct(sources, turns)) as direct:
+        for target in unknown:
+            device, address = target.gateway
+            own_mac = direct.mac(device)
+            if own_mac is None:
+                target.leave_out(f"{device} is not an Ethernet device")
+                continue
+            if target.gateway not in owners:
+                question = direct.owners(device, own_mac, target.own_address, ip_address(address), TIMEOUT_SECONDS)
+                owners[target.gateway] = await question
+            if macs := owners[target.gateway]:
+                target.answer = replace(target.answer, gateway_mac=macs[0].hex(":"))
+            elif macs is None:
+                target.leave_out(ARP_LIMIT)
+            else:
+                protocol = "ARP" if target.own_address.version == 4 else "neighbor discovery"
+                target.leave_out(f"the gateway {address} does not answer {protocol}")
+
+
+def _ping(targets: Sequence[_Target]) -> None:
+    """Complete the answers. Raises OSError."""
+    with closing(_Line([target.question.vip for target in targets])) as line:
+        all_probes = [_Probe(target, line) for target in targets]
+        for seconds in _WAITS_SECONDS:
+            waiting = [probe for probe in all_probes if not probe.is_decided]
+            if not waiting:
+                break
+            for probe in waiting:
+                probe.send()
+                line.listen(_GAP_SECONDS)
+            line.listen(seconds)
+    for target, probe in zip(targets, all_probes, strict=True):
+        target.answer = probe.answer()
+
+
+class _Probe:
+    """The pings for one VIP, and what has arrived."""
+
+    def __init__(self, target: _Target, line: _Line) -> None:
+        self._vip = target.question.vip
+        self._device = target.way.device
+        self._own_address = target.own_address
+        self._gateway = target.answer
+        self._gateway_mac = _parse_mac(target.answer.gateway_mac)
+        self._master_mac = _parse_mac(target.question.master_mac)
+        self._line = line
+        self._own_macs = set(line.macs.values())
+        if not self._vip.is_here:
+            # All directors have a virtual MAC address, and a switch may flood the frames for it.
+            shared = {line.macs.get(self._vip.device)} - {line.macs.get(self._device)}
+            self._own_macs = {mac for mac in self._own_macs - shared if not is_virtual_mac(mac)}
+        self._numbers = {ping: line.expect_ping(self, ping) for ping in _Ping}
+        self._answered: set[_Ping] = set()
+        self._has_returned = False
+        self._has_new_client = False
+        self._other_mac = b""
+        """Where a packet for the VIP went, if not to this machine."""
+        self._is_routed_away = False
+        if not self._vip.is_here:
+            line.expect_clients(self, self._vip.address.ip)
+
+    def send(self) -> None:
+        own, vip = self._own_address, self._vip.address.ip
+        gateway = ip_address(self._gateway.gateway)
+        self._send(_Ping.THROUGH, own, vip, _TTL)
+        if self._vip.is_here:
+            self._send(_Ping.FROM_VIP, vip, gateway, _TTL)
+            self._send(_Ping.FROM_VIP_EXPIRING, vip, own, 1)
+            self._send(_Ping.FROM_OWN, own, gateway, _TTL)
+            self._send(_Ping.FROM_OWN_EXPIRING, own, vip, 1)
+        elif self._master_mac:
+            self._send(_Ping.DIRECT, own, vip, _TTL)
+
+    def _send(self, ping: _Ping, source: Address, target: Address, ttl: int) -> None:
+        device = self._vip.device if ping in _FROM_VIP else self._device
+        target_mac = self._master_mac if ping is _Ping.DIRECT else self._gateway_mac
+        if (source_mac := self._line.macs.get(device)) is not None:
+            path = Path(source_mac, target_mac, source, target)
+            self._line.send(device, probes.echo_frame(path, self._numbers[ping], ttl))
+
+    def note_ping(self, ping: _Ping, kind: EchoKind, target_mac: bytes, source_mac: bytes) -> None:
+        """Judge a ping of this probe, or an answer to it, that has arrived."""
+        is_for_us = target_mac in self._own_macs
+        if target_mac == self._gateway_mac:
+            return  # a switch or another interface of this machine shows us our own frame
+        if kind is EchoKind.REQUEST:
+            if ping is _Ping.THROUGH and is_for_us:
+                self._has_returned = True
+            elif ping is _Ping.THROUGH:
+                self._other_mac = target_mac  # the switch floods frames for a machine that is gone
+        elif ping in _FROM_VIP and not is_for_us:
+            self._other_mac = target_mac
+        elif ping is not _Ping.THROUGH:
+            self._answered.add(ping)
+        elif kind is EchoKind.REPLY:
+            self._answered.add(ping)
+            self._is_routed_away = source_mac == self._gateway_mac
+            self._other_mac = source_mac
+
+    def note_client(self, target_mac: bytes, source_mac: bytes) -> None:
+        """A real client opens a connection to the VIP. That is the only evidence if the gateway drops all pings."""
+        if source_mac == self._gateway_mac and target_mac in self._own_macs:
+            self._has_new_client = True
+
+    @property
+    def is_decided(self) -> bool:
+        if self._vip.is_here:
+            return not self._answered.isdisjoint(_FROM_VIP)
+        return self._has_returned or _Ping.THROUGH in self._answered
+
+    def answer(self) -> GatewayAnswer:
+        answer = replace(self._gateway, is_master=self._vip.is_here, has_returned=self._has_returned)
+        return self._as_master(answer) if self._vip.is_here else self._as_backup(answer)
+
+    def _as_master(self, answer: GatewayAnswer) -> GatewayAnswer:
+        gateway = f"the gateway {answer.gateway}"
+        answers_own = not self._answered.isdisjoint(_FOR_COMPARISON)
+        only_own = f"{gateway} answers this director's own address, but not the VIP"
+        only_own += "; a switch or hypervisor may block the VIP"
+        if self.is_decided or (self._has_returned and not answers_own):
+            return replace(answer, delivery=Delivery.HERE)
+        if self._has_returned:
+            return replace(answer, delivery=Delivery.ONE_WAY, doubt=only_own)
+        if self._is_routed_away:  # or it is the other master on an isolated switch port
+            return GatewayAnswer(vip=answer.vip, doubt=f"{gateway} seems to route the VIP to another network")
+        if self._other_mac:
+            return replace(answer, delivery=Delivery.ELSEWHERE, other_mac=self._other_mac.hex(":"))
+        if answers_own:
+            return replace(answer, delivery=Delivery.LOST, doubt=only_own)
+        return replace(answer, doubt=f"{gateway} answers no ping")
+
+    def _as_backup(self, answer: GatewayAnswer) -> GatewayAnswer:
+        gateway = f"the gateway {answer.gateway}"
+        if self._has_returned:
+            return replace(answer, delivery=Delivery.HERE)
+        if _Ping.THROUGH in self._answered:
+            return replace(answer, delivery=Delivery.ELSEWHERE)
+        if self._has_new_client:
+            return replace(answer, delivery=Delivery.HERE)
+        if _Ping.DIRECT in self._answered:
+            doubt = f"{gateway} does not forward a ping to the other director"
+            return replace(answer, delivery=Delivery.LOST, doubt=doubt)
+        return replace(answer, doubt=f"the other director answers no ping, neither directly nor through {gateway}")
+
+
+def _parse_mac(text: str) -> bytes:
+    return bytes.fromhex(text.replace(":", ""))
+
+
+class _Line:
+    """A packet socket for all devices, which passes the frames that arrive to their probes."""
+
+    def __init__(self, vips: Sequence[Vip]) -> None:
+        """Raises OSError without CAP_NET_RAW."""
+        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
+        self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
+        with suppress(KernelError):  # `_receive` ignores other frames too
+            bpf.attach(self._socket, _filter([vip.address.ip for vip in vips if not vip.is_here]))
+        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+        self.macs: dict[str, bytes] = {}
+        """Of all Ethernet devices of this machine."""
+        for _, name in socket.if_nameindex():
+            with suppress(OSError):  # it has gone
+                if (mac := mac_address(self._socket, name)) is not None:
+                    self.macs[name] = mac
+        self._pings: dict[int, tuple[_Probe, _Ping]] = {}
+        self._watched: dict[Address, _Probe] = {}
+
+    def close(self) -> None:
+        self._socket.close()
+
+    def expect_ping(self, probe: _Probe, ping: _Ping) -> int:
+        """Return the number of the ping. It is random, so only a machine that has seen the ping can answer it."""
+        number = int.from_bytes(os.urandom(4))
+        self._pings[number] = probe, ping
+        return number
+
+    def expect_clients(self, probe: _Probe, vip: Address) -> None:
+        self._watched[vip] = probe
+
+    def send(self, device: str, frame: bytes) -> None:
+        with suppress(OSError):  # the device is down, or its queue is full: there is no answer then
+            self._socket.sendto(frame, (device, 0))
+
+    def listen(self, seconds: float) -> None:
+        end = time.monotonic() + seconds
+        last_read = end + seconds  # this process may be stalled, so it also reads what is left, but not for ever
+        poll = select.poll()
+        poll.register(self._socket, select.POLLIN)
+        while poll.poll(max(0, end - time.monotonic()) * 1000):
+            self._receive()
+            if time.monotonic() > last_read:
+                return
+
+    def _receive(self) -> None:
+        for _ in range(_FRAMES_AT_ONCE):
+            try:
+                frame, (device, _, kind, *_) = self._socket.recvfrom(4096)
+            except OSError:
+                return
+            if kind == socket.PACKET_OUTGOING or device == "lo":
+                continue
+            target_mac, source_mac = frame[:6], frame[6:12]
+            if (echo := probes.decode_echo(frame)) is not None:
+                if echo.number in self._pings:
+                    probe, ping = self._pings[echo.number]
+                    probe.note_ping(ping, echo.kind, target_mac, source_mac)
+                continue
+            seen = probes.decode(frame)
+            if isinstance(seen, Segment) and seen.flags & (SYN | ACK) == SYN and seen.target in self._watched:
+                self._watched[seen.target].note_client(target_mac, source_mac)
+
+
+def _filter(watched: Sequence[Address]) -> list[bpf.Instruction]:
+    """Keep ICMP, and the SYNs for these VIPs. A director has much other traffic."""
+    program: list[bpf.Instruction] = []
+    # The offsets are those of the protocol, the last four bytes of the destination, and the TCP flags.
+    for version, ethertype, icmp, protocol_at, target_at, flags_at in (
+        (4, neighbors.ETHERTYPE_IPV4, probes.ICMP, 23, 30, 47),
+        (6, neighbors.ETHERTYPE_IPV6, neighbors.IPPROTO_ICMPV6, 20, 50, 67),
+    ):
+        steps: list[bpf.Instruction] = [(bpf.LOAD_BYTE, 0, 0, protocol_at), (bpf.JUMP_EQUAL, 0, 1, icmp), bpf.KEEP]
+        steps += [(bpf.LOAD_BYTE, 0, 0, flags_at), (bpf.AND, 0, 0, SYN | ACK), (bpf.JUMP_EQUAL, 1, 0, SYN), bpf.DROP]
+        steps.append((bpf.LOAD_WORD, 0, 0, target_at))
+        for vip in watched:
+            if vip.version == version:
+                steps += [(bpf.JUMP_EQUAL, 0, 1, int(vip) & 0xFFFFFFFF), bpf.KEEP]
+        steps.append(bpf.DROP)
+        program += [(bpf.LOAD_HALF, 0, 0, 12), (bpf.JUMP_EQUAL, 0, len(steps), ethertype), *steps]
+    return [*program, bpf.DROP]

@@ -1,0 +1,87 @@
+"""What the answers of the gateway mean for `pyvrrp failover --test`, and what the command advises."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
+from pyvrrp.cli.failover_report import print_report
+from pyvrrp.daemon.failover.gateway import History, add_result, failure_back, failure_there
+from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
+
+VIP = "192.0.2.100"
+UNKNOWN = GatewayAnswer(vip=VIP, gateway="192.0.2.254", doubt="it is silent")
+LOST = replace(UNKNOWN, delivery=Delivery.LOST)
+ONE_WAY = replace(UNKNOWN, delivery=Delivery.ONE_WAY, has_returned=True)
+ANSWERED = replace(UNKNOWN, delivery=Delivery.HERE, doubt="")
+RETURNED = replace(ANSWERED, has_returned=True)
+ELSEWHERE = replace(ANSWERED, delivery=Delivery.ELSEWHERE)
+NOT_ASKED = GatewayAnswer(vip=VIP, doubt="there is none")
+PASSED = Report(ending=Ending.PASSED, reason="192.0.2.2 took over", master="192.0.2.2", is_back=True)
+
+
+@pytest.mark.parametrize(
+    ("before", "there", "back", "has_followed", "failure"),
+    [
+        (RETURNED, ELSEWHERE, RETURNED, True, ""),
+        (LOST, ELSEWHERE, ANSWERED, True, ""),
+        (RETURNED, RETURNED, RETURNED, False, "still sent the packets"),
+        (UNKNOWN, ANSWERED, UNKNOWN, False, "still sent the packets"),
+        (RETURNED, LOST, RETURNED, False, "did not reach that director"),
+        (LOST, ELSEWHERE, LOST, False, "do not reach it"),
+        (UNKNOWN, ELSEWHERE, UNKNOWN, False, "do not reach it"),
+        (ANSWERED, LOST, LOST, False, "do not reach it"),
+        (UNKNOWN, UNKNOWN, ELSEWHERE, False, "do not reach it"),
+        (ANSWERED, LOST, ANSWERED, None, ""),
+        (RETURNED, UNKNOWN, RETURNED, None, ""),
+        (ONE_WAY, ELSEWHERE, ONE_WAY, None, ""),
+        (LOST, LOST, LOST, None, ""),
+        (UNKNOWN, UNKNOWN, UNKNOWN, None, ""),
+        (RETURNED, ELSEWHERE, NOT_ASKED, None, ""),
+        (RETURNED, ELSEWHERE, None, None, ""),
+        (NOT_ASKED, NOT_ASKED, NOT_ASKED, None, ""),
+    ],
+)
+def test_only_evidence_is_a_failure(
+    before: GatewayAnswer, there: GatewayAnswer, back: GatewayAnswer | None, has_followed: bool | None, failure: str
+) -> None:
+    histories = [History(before, there, back)]
+    report = add_result(PASSED, histories)
+    said = failure_there(histories) + failure_back(histories)
+    assert report.has_gateway_followed is has_followed
+    assert failure in said
+    assert bool(said) == bool(failure)
+    assert ("has followed" in report.gateway_note) == (has_followed is True)
+    assert ("were not tested" in report.gateway_note) == (has_followed is None)
+
+
+def test_one_sentence_has_all_vips(capsys: pytest.CaptureFixture[str]) -> None:
+    inner = replace(NOT_ASKED, vip="10.0.0.1")
+    print_report(add_result(PASSED, [History(RETURNED, ELSEWHERE, RETURNED), History(inner, inner, inner)]), "web")
+    followed = f"The gateway 192.0.2.254 has followed {VIP} to the other director and back"
+    assert capsys.readouterr().out.splitlines()[1:3] == [
+        f"{followed}; clients of 10.0.0.1 behind a router were not tested: there is none.",
+        "To test from a client behind a router, use --check 'ssh CLIENT COMMAND'.",
+    ]
+
+
+@pytest.mark.parametrize("is_guessed", [False, True])
+@pytest.mark.parametrize(
+    ("after", "verdict", "ending"),
+    [
+        ("no answer", Verdict.HIDDEN, Ending.FAILED),
+        ("no answer", Verdict.DEAD, Ending.FAILED),
+        ("refused", Verdict.DEAD, Ending.FAILED),
+        ("no answer", Verdict.IGNORED, Ending.INCONCLUSIVE),
+    ],
+)
+def test_no_advice_leads_to_a_weaker_test(
+    after: str, verdict: Verdict, ending: Ending, is_guessed: bool, capsys: pytest.CaptureFixture[str]
+) -> None:
+    row = PortRow(address=VIP, port="80/tcp", before="answers", after=after, verdict=verdict)
+    print_report(replace(PASSED, ending=ending, rows=(row,), is_guessed=is_guessed), "web")
+    said = capsys.readouterr().out
+    assert "--port none" not in said.replace("--port none --check 'ssh CLIENT COMMAND'", "")
+    assert ("a switch or a hypervisor" in said) == (after == "no answer" and verdict.is_failure)

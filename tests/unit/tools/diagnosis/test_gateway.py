@@ -1,0 +1,59 @@
+"""What `pyvrrp doctor` makes of the answers of the gateway, and its notice for `use_vmac`."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
+from pyvrrp.errors import Severity
+from pyvrrp.tools.diagnosis import gateway
+from pyvrrp.tools.diagnosis.doctor import render
+from tests.unit.tools.diagnosis.helpers.examined import examine
+from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
+
+READY = "# This machine is ready for 192.0.2.10."
+PROBLEM = "# One problem must be corrected."
+DOUBT = "# No problem was found here, but the gateway does not answer a VIP: test it from a client."
+
+
+@pytest.mark.parametrize(
+    ("is_master", "delivery", "first_line", "works"),
+    [
+        (True, Delivery.HERE, READY, True),
+        (True, Delivery.ONE_WAY, READY, False),
+        (True, Delivery.ELSEWHERE, PROBLEM, False),
+        (True, Delivery.LOST, DOUBT, False),
+        (True, Delivery.UNKNOWN, READY, False),
+        (False, Delivery.HERE, PROBLEM, False),
+        (False, Delivery.ELSEWHERE, READY, True),
+        (False, Delivery.LOST, READY, False),
+        (False, Delivery.UNKNOWN, READY, False),
+    ],
+)
+def test_silence_is_no_problem(is_master: bool, delivery: Delivery, first_line: str, works: bool) -> None:
+    answers = [GatewayAnswer(vip="192.0.2.10", gateway="192.0.2.254", is_master=is_master, delivery=delivery)]
+    text = render(list(gateway.wrong_deliveries(answers)), "192.0.2.10")
+    assert text.splitlines()[0] == first_line
+    assert ("the gateway 192.0.2.254" in text and "a switch or a hypervisor" in text) == (first_line != READY)
+    assert bool(gateway.describe_success(answers)) == works
+
+
+@pytest.mark.parametrize(
+    ("text", "sysctls", "is_found"),
+    [
+        (web(more="use_vmac"), {}, True),
+        (web(more="use_vmac"), {"eth0": 1}, True),
+        (web(more="use_vmac"), {"eth0": 2}, False),
+        (web(more="use_vmac"), {"all": 2}, False),
+        (web("2001:db8::10/64", more="use_vmac"), {}, False),
+        (web(more="use_ipvlan 192.0.2.9"), {}, False),
+        (web(), {}, False),
+    ],
+)
+def test_use_vmac_needs_arp_announce(text: str, sysctls: dict[str, int], is_found: bool) -> None:
+    host = replace(HOST, sysctls={f"net/ipv4/conf/{scope}/arp_announce": value for scope, value in sysctls.items()})
+    found = examine(text, host, [gateway.revealed_macs])
+    assert [notice.severity for notice in found] == [Severity.NOTICE] * is_found
+    assert all(notice.command.startswith("sysctl -w net.ipv4.conf.eth0.arp_announce=2 ") for notice in found)
