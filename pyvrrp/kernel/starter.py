@@ -43,6 +43,8 @@ SIGNAL = "signal"
 """Request: a signal for the process group of the script, and whether to kill the group if SIGTERM ends the script."""
 TERMINATE = "terminate"
 """Request: the process group of a script whose starter has died. It gets SIGTERM."""
+KILL = "kill"
+"""Request: the process group of a script that has ended. It gets SIGKILL. Older starters ignore this request."""
 PING = "ping"
 """Request without values. The reply has the same kind, and the process id of the starter."""
 STARTED = "started"
@@ -334,6 +336,8 @@ class _Server:
             self._reply(client, PING, 0, os.getpid())
         elif kind == TERMINATE:
             _signal_group(values[0], _signal.SIGTERM)
+        elif kind == KILL:
+            _signal_group(values[0], _signal.SIGKILL)
         elif number in client.scripts:
             self._signal(client, client.scripts[number], *values)
 
