@@ -270,24 +270,25 @@ class RunningConfig:
             self._reload_done(Result(False, (reason,)))
         elif is_requested and self.config.global_defs.fifos is not None:
             self._jobs.wait_for({_READERS}, partial(self._apply_reload, new))
-            self._task = asyncio.get_running_loop().create_task(self._end_readers())
+            self._task = asyncio.get_running_loop().create_task(self._end_readers(new.config))
             self._task.add_done_callback(lambda task: self._jobs.done(_READERS))
         else:
             self._apply_reload(new)
 
-    async def _end_readers(self) -> None:
+    async def _end_readers(self, new: Config) -> None:
         """End the scripts that read FIFOs before any worker writes the events of the reload. New scripts get those.
 
-        The kernel discards the lines in a FIFO that no process has open. So this process opens each one, in case that
-        the reload replaces a worker.
+        The kernel discards the lines in a FIFO that no process has open. So this process opens each one that `new`
+        keeps, in case that the reload replaces a worker.
         """
         fifos = self.config.global_defs.fifos
         if fifos is None:
             return
         from pyvrrp.notify.fifo import hold_open
 
+        new_paths = set() if new.global_defs.fifos is None else new.global_defs.fifos.paths
         earlier = self._open_fifos
-        self._open_fifos = await hold_open(fifos.paths)
+        self._open_fifos = await hold_open(fifos.paths & new_paths)
         for descriptor in earlier:
             os.close(descriptor)
         with suppress(TimeoutError):
@@ -364,7 +365,7 @@ class RunningConfig:
             return Result(False, (reason,))
         self._before_reload = None
         self._history.note(Kind.RELOAD, "", _BEGINS)
-        await self._end_readers()
+        await self._end_readers(previous.config)
         result = await self._change_when_idle(lambda loaded: previous)
         if result.applied:
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)

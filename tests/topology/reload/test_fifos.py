@@ -31,3 +31,22 @@ def test_lines_outlast_the_last_instance_and_the_worker(lab: Lab, tmp_path: Path
     lab.until(lambda: "FAULT" in seen.read_text(), what="the first reader gets the lines")
     assert [line.split()[2] for line in seen.read_text().splitlines()] == ["BACKUP", "MASTER", "FAULT"]
     assert os.path.samestat(created, os.stat(fifo))
+
+
+def test_a_removed_fifo_keeps_no_old_lines(lab: Lab, tmp_path: Path) -> None:
+    """A later reader would take them for new events."""
+    fifo = tmp_path / "fifo"
+    os.mkfifo(fifo)
+    lab.start("d1", OURS, f"global_defs {{\nvrrp_notify_fifo {fifo}\n}}\n", instance())
+    lab.until_master("d1")
+    lab.reload("d1", instance())
+    lab.until_logged("d1", "Reload complete")
+
+    def has_reader() -> bool:
+        try:
+            os.close(os.open(fifo, os.O_WRONLY | os.O_NONBLOCK))
+        except OSError:
+            return False
+        return True
+
+    lab.until(lambda: not has_reader(), what="no process has the FIFO open")
