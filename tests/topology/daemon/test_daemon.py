@@ -294,3 +294,8 @@ def test_startup_and_shutdown_scripts(lab: Lab, tmp_path: Path) -> None:
     assert notes.read_text().split() == ["0", "first"]
     lab.stop("d1")
     assert notes.read_text().split() == ["0", "first", "0", "last"]
+
+
+def test_the_log_warns_if_no_worker_has_work(lab: Lab) -> None:
+    lab.start("d1", OURS, "static_routes {\n}\n")
+    assert "The configuration has nothing to run" in lab.daemons["d1"].log()
