@@ -67,7 +67,10 @@ def missing_settings(root: str, own_unit: str, daemon: str, own_programs: Contai
         lines.append("NotifyAccess=main")
     if hides_our_unit(root):
         lines += _for_stop(service, program, daemon, ServiceSettings(own_unit).value("ExecStop"))
-    return lines + _for_start(service, program, is_pyvrrpd=program in own_programs)
+    # If the unit of a role has this type itself, its command cannot fork: a variable has the option.
+    has_own_type = hides_our_unit(root) and ServiceSettings(unit).value("Type") in _NOTIFY_TYPES
+    may_fork = not (service.has_dont_fork or has_own_type)
+    return lines + _for_start(service, program, is_pyvrrpd=program in own_programs, may_fork=may_fork)
 
 
 def _for_forking(service: ServiceSettings) -> list[str]:
@@ -81,10 +84,10 @@ def _for_forking(service: ServiceSettings) -> list[str]:
     return []
 
 
-def _for_start(service: ServiceSettings, program: str, *, is_pyvrrpd: bool) -> list[str]:
+def _for_start(service: ServiceSettings, program: str, *, is_pyvrrpd: bool, may_fork: bool) -> list[str]:
     """Replace a command that would start the real keepalived, or that would fork although the type forbids it."""
     command = service.value("ExecStart")
-    if service.value("Type") in _NOTIFY_TYPES and not service.has_dont_fork:
+    if service.value("Type") in _NOTIFY_TYPES and may_fork:
         command += " --dont-fork"
     elif is_pyvrrpd:
         return []

@@ -322,6 +322,7 @@ RELEASE = f"ExecStopPost=-{DAEMON} --release"
         ("KillMode=process; ExecStart=-{} -Dn -f /a.conf", [NOTIFY, STOP, f"{RELEASE} -Dn -f /a.conf"]),
         ("Type=simple; ExecStart={} $OPTIONS", [NOTIFY, STOP, f"{RELEASE} $OPTIONS"]),
         ("Type=notify; ExecStart={} --dont-fork", [STOP, f"{RELEASE} --dont-fork"]),
+        ("Type=notify; Environment=OPTIONS=-n; ExecStart={} $OPTIONS", [STOP, f"{RELEASE} $OPTIONS"]),
         ("Type=forking; NotifyAccess=all; ExecStart={}; ExecStop=/stop; ExecStopPost=/log", [RELEASE]),
         (
             "ExecStart=/bin/ip netns exec a {} -n",
