@@ -57,7 +57,7 @@ class ArpPace:
         self._vips = {ip_address(vip).packed for vip in limits.vips}
         self._began = time.monotonic()
         self._busy_until: dict[LimitKey, float] = {}
-        self._announced: dict[tuple[str, Address], bytes] = {}
+        self._announced: dict[tuple[str, int, str], bytes] = {}
         self._socket = _listen() if limits.longest else None
 
     def close(self) -> None:
@@ -82,8 +82,15 @@ class ArpPace:
         return 0.0
 
     def announcer(self, device: str, vip: Address) -> bytes | None:
-        """Return the MAC address of another machine that has announced this VIP meanwhile."""
-        return self._announced.get((self.limits.interface(device), vip))
+        """Return the MAC address of another machine that has announced a VIP of this VIP's instance meanwhile.
+
+        With many VIPs, the announcement of this one can take minutes.
+        """
+        return self._announced.get(self._announcement_key(device, vip))
+
+    def _announcement_key(self, device: str, vip: Address) -> tuple[str, int, str]:
+        instance = self.limits.vips.get(str(vip), str(vip))
+        return self.limits.interface(device), vip.version, instance
 
     def _read(self) -> None:
         if self._socket is None:
@@ -104,7 +111,7 @@ class ArpPace:
         key = self.limits.key(device, 4 if is_arp else 6)
         self._busy_until[key] = max(self._busy_until.get(key, 0.0), time.monotonic())
         if not is_own and isinstance(seen := decode(frame), Announcement):
-            self._announced[self.limits.interface(device), seen.address] = seen.mac
+            self._announced[self._announcement_key(device, seen.address)] = seen.mac
 
 
 def _listen() -> socket.socket | None:

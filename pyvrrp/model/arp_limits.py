@@ -26,8 +26,8 @@ class ArpLimits:
     """The numbers of the groups, by interface."""
     parents: dict[str, str] = field(default_factory=dict)
     """The parent interfaces of VMAC devices."""
-    vips: list[str] = field(default_factory=list)
-    """The VIPs of all instances, if there is a limit. Packets about them count on the other director's port."""
+    vips: dict[str, str] = field(default_factory=dict)
+    """The instance of each VIP, if there is a limit. Packets about a VIP count on the other director's port."""
 
     @classmethod
     def of(cls, config: Config) -> ArpLimits:
@@ -39,7 +39,7 @@ class ArpLimits:
             group_intervals=[[group.garp_interval, group.gna_interval] for group in config.garp_groups],
             groups={name: number for number, group in enumerate(config.garp_groups) for name in group.interfaces},
             parents={vmac.name: vmac.parent for instance in config.vrrp_instances for vmac in instance.vmacs},
-            vips=[str(vip) for vip in config.vips],
+            vips={str(vip.address): instance.name for instance in config.vrrp_instances for vip in instance.addresses},
         )
 
     @property

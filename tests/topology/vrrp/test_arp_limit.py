@@ -110,6 +110,22 @@ def test_a_dead_port_is_found_while_the_announcements_use_up_the_limit(lab: Lab,
 
 
 @pytest.mark.release
+def test_ports_are_tested_before_their_vips_are_announced(lab: Lab, stack: ExitStack) -> None:
+    """The first VIP is announced before the test listens, and the last one after it."""
+    limit = "global_defs {\n vrrp_garp_interval 1\n}\n"
+    listeners = stack.enter_context(closing(Listeners()))
+    for host in lab.hosts.values():
+        listeners.tcp(host, 80)
+    lab.start("d1", OURS, limit, instance(priority=150, interval=CALM, vips=IPV4))
+    lab.until_master("d1")
+    lab.start("d2", OURS, limit, instance(interval=CALM, vips=IPV4))
+    lab.until_backup("d2")
+    result = failover_test(lab)
+    assert result.returncode == 0, result
+    assert "more ports were not tested" not in " ".join(result.stdout.split())
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("vips", [IPV4, IPV6], ids=["IPv4", "IPv6"])
 def test_commands_keep_the_limit_in_a_quiet_network(lab: Lab, stack: ExitStack, vips: tuple[str, ...]) -> None:
     """They get many turns, so they also open sockets. Two `doctor` commands run at the same time."""

@@ -16,7 +16,8 @@ from pyvrrp.wire import neighbors
 
 MAC = bytes.fromhex("020000000002")
 VIP, VIP_6, STRANGER = IPv4Address("192.0.2.10"), IPv6Address("fd00::10"), IPv4Address("192.0.2.77")
-LIMITS = ArpLimits(intervals=[SECOND, SECOND], parents={"vrrp.5": "eth0"}, vips=[str(VIP), str(VIP_6)])
+INSTANCES = {str(VIP): "web", str(VIP_6): "web", "192.0.2.11": "web", "192.0.2.12": "mail"}
+LIMITS = ArpLimits(intervals=[SECOND, SECOND], parents={"vrrp.5": "eth0"}, vips=INSTANCES)
 ANNOUNCEMENT = neighbors.encode_arp(neighbors.gratuitous(MAC, VIP))
 
 
@@ -88,3 +89,11 @@ def test_only_an_announcement_of_another_machine_names_the_owner() -> None:
     assert pace.announcer("eth0", VIP) is None
     pace.note("eth0", ANNOUNCEMENT, is_own=False)
     assert pace.announcer("vrrp.5", VIP) == MAC
+
+
+def test_an_announcement_names_the_owner_of_the_whole_instance() -> None:
+    pace = ArpPace(LIMITS)
+    pace.note("eth0", ANNOUNCEMENT, is_own=False)
+    assert pace.announcer("eth0", IPv4Address("192.0.2.11")) == MAC
+    assert pace.announcer("eth0", IPv4Address("192.0.2.12")) is None
+    assert pace.announcer("eth1", IPv4Address("192.0.2.11")) is None
