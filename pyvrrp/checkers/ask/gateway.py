@@ -197,12 +197,12 @@ def _ping(targets: Sequence[_Target]) -> None:
     """Complete the answers. Raises OSError."""
     with closing(_Line([target.question.vip for target in targets])) as line:
         all_probes = [_Probe(target, line) for target in targets]
-        for seconds in _WAITS_SECONDS:
+        for attempt, seconds in enumerate(_WAITS_SECONDS):
             waiting = [probe for probe in all_probes if not probe.is_decided]
             if not waiting:
                 break
             for probe in waiting:
-                probe.send()
+                probe.send(is_first=attempt == 0)
                 line.listen(_GAP_SECONDS)
             line.listen(seconds)
     for target, probe in zip(targets, all_probes, strict=True):
@@ -235,7 +235,7 @@ class _Probe:
         if not self._vip.is_here:
             line.expect_clients(self, self._vip.address.ip)
 
-    def send(self) -> None:
+    def send(self, *, is_first: bool) -> None:
         own, vip = self._own_address, self._vip.address.ip
         gateway = ip_address(self._gateway.gateway)
         self._send(_Ping.THROUGH, own, vip, _TTL)
@@ -244,7 +244,8 @@ class _Probe:
             self._send(_Ping.FROM_VIP_EXPIRING, vip, own, 1)
             self._send(_Ping.FROM_OWN, own, gateway, _TTL)
             self._send(_Ping.FROM_OWN_EXPIRING, own, vip, 1)
-        elif self._master_mac:
+        elif self._master_mac and not is_first:
+            # This ping arrives earlier. If the master limits pings, it may be the only one that is answered.
             self._send(_Ping.DIRECT, own, vip, _TTL)
 
     def _send(self, ping: _Ping, source: Address, target: Address, ttl: int) -> None:

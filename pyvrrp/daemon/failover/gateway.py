@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from ipaddress import ip_address
+from itertools import takewhile
 from typing import Final
 
 from pyvrrp.checkers.ask.answers import Vip
@@ -70,7 +72,10 @@ def failure_there(histories: Collection[History]) -> str:
     """Say how the gateway has failed while the other director was master; empty if nothing shows a failure."""
     if stayed := [history.before for history in histories if history.stayed_here]:
         return f"{name_gateways(stayed)} still sent the packets for {name_vips(stayed)} to this director"
-    if lost := [history.before for history in histories if history.misses_other_director]:
+    # If the pings for only some VIPs are lost, the other director probably limits their rate.
+    working = {history.before.gateway for history in histories if history.reached_other_director}
+    missing = [history.before for history in histories if history.misses_other_director]
+    if lost := [answer for answer in missing if answer.gateway not in working]:
         return f"the packets of {name_gateways(lost)} for {name_vips(lost)} did not reach that director"
     return ""
 
@@ -107,8 +112,20 @@ class GatewayTest:
         }
         self.histories: list[History] = []
         """In the order of the VIPs."""
-        self.extra_seconds = sum(seconds(vip.arp_limits.longest) for vip in vips)
-        """The gateway may need this much longer, because a limit makes a master announce one VIP after the other."""
+        self._instances = [[vip.address for vip in instance.addresses] for instance in config.vrrp_instances]
+
+    @property
+    def extra_seconds(self) -> float:
+        """The gateway may need this much longer, because a limit makes a master announce one VIP after the other.
+
+        Clients wait too. So those VIPs do not count that their instance announces after all the tested ones.
+        """
+        tested = {ip_address(history.before.vip) for history in self.histories if history.before.gateway}
+        later: set[Address] = set()
+        for addresses in self._instances:
+            if not tested.isdisjoint(addresses):
+                later.update(takewhile(lambda address: address not in tested, reversed(addresses)))
+        return sum(seconds(vip.arp_limits.longest) for vip in self._vips if vip.address.ip not in later)
 
     async def ask_before(self) -> None:
         """This also gives the gateway an entry for each VIP, as clients would. Without one, it follows anyway."""

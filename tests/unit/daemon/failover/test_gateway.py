@@ -3,13 +3,19 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
+from ipaddress import ip_interface
 
 import pytest
 
+from pyvrrp.checkers.ask.answers import Vip
 from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
 from pyvrrp.cli.failover_report import print_report
-from pyvrrp.daemon.failover.gateway import History, add_result, failure_back, failure_there
+from pyvrrp.daemon.failover.gateway import GatewayTest, History, add_result, failure_back, failure_there
+from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
+from tests.topology.helpers.lab import instance
+from tests.unit.config.helpers.files import loaded
 
 VIP = "192.0.2.100"
 UNKNOWN = GatewayAnswer(vip=VIP, gateway="192.0.2.254", doubt="it is silent")
@@ -55,6 +61,25 @@ def test_only_evidence_is_a_failure(
     assert bool(said) == bool(failure)
     assert ("has followed" in report.gateway_note) == (has_followed is True)
     assert ("were not tested" in report.gateway_note) == (has_followed is None)
+
+
+def test_lost_pings_are_no_evidence_if_others_of_the_gateway_arrive() -> None:
+    lost = History(replace(RETURNED, vip="192.0.2.101"), LOST, RETURNED)
+    assert not failure_there([History(RETURNED, ELSEWHERE, RETURNED), lost])
+    assert failure_there([History(replace(RETURNED, gateway="fe80::1"), ELSEWHERE, RETURNED), lost])
+
+
+@pytest.mark.parametrize(("tested", "expected"), [(0, 3), (4, 7), (19, 22)])
+def test_clients_do_not_wait_for_the_announcements_of_untested_vips(tested: int, expected: int) -> None:
+    """The two VIPs of the other instance may be announced first."""
+    addresses = [f"192.0.2.{number}" for number in range(100, 122)]
+    text = "global_defs {\n vrrp_garp_interval 1\n}\n"
+    text += instance("web", vips=tuple(addresses[:20])) + instance("mail", vrid=52, vips=tuple(addresses[20:]))
+    config = loaded(text).config
+    vip = partial(Vip, device="eth0", interface="eth0", is_here=True, arp_limits=ArpLimits.of(config))
+    test = GatewayTest(config, [vip(address=ip_interface(address)) for address in addresses])
+    test.histories = [History(replace(RETURNED, vip=addresses[tested])), History(replace(NOT_ASKED, vip=addresses[19]))]
+    assert test.extra_seconds == expected
 
 
 def test_one_sentence_has_all_vips(capsys: pytest.CaptureFixture[str]) -> None:
