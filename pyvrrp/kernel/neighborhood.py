@@ -82,7 +82,7 @@ class Neighborhood:
         self._places.update(places)
         self._ask([_Question(*place) for place in places])
 
-    def ask_from(self, sources: Mapping[Place, Address]) -> dict[Place, set[bytes]]:
+    def ask_from(self, sources: Mapping[Place, Address], seconds: float = ANSWER_SECONDS) -> dict[Place, set[bytes]]:
         """Ask for each address from an address of this machine, and return the MAC addresses that answer.
 
         The IP filter of a hypervisor drops probes, but not these questions. Routers with proxy ARP answer them too, so
@@ -90,7 +90,7 @@ class Neighborhood:
         """
         self._ask([_Question(*place, source) for place, source in sources.items()])
         self._ordinary_answers = {place: set() for place in sources}
-        list(self.adverts(ANSWER_SECONDS))
+        list(self.adverts(seconds))
         for key, queue in self._waiting.items():
             self._waiting[key] = deque(question for question in queue if question.source is None)
         found = self._ordinary_answers

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing
-from itertools import zip_longest
+from itertools import islice, zip_longest
 from shlex import join, quote
 from typing import TYPE_CHECKING, Final
 
@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 
 LISTEN_MAX_SECONDS: Final = 10.0
 """Maximum time to listen, unless the user sets it."""
+_PROXY_SECONDS: Final = 1.0
+"""Linux delays the answers of proxy ARP by up to 0.8 s."""
 _REPLAYS: Final = (Reason.HMAC_REPLAY, Reason.AH_REPLAY)
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
@@ -201,10 +203,30 @@ def _ask_from_own_addresses(case: Case, heard: Heard, neighborhood: Neighborhood
     # With proxy ARP, a router answers for each address, perhaps with the virtual MAC address of a pair of routers.
     proxies = {mac for place in gateways for mac in answers[place]}
     own_macs = {device.mac for device in case.host.devices.values()}
+    suspected = {place: source for place, source in vips.items() if answers[place] - proxies}
+    proxies |= _other_proxies(case, neighborhood, suspected)
     for place in vips:
         for mac in sorted(answers[place] - proxies):
             if not is_virtual_mac(mac) or mac.hex(":") in own_macs:
                 neighborhood.answers.setdefault(place, mac)
+
+
+def _other_proxies(case: Case, neighborhood: Neighborhood, vips: Mapping[Place, Address]) -> set[bytes]:
+    """The MAC addresses that also answer for two arbitrary addresses in the network of one of these VIPs.
+
+    Such a router need not be the default gateway, and need not answer with the gateway's MAC address.
+    """
+    proxies: set[bytes] = set()
+    for device, source in {(device, source) for (device, _), source in vips.items() if source.version == 4}:
+        network = next(own.network for own in case.host.devices[device].addresses if own.ip == source)
+        size = network.num_addresses
+        upper_half = (network[index] for index in range(size // 2, size - 1))
+        foreign = (each for each in upper_half if each not in case.config.vips and each not in case.host.own_addresses)
+        questions = {(device, address): source for address in islice(foreign, 2)}
+        if len(questions) == 2:
+            first, second = neighborhood.ask_from(questions, _PROXY_SECONDS).values()
+            proxies |= first & second
+    return proxies
 
 
 def _own_address_near(case: Case, device: str, vip: Address) -> Address | None:
