@@ -85,6 +85,7 @@ class Echo:
     kind: EchoKind
     number: int
     """The identifier and the sequence number together."""
+    source: Address
 
 
 def echo_frame(path: Path, number: int, ttl: int) -> bytes:
@@ -156,14 +157,14 @@ def decode_echo(frame: bytes) -> Echo | None:
     found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
     if found is None:
         return None
-    protocol, _, _, message = found
+    protocol, source, _, message = found
     if protocol not in _TIME_EXCEEDED or not message or message[0] != _TIME_EXCEEDED[protocol]:
         return _echo(*found)
     inner = _packet(message[8:])
     original = None if inner is None else _echo(*inner)
     if original is None or original.kind is not EchoKind.REQUEST:
         return None
-    return Echo(EchoKind.EXPIRED, original.number)
+    return Echo(EchoKind.EXPIRED, original.number, source)
 
 
 def _echo(protocol: int, source: Address, _target: Address, message: bytes) -> Echo | None:
@@ -171,9 +172,9 @@ def _echo(protocol: int, source: Address, _target: Address, message: bytes) -> E
         return None
     message_type, _, _, number = _ECHO.unpack_from(message)
     if message_type == icmp.REQUEST[source.version]:
-        return Echo(EchoKind.REQUEST, number)
+        return Echo(EchoKind.REQUEST, number, source)
     if message_type == icmp.REPLY[source.version]:
-        return Echo(EchoKind.REPLY, number)
+        return Echo(EchoKind.REPLY, number, source)
     return None
 
 

@@ -42,6 +42,8 @@ class GatewayAnswer:
     gateway_mac: str = ""
     has_returned: bool = False
     """A ping for the VIP has come back through the gateway. So the gateway forwards packets into this network."""
+    is_translated: bool = False
+    """That ping came back with another source address (NAT)."""
     other_mac: str = ""
     """With ELSEWHERE on the master: the MAC address of the other machine."""
     doubt: str = ""

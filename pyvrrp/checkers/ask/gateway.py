@@ -33,7 +33,7 @@ from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.net import Address
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.frames import is_virtual_mac
-from pyvrrp.wire.probes import ACK, SYN, EchoKind, Path, Segment
+from pyvrrp.wire.probes import ACK, SYN, Echo, EchoKind, Path, Segment
 
 MAX_VIPS: Final = 32
 """Routers limit the packets for their CPU, so more pings could be lost."""
@@ -161,7 +161,7 @@ def _leave_out_surplus(targets: Sequence[_Target]) -> None:
         if vip.arp_limits.interval(limit) and target.gateway in gateways:
             target.leave_out("the configuration limits ARP or neighbor discovery, so only one VIP is tested")
         elif count == MAX_VIPS:
-            target.leave_out(f"the gateway is asked for only {MAX_VIPS} VIPs")
+            target.leave_out(f"only {MAX_VIPS} VIPs are tested with the gateway")
         else:
             gateways.add(target.gateway)
             count += 1
@@ -228,6 +228,7 @@ class _Probe:
         self._numbers = {ping: line.expect_ping(self, ping) for ping in _Ping}
         self._answered: set[_Ping] = set()
         self._has_returned = False
+        self._is_translated = False
         self._has_new_client = False
         self._other_mac = b""
         """Where a packet for the VIP went, if not to this machine."""
@@ -255,21 +256,22 @@ class _Probe:
             path = Path(source_mac, target_mac, source, target)
             self._line.send(device, probes.echo_frame(path, self._numbers[ping], ttl))
 
-    def note_ping(self, ping: _Ping, kind: EchoKind, target_mac: bytes, source_mac: bytes) -> None:
+    def note_ping(self, ping: _Ping, echo: Echo, target_mac: bytes, source_mac: bytes) -> None:
         """Judge a ping of this probe, or an answer to it, that has arrived."""
         is_for_us = target_mac in self._own_macs
         if target_mac == self._gateway_mac:
             return  # a switch or another interface of this machine shows us our own frame
-        if kind is EchoKind.REQUEST:
+        if echo.kind is EchoKind.REQUEST:
             if ping is _Ping.THROUGH and is_for_us:
                 self._has_returned = True
+                self._is_translated = echo.source != self._own_address
             elif ping is _Ping.THROUGH:
                 self._other_mac = target_mac  # the switch floods frames for a machine that is gone
         elif ping in _FROM_VIP and not is_for_us:
             self._other_mac = target_mac
         elif ping is not _Ping.THROUGH:
             self._answered.add(ping)
-        elif kind is EchoKind.REPLY:
+        elif echo.kind is EchoKind.REPLY:
             self._answered.add(ping)
             self._is_routed_away = source_mac == self._gateway_mac
             self._other_mac = source_mac
@@ -286,7 +288,12 @@ class _Probe:
         return self._has_returned or _Ping.THROUGH in self._answered
 
     def answer(self) -> GatewayAnswer:
-        answer = replace(self._gateway, is_master=self._vip.is_here, has_returned=self._has_returned)
+        answer = replace(
+            self._gateway,
+            is_master=self._vip.is_here,
+            has_returned=self._has_returned,
+            is_translated=self._is_translated,
+        )
         return self._as_master(answer) if self._vip.is_here else self._as_backup(answer)
 
     def _as_master(self, answer: GatewayAnswer) -> GatewayAnswer:
@@ -381,7 +388,7 @@ class _Line:
             if (echo := probes.decode_echo(frame)) is not None:
                 if echo.number in self._pings:
                     probe, ping = self._pings[echo.number]
-                    probe.note_ping(ping, echo.kind, target_mac, source_mac)
+                    probe.note_ping(ping, echo, target_mac, source_mac)
                 continue
             seen = probes.decode(frame)
             if isinstance(seen, Segment) and seen.flags & (SYN | ACK) == SYN and seen.target in self._watched:

@@ -44,6 +44,8 @@ class History:
     @property
     def misses_other_director(self) -> bool:
         """The gateway forwarded the ping to this director, but not to the other one, which does answer pings."""
+        if self.before.is_translated:
+            return False  # its firewall may admit the pings of this director, but not those of the gateway
         return self.there is not None and self.there.delivery is Delivery.LOST and self.before.has_returned
 
     @property

@@ -62,6 +62,13 @@ def drop_pings_on_directors(network: RoutedNetwork, _: str) -> None:
         host.run("nft", f"table inet f {{ chain i {{ type filter hook input priority 0; {rules}; }}; }}")
 
 
+def translate_and_admit_only_directors(network: RoutedNetwork, _: str) -> None:
+    network.router.run("nft", "table ip n { chain p { type nat hook postrouting priority 100; masquerade; }; }")
+    rule = f"ip saddr {ROUTER} {PINGS[0]} drop"
+    for host in network.lab.hosts.values():
+        host.run("nft", f"table inet f {{ chain i {{ type filter hook input priority 0; {rule}; }}; }}")
+
+
 def be_a_vrrp_pair(network: RoutedNetwork, _: str) -> None:
     """The gateway's address has a virtual MAC address. The router forwards packets with its own."""
     network.router.set_sysctls("net.ipv4.conf.all.arp_ignore=1", "net.ipv4.conf.all.arp_announce=2")
@@ -196,6 +203,20 @@ HEALTHY = [
     Network("directors drop pings", (drop_pings_on_directors,), test_says=f"{NOT_TESTED}the other director answers no"),
     Network("router is a VRRP pair", (be_a_vrrp_pair,)),
     Network("router answers all ARP requests", (answer_all_arp,), (4,)),
+    Network("router is a VRRP pair, and answers all ARP requests", (be_a_vrrp_pair, answer_all_arp), (4,)),
+    Network(
+        "router answers all ARP requests, and is not the default gateway",
+        (answer_all_arp, use_another_interface),
+        (4,),
+        test_says=OTHER_INTERFACE,
+        doctor_says=OTHER_INTERFACE,
+    ),
+    Network(
+        "router uses NAT, and directors drop its pings",
+        (translate_and_admit_only_directors,),
+        (4,),
+        test_says=NOT_FORWARDED,
+    ),
     Network("IP filter allows the VIP on both", (allow_vip_on("d1", "d2"),)),
     Network("no default gateway", (remove_default_routes,), (4,), test_says=NO_GATEWAY, doctor_says=NO_GATEWAY),
     Network(
@@ -205,7 +226,7 @@ HEALTHY = [
         test_says=OTHER_INTERFACE,
         doctor_says=OTHER_INTERFACE,
     ),
-    Network("many VIPs", more_vips=39, test_says="asked for only 32 VIPs", doctor_says="asked for only 32 VIPs"),
+    Network("many VIPs", more_vips=39, test_says="only 32 VIPs are tested", doctor_says="only 32 VIPs are tested"),
     Network(
         "limit for ARP",
         settings="vrrp_garp_interval 0.1\n vrrp_gna_interval 0.1\n vrrp_garp_master_repeat 1",

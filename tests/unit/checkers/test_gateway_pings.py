@@ -41,8 +41,9 @@ class LimitedLine(gateway._Line):
         arrived = self._direct + self._through
         if arrived and not self._has_answered:
             self._has_answered = True
-            probe, ping = self._pings[probes.decode_echo(arrived[0]).number]
-            probe.note_ping(ping, probes.EchoKind.REPLY, OWN_MAC, MASTER_MAC)
+            number = probes.decode_echo(arrived[0]).number
+            probe, ping = self._pings[number]
+            probe.note_ping(ping, probes.Echo(probes.EchoKind.REPLY, number, VIP.address.ip), OWN_MAC, MASTER_MAC)
 
 
 @pytest.mark.parametrize(("forwards", "delivery"), [(True, Delivery.ELSEWHERE), (False, Delivery.LOST)])

@@ -62,7 +62,8 @@ def test_pings_and_their_answers(source: str, target: str) -> None:
         expired = header / ICMP(type="time-exceeded") / request[14:]
     assert bytes(packet) == request
     for kind, frame in zip(probes.EchoKind, (request, bytes(reply), bytes(expired)), strict=True):
-        assert probes.decode_echo(frame) == probes.Echo(kind, 0x10002)
+        sender = path.source if frame is request else path.target
+        assert probes.decode_echo(frame) == probes.Echo(kind, 0x10002, sender)
         for length in range(len(frame)):
             assert probes.decode_echo(frame[:length]) is None
     assert [probes.decode_echo(frame) for frame in frames(source, target)] == [None, None]

@@ -42,6 +42,7 @@ PASSED = Report(ending=Ending.PASSED, reason="192.0.2.2 took over", master="192.
         (UNKNOWN, UNKNOWN, ELSEWHERE, False, "do not reach it"),
         (ANSWERED, LOST, ANSWERED, None, ""),
         (RETURNED, UNKNOWN, RETURNED, None, ""),
+        (replace(RETURNED, is_translated=True), LOST, RETURNED, None, ""),
         (ONE_WAY, ELSEWHERE, ONE_WAY, None, ""),
         (LOST, LOST, LOST, None, ""),
         (UNKNOWN, UNKNOWN, UNKNOWN, None, ""),
