@@ -85,6 +85,7 @@ def check(role: str, machine: Any) -> None:
     """If this fails, correct the tables in `pyvrrp/record`: a line is missing, or an attribute has moved."""
     written = json.loads(json.dumps(MACHINES[role].write(machine, to_graph)))
     restored = MACHINES[role].read(from_graph(written["configuration"]), written["snapshot"])
-    assert list(differences(machine, restored)) == []
+    found = list(differences(machine, restored))
+    assert found == [], found
     assert restored.deadline() == machine.deadline()
     assert role != "checkers" or restored.wanted() == machine.wanted()
