@@ -78,6 +78,8 @@ class Direct:
     def __init__(self, sources: list[Address], turns: Turns) -> None:
         """Open a socket for the replies to these source addresses. Raises OSError without CAP_NET_RAW."""
         self._turns = turns
+        self._introduced: set[tuple[str, Address | None]] = set()
+        """The devices and source addresses from which a question was sent."""
         kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
         self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
         with suppress(KernelError):  # too long for the kernel: `_read` ignores other frames too
@@ -137,7 +139,9 @@ class Direct:
     ) -> list[bytes] | None:
         """The MAC addresses that answer ARP or neighbor discovery for the VIP. None if the question got no turn."""
         if not await self._turns.wait(device, vip, unless_announced=True):
+            self._introduce(device, mac, source, vip)
             return None
+        self._introduced.add((device, source))
         found: dict[bytes, None] = {}
         answered = asyncio.Event()
 
@@ -153,6 +157,17 @@ class Direct:
                 await asyncio.sleep(_OTHERS_SECONDS)
                 break
         return list(found)
+
+    def _introduce(self, device: str, mac: bytes, source: Address | None, vip: Address) -> None:
+        """Send one question without a turn, from which the master that announces the VIP learns our MAC address.
+
+        Otherwise its kernel would ask for us, which costs as many packets. A router that ignores gratuitous ARP would
+        learn from that broadcast, and then stay with this master after a failover test.
+        """
+        if source is None or (device, source) in self._introduced or self._turns.pace.announcer(device, vip) is None:
+            return
+        self._introduced.add((device, source))
+        self._send(device, neighbors.question(mac, vip, source))
 
     async def ask_port(
         self,

@@ -420,6 +420,18 @@ def test_the_commands_agree_with_the_client(
 
 
 @pytest.mark.release
+def test_a_limit_for_arp_does_not_leave_the_router_with_the_backup(network: RoutedNetwork) -> None:
+    """The announcements of d2 leave no turn for a question, and the router ignores them."""
+    lab = network.lab
+    network.ignore_announcements()
+    start(network, Network("limit", settings="vrrp_garp_interval 1", more_vips=9), VIP)
+    assert network.is_served(VIP, 10)
+    try_failover(None, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
+    assert lab.holders() == ["d1"]
+    assert network.is_served(VIP, 10)
+
+
+@pytest.mark.release
 def test_doctor_on_the_former_master(network: RoutedNetwork) -> None:
     lab = network.lab
     network.ignore_announcements()
