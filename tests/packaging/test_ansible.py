@@ -368,6 +368,10 @@ def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
         backup("pyvrrp show --exit-code", status=10)
         assert site.configure() == {"first": 0, "second": 0}
 
+        backup(f"echo 'global_defs {{' >>{CONF}")  # the daemon refuses to restart with a damaged file
+        raise_version(site)
+        fails("The daemon still runs the old program")
+
 
 def test_the_next_deployment_repairs_each_failure(site: AnsibleProject) -> None:
     """Each step fails on each server. In turn, the next run goes back, repeats the release, or has a later one."""
