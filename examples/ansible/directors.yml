@@ -139,6 +139,7 @@
   gather_facts: false
   vars:
     check_timeout: 5m  # for the results of the trackers and health checks
+    may_fail: []  # the names of those that fail on purpose, such as "track_script is_primary"
     # The trackers and checks that are new for any director. After a failed run, they are new only for the master.
     untested: >-
       {{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='plan.untested', default=[]) | flatten }}
@@ -175,8 +176,10 @@
               - "{{ failures }}"
               - This director has the new file, and the next ones do not. Correct the file, and run the playbook again.
           vars:
-            failures: "{{ (reloaded.stdout | from_json).not_passed | selectattr('name', 'in', untested) | list }}"
-          when: reloaded.rc == 6 or failures | length > 0
+            report: "{{ reloaded.stdout | from_json }}"
+            required: "{{ (untested + report.untested) | difference(may_fail) }}"
+            failures: "{{ report.not_passed | selectattr('name', 'in', required) | list }}"
+          when: failures | length > 0
 
     - name: Continue only if this director is MASTER or BACKUP
       ansible.builtin.command: pyvrrp show --exit-code

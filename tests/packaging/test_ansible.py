@@ -368,6 +368,11 @@ def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
         backup("pyvrrp show --exit-code", status=10)
         assert site.configure() == {"first": 0, "second": 0}
 
+        with site.edited("vrrp_script app {", f"{POOL}vrrp_script app {{"):
+            site.configure("-e '{may_fail: [MISC_CHECK of 192.0.2.21:80 in TCP 192.0.2.10:80]}'")
+        assert site.changed_by("Reload") == ["second", "first"]
+        before = fingerprint(master)
+
         backup(f"echo 'global_defs {{' >>{CONF}")  # the daemon refuses to restart with a damaged file
         raise_version(site)
         fails("The daemon still runs the old program")
