@@ -142,6 +142,10 @@ def stop_learning(network: RoutedNetwork, _: str) -> None:
         network.stop_learning(name)
 
 
+def suppress_arp(network: RoutedNetwork, vip: str) -> None:
+    network.answer_from_cache(vip, "d1")
+
+
 def separate_router_from_d2(network: RoutedNetwork, _: str) -> None:
     network.filter_on_switch(f"iifname {network.port('router')} oifname {network.port('d2')} drop")
 
@@ -170,6 +174,8 @@ class Network:
     """On d1, before the test."""
     after_power_loss: str = ""
     """What doctor says on d2, when d1 has lost its power and the client is cut off."""
+    after_stop: str = ""
+    """The same when the daemon of d1 has stopped."""
 
 
 ARPING = f'notify_master "/usr/bin/arping -c 3 -I eth0 -s {VIP} {ROUTER}"'
@@ -309,6 +315,13 @@ BROKEN = [
         doctor_says=ONLY_OWN,
     ),
     Network(
+        "EVPN switch answers from its cache",
+        (suppress_arp,),
+        is_served=False,
+        test_says=SWITCH,
+        after_stop="from its cache (EVPN",
+    ),
+    Network(
         "switch does not learn the virtual MAC address",
         (stop_learning,),
         keywords="use_vmac",
@@ -416,6 +429,11 @@ def test_the_commands_agree_with_the_client(
         lab.until(lambda: "d2" in lab.holders(vip), what="d2 takes over")
         was_served = network.is_served(vip, 0.5)  # during the test, d1 may have forwarded the client to d2
         assert row.after_power_loss.format(**words) in compare_doctor(network, "d2", vip)
+    if row.after_stop:
+        lab.stop("d1")
+        lab.until_master("d2", vip)
+        assert not network.is_served(vip, 0.5)
+        assert row.after_stop in compare_doctor(network, "d2", vip)
     assert was_served == row.is_served, said
 
 

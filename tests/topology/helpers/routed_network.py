@@ -149,6 +149,15 @@ class RoutedNetwork:
         entry = (self.lab.mac(name), "dev", self.port(name), "master", "static")
         self.lab.net.switch.run("bridge", "fdb", "replace", *entry)
 
+    def answer_from_cache(self, vip: str, name: str) -> None:
+        """The ARP suppression of an EVPN switch, whose cache keeps this director as the owner of the VIP.
+
+        That director and the router count as behind other switches, so they miss the announcements of the rest.
+        """
+        self.lab.net.switch.run_ip(f"neighbor replace {vip} lladdr {self.lab.mac(name)} dev br0")
+        for remote in (name, "router"):
+            self.set_port(remote, "neigh_suppress on")
+
     def power_off(self, name: str) -> None:
         """The director sends no last packet."""
         self.lab.set_cable(name, up=False)
