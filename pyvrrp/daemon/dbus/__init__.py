@@ -8,8 +8,8 @@ import asyncio
 import json
 import re
 import sys
-from collections.abc import Awaitable, Callable, Mapping
-from contextlib import suppress
+from collections.abc import Awaitable, Callable, Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
@@ -192,9 +192,10 @@ class Exports:
 
     def announce(self) -> None:
         """Send signals that the service has started, and with the state of each instance."""
-        self._vrrp.started()
-        for exported in self._objects.values():
-            exported.status_changed()
+        with self._sending():
+            self._vrrp.started()
+            for exported in self._objects.values():
+                exported.status_changed()
 
     def configure(self, config: Config, histories: Mapping[str, History]) -> list[InstanceObject]:
         """Add and remove objects for this configuration. Returns the new objects whose state is known."""
@@ -216,22 +217,34 @@ class Exports:
 
     def reload(self, config: Config, histories: Mapping[str, History]) -> None:
         """Apply the configuration after a reload, and send signals."""
-        known = self.configure(config, histories)
-        self._vrrp.reloaded()
-        for exported in known:
-            exported.status_changed()
+        with self._sending():
+            known = self.configure(config, histories)
+            self._vrrp.reloaded()
+            for exported in known:
+                exported.status_changed()
 
     def update(self, histories: Mapping[str, History]) -> None:
         """Send signals about changes since the last histories."""
-        for exported in self._objects.values():
-            if exported.instance.name in histories:
-                exported.follow(histories[exported.instance.name])
+        with self._sending():
+            for exported in self._objects.values():
+                if exported.instance.name in histories:
+                    exported.follow(histories[exported.instance.name])
 
     def stop(self) -> None:
         """Send signals that the instances and the service stop."""
-        for exported in self._objects.values():
-            exported.set_state(State.STOP)
-        self._vrrp.stopped()
+        with self._sending():
+            for exported in self._objects.values():
+                exported.set_state(State.STOP)
+            self._vrrp.stopped()
+
+    @contextmanager
+    def _sending(self) -> Iterator[None]:
+        """dbus-fast raises RuntimeError if a signal finds the connection closed. The service connects again."""
+        try:
+            yield
+        except RuntimeError:
+            if self.bus.connected:
+                raise
 
     def _paths(self, config: Config) -> dict[str, VrrpInstance]:
         observers = config.global_defs.observers

@@ -2,13 +2,21 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Iterator
+from unittest.mock import Mock
 
 import pytest
+from dbus_fast import BusType
 
+from pyvrrp.config.load import load
+from pyvrrp.daemon.dbus import Exports, History
+from pyvrrp.daemon.log import ErrorLog
+from pyvrrp.trackers.bus import MessageBus
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.private_bus import NAME, POLICY, Bus
+from tests.unit.config.helpers.files import source
 
 pytestmark = pytest.mark.root
 
@@ -43,6 +51,32 @@ def test_the_bus_starts_late_and_restarts(lab: Lab, bus: Bus) -> None:
     lab.until_logged("d1", "D-Bus: the bus has closed the connection")
     assert lab.holders() == ["d1"]
     lab.stop("d1")
+
+
+@pytest.mark.parametrize("event", ["start", "change", "reload", "removal", "stop"])
+async def test_a_signal_is_the_first_to_meet_the_dead_bus(bus: Bus, event: str) -> None:
+    bus.start()
+    asyncio.get_running_loop().set_exception_handler(ErrorLog(Mock()).report_from_loop)  # as in the daemon
+    connection = await MessageBus(bus_type=BusType.SYSTEM).connect()
+    config = load(source(conf())).config
+    histories = {"VI_1": History("MASTER", [{"new": "MASTER"}])}
+    exports = Exports(connection, Mock(), Mock(), None, None)
+    exports.configure(config, {})
+    await connection.request_name(NAME)  # all messages have been written now
+    bus.stop()  # the event loop does not run, so it cannot notice this
+    match event:
+        case "start":
+            exports.announce()
+        case "change":
+            exports.update(histories)
+        case "reload":
+            exports.reload(config, histories)
+        case "removal":
+            exports.reload(load(source("")).config, {})
+        case "stop":
+            exports.stop()
+    with pytest.raises(BrokenPipeError):
+        await connection.wait_for_disconnect()
 
 
 def test_only_root_can_call_methods(lab: Lab, bus: Bus) -> None:
