@@ -30,6 +30,8 @@ _POLL_SECONDS: Final = 0.05
 _LAST_LINES: Final = 5
 _LAST_BYTES: Final = 2000
 _PIPE_BYTES: Final = 1 << 20
+_START_CHECK: Final = 'printf %s $$ >&0; exec /bin/sh -c "$1" </dev/null'
+"""The shell writes its process group to the pipe of `_guard` itself, because its parent can be killed at any moment."""
 
 
 def run_test(
@@ -127,15 +129,14 @@ class CheckRunner:
             with (
                 _guard() as guard,
                 subprocess.Popen(
-                    ["/bin/sh", "-c", self._command],
-                    stdin=subprocess.DEVNULL,
+                    ["/bin/sh", "-c", _START_CHECK, "sh", self._command],
+                    stdin=guard,
                     stdout=subprocess.PIPE,
                     stderr=subprocess.STDOUT,
                     start_new_session=True,
                 ) as process,
             ):
                 assert process.stdout is not None
-                guard.write(b"%d" % process.pid)
                 output = self._read_until_end(process, process.stdout)
                 status = process.poll()
                 if status is None:

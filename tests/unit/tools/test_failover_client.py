@@ -39,6 +39,27 @@ def test_the_time_limit(command: str) -> None:
 
 
 @pytest.mark.slow
+def test_a_check_ends_with_a_caller_that_dies_at_its_start() -> None:
+    code = """
+import os, subprocess
+from pyvrrp.observe.failover_report import Stage
+from pyvrrp.tools.failover_client import CheckRunner
+
+class Popen(subprocess.Popen):
+    def __enter__(self):
+        if "sleep 100" in self.args:
+            print(self.pid, flush=True)
+            os._exit(0)
+        return self
+
+subprocess.Popen = Popen
+CheckRunner("sleep 100", 300).run(Stage.OTHER)
+"""
+    pid = int(subprocess.run([sys.executable, "-c", code], stdout=subprocess.PIPE, check=True).stdout)
+    until(lambda: not lives(pid), "the check has ended")
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGHUP, signal.SIGKILL])
 def test_a_check_ends_with_its_caller(number: int, tmp_path: Path) -> None:
     file = tmp_path / "pid"
