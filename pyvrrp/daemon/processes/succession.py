@@ -465,6 +465,7 @@ class Succession:
             former.leave(now + _EXIT_TIMEOUT)
         if process.phase is Phase.STARTING:
             process.phase = Phase.WORKING
+            self._problem = None  # the former worker may have died while this one started
         if self.traits.has_standby:
             self._start_at = now + _STANDBY_DELAY
         self._workers.worker_ready(self)

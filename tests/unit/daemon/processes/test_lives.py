@@ -214,6 +214,23 @@ def test_a_worker_is_suspended_shortly_before_another_program_begins(tmp_path: P
     assert not lab.problems, "\n".join(lab.log)
 
 
+def test_the_status_forgets_a_worker_that_died_while_its_successor_started(tmp_path: Path) -> None:
+    with machine("vrrp", tmp_path) as lab:
+        lab.start()
+        lab.run(20)
+        lab.reload(more_rights=True)
+        lab.run(0.3)
+        worker, successor = lab.alive
+        assert successor.configs, "it has begun to start"
+        worker.signal(signal.SIGKILL)
+        lab.run(20)
+        (role,) = lab.workers
+        assert role.describe().pid == successor.pid
+        assert role.describe().problem is None
+        lab.finish()
+    assert not lab.problems, "\n".join(lab.log)
+
+
 def test_the_pid_file_names_the_worker_that_continues(tmp_path: Path) -> None:
     with machine("vrrp", tmp_path) as lab:
         lab.start()
