@@ -226,7 +226,7 @@ def test_a_kept_address_is_removed_if_no_worker_starts(lab: Lab, program: Path, 
     assert lab.daemons["d1"].stop(within=60) == 0
     assert lab.hosts["d1"].holds(VIP)
     insert(program, "import time, pyvrrp.daemon.worker as w; w.run_worker = lambda *words: time.sleep(1000)")
-    lab.start("d1", OURS, conf)
+    lab.start("d1", OURS, conf, wait=False)  # the start ends only when the worker is killed, after 30 s
     lab.until(lambda: lab.adverts("d2"), what="the other director takes over")
     lab.until(lambda: lab.holders() == ["d2"], what="only one director has the address")
 
