@@ -13,8 +13,8 @@ import pytest
 
 from tests.kernel.helpers.init_bed import InitBed
 from tests.kernel.helpers.traffic_bed import NAMES, VIP, private
-from tests.releases import unpack
-from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS, Daemon
+from tests.topology.helpers.commands import add_release
+from tests.topology.helpers.daemons import BIN, OURS, Daemon
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 80
@@ -106,10 +106,7 @@ def weights(bed: InitBed, director: str) -> list[int]:
 def test_a_pair_continues_a_slow_start_and_reports_no_difference(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, backup: str, its_weights: list[int]
 ) -> None:
-    old = tmp_path / "old-pyvrrpd"
-    old.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("cedd08d5", tmp_path / "old")} exec {BIN / OURS} "$@"\n')
-    old.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, "0.10.0", str(old))
+    add_release("0.10.0", tmp_path, monkeypatch)
     with closing(InitBed(tmp_path, 2)) as bed:
         bed.init()
         for name, program in (("d1", OURS), ("d2", backup)):

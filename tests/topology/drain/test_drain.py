@@ -16,9 +16,8 @@ from pyvrrp.cli.failover import failover, resume
 from pyvrrp.kernel.neighborhood import Neighborhood
 from pyvrrp.observe.control import RefusedError, read_status, run_command
 from pyvrrp.units import MINUTE, SECOND
-from tests.releases import unpack
-from tests.topology.helpers.commands import events, restart, until_reloaded
-from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS, show
+from tests.topology.helpers.commands import add_release, events, restart, until_reloaded
+from tests.topology.helpers.daemons import BIN, OURS, show
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import works
 from tests.topology.helpers.lab import CALM, VIP, Lab, instance, sync_group
@@ -323,10 +322,7 @@ def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> 
 
 @pytest.mark.normal_priority
 def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = lab.directory / "old-pyvrrpd"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("949b8bc4", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, "0.2.0", str(program))
+    add_release("0.2.0", lab.directory, monkeypatch)
     echo = pair.start(program="0.2.0")
     status, output = ended(pair.command("failover", "--drain", "5m"))
     assert (status, echo.server()) == (1, "d1")

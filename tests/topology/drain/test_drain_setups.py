@@ -12,8 +12,7 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.kernel.neighborhood import Neighborhood
-from tests.releases import unpack
-from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import PORT, TIMEOUT, works
 from tests.topology.helpers.lab import PREFIXES, VIP, Lab
@@ -241,10 +240,7 @@ def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stac
 def test_both_directions_with_a_director_without_the_path_test(
     pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    program = lab.directory / "old-pyvrrpd"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("614adc46", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, "0.4.0", str(program))
+    add_release("0.4.0", lab.directory, monkeypatch)
     echo = pair.start("preempt_delay 1", program="0.4.0")
     for word, old, new in (("failover", "d1", "d2"), ("resume", "d2", "d1")):
         connection = echo.connect(old)

@@ -18,8 +18,8 @@ import pytest
 from pyvrrp.cli.failover import failover, resume, try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.units import SECOND
-from tests.releases import unpack
-from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, PROGRAMS, crash, pyvrrp
+from tests.topology.helpers.commands import add_release
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, crash, pyvrrp
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group
 from tests.topology.helpers.listeners import Listeners
 from tests.topology.helpers.net import inside
@@ -349,11 +349,7 @@ def test_connected_backup_asks_before_the_handover(lab: Lab, run: Run, listeners
 def test_the_other_director_runs_the_last_release(
     lab: Lab, run: Run, listeners: Listeners, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    old = unpack("949b8bc4", lab.directory / "old")
-    program = lab.directory / "old-pyvrrpd"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={old} exec {BIN / OURS} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, "0.2.0", str(program))
+    add_release("0.2.0", lab.directory, monkeypatch)
     for host in lab.hosts.values():
         listeners.tcp(host, 80, address=VIP)
     start(lab, calm(150, "keep_connections"), calm(100, "keep_connections"), "0.2.0")

@@ -18,8 +18,8 @@ import pytest
 
 from pyvrrp.cli.failover import try_failover
 from pyvrrp.units import SECOND
-from tests.releases import unpack
-from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, PROGRAMS
+from tests.topology.helpers.commands import add_release
+from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.helpers.findings import conf, doctor, of, repair, report
 from tests.topology.helpers.lab import CALM, VIP, Lab, instance
 from tests.topology.helpers.listeners import Listeners
@@ -27,7 +27,7 @@ from tests.topology.helpers.routed_network import ROUTER, ROUTER_6, ROUTER_MAC, 
 
 pytestmark = pytest.mark.root
 
-LAST_RELEASE = "60f2c43a"
+LAST_RELEASE = "0.11.0"
 PINGS = ("icmp type echo-request", "icmpv6 type echo-request")
 FOLLOWED = "The gateway {router} has followed {vip} to the other director and back."
 NOT_TESTED = "behind a router were not tested: "
@@ -367,13 +367,6 @@ def start(network: RoutedNetwork, row: Network, vip: str) -> None:
     lab.until(lambda: lab.holders(vip) == list(row.masters), what=f"the masters are {row.masters}")
 
 
-def add_last_release(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    program = directory / "old-pyvrrpd"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack(LAST_RELEASE, directory / "old")} exec {BIN / OURS} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, LAST_RELEASE, str(program))
-
-
 def compare_doctor(network: RoutedNetwork, name: str, vip: str) -> str:
     """Run doctor on a director, and compare it with the client. Returns all that it says about the network."""
     lab = network.lab
@@ -405,7 +398,7 @@ def test_the_commands_agree_with_the_client(
     for step in row.steps:
         step(network, vip)
     if row.other_program == LAST_RELEASE:
-        add_last_release(lab.directory, monkeypatch)
+        add_release(LAST_RELEASE, lab.directory, monkeypatch)
     start(network, row, vip)
     assert row.doctor_says.format(**words) in compare_doctor(network, "d1", vip)
     compare_doctor(network, "d2", vip)

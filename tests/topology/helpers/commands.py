@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from tests.releases import VERSIONS, unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.daemons import BIN, OURS, Daemon, pyvrrp
 from tests.topology.helpers.lab import VIP, Lab
@@ -53,6 +54,16 @@ def program(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     path.chmod(0o755)
     monkeypatch.setitem(daemons.PROGRAMS, OURS, str(path))
     return path
+
+
+def add_release(version: str, directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Let a test start the daemon of an earlier release, with its version as the name of the program."""
+    (commit,) = (commit for commit, its_version in VERSIONS.items() if its_version == version)
+    package = unpack(commit, directory / "old")
+    script = directory / "old-pyvrrpd"
+    script.write_text(f'#!/bin/sh\nPYTHONPATH={package} exec {BIN / OURS} "$@"\n')
+    script.chmod(0o755)
+    monkeypatch.setitem(daemons.PROGRAMS, version, str(script))
 
 
 def install_program(program: Path, directory: Path) -> None:

@@ -17,9 +17,8 @@ from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.views import notes
 from pyvrrp.units import SECOND
-from tests.releases import unpack
-from tests.topology.helpers.commands import restart
-from tests.topology.helpers.daemons import BIN, OURS, PROGRAMS
+from tests.topology.helpers.commands import add_release, restart
+from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab
 from tests.topology.helpers.net import inside
 
@@ -160,10 +159,7 @@ def test_unless_last_beside_a_director_with_0_10_0(
     site: SharingSite, monkeypatch: pytest.MonkeyPatch, old: str
 ) -> None:
     lab, new = site.lab, "d2" if old == "d1" else "d1"
-    program = lab.directory / "old-pyvrrpd"
-    program.write_text(f'#!/bin/sh\nPYTHONPATH={unpack("cedd08d5", lab.directory / "old")} exec {BIN / OURS} "$@"\n')
-    program.chmod(0o755)
-    monkeypatch.setitem(PROGRAMS, "0.10.0", str(program))
+    add_release("0.10.0", lab.directory, monkeypatch)
     lab.start("d1", "0.10.0" if old == "d1" else OURS, configuration("d1", check=CHECK))
     lab.until_master("d1")
     lab.start("d2", "0.10.0" if old == "d2" else OURS, configuration("d2"))
