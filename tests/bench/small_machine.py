@@ -2,7 +2,7 @@
 
     sudo .venv/bin/python -m tests.bench.small_machine [--crashes] [--runs N] [PERCENT...]
 
-It prints the tables of "On a small machine" in docs/reliability.md. It needs the cgroup controllers cpu and memory.
+It prints the tables of docs/reference/small-machines.md. It needs the cgroup controllers cpu and memory.
 """
 
 from __future__ import annotations

@@ -80,7 +80,7 @@ class ConnectionsProcess(StateFollower):
         self._messages: dict[str, str] = {}
         self.listeners: dict[str, Callable[[str, str], None]] = {}
         """By topic: a function for the messages of other directors. It gets the director's address and the text.
-        docs/keep-connections.md says who can send them."""
+        docs/reference/trust.md says who can send them."""
         self._pair = Pair(workers, history, log, self.publish)
         self.received_events = self._pair.received_events
         self._other_master: str | None = None

@@ -24,7 +24,7 @@ from pyvrrp.units import SECOND, Micros
 if TYPE_CHECKING:
     from pyvrrp.model.globals import Buffers
 
-# ---- Which privileges each process keeps. docs/security.md has the table for users.
+# ---- Which privileges each process keeps. docs/reference/privileges.md has the table for users.
 #
 # The supervisor keeps all privileges, because it starts the other processes. They drop theirs with `limit`. A process
 # cannot get privileges back. So if a worker needs more after a reload, the supervisor replaces it (`succession`).
