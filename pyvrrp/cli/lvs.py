@@ -11,8 +11,10 @@ from pyvrrp.core.lvs.snapshot import Difference, LvsSnapshot
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import (
     DIFFERENCES,
+    OVERVIEW,
     SOCKET_DIRECTORY,
     ControlError,
+    read_status,
 )
 from pyvrrp.observe.layout import Column, Piece, Row, plain, table
 from pyvrrp.observe.selection import find_daemon
@@ -30,10 +32,13 @@ def diff(
 ) -> int:
     """Print the differences. Returns the exit status."""
     try:
-        lvs = find_daemon(path=socket, netns=netns, directory=directory, part=DIFFERENCES).status.lvs
+        daemon = find_daemon(path=socket, netns=netns, directory=directory, part=DIFFERENCES)
+        lvs = daemon.status.lvs
+        # That part lists only differences. A worker without pools has none either.
+        has_pools = bool(daemon.status.virtual_servers) or _has_pools(daemon.path)
     except ControlError as error:
         return print_control_error(error)
-    if lvs is None:
+    if lvs is None or not has_pools:
         return print_error("the daemon has no virtual servers to compare; see pyvrrp show lvs", DIFFERENT)
     found = differences(lvs)
     if json_output:
@@ -43,6 +48,12 @@ def diff(
     if lvs.ipvs_problem or not lvs.ipvs_ready:
         return print_error(f"no load balancing: {lvs.ipvs_problem or 'IPVS is not ready'}", DIFFERENT)
     return DIFFERENT if found else 0
+
+
+def _has_pools(path: str) -> bool:
+    """Raises ControlError."""
+    lvs = read_status(path, part=OVERVIEW).lvs
+    return lvs is not None and lvs.count().virtual_servers > 0
 
 
 def differences(lvs: LvsSnapshot) -> list[Difference]:

@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.lvs import diff, differences
+from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, WORST, serving
 
 
@@ -48,3 +49,11 @@ def test_without_ipvs_or_without_a_daemon(sockets: Path, capsys: pytest.CaptureF
         assert diff(directory=str(sockets)) == 1
     assert capsys.readouterr().err.startswith("pyvrrp: no load balancing: this kernel has no IPVS")
     assert diff(directory=str(sockets)) == 3
+
+
+def test_a_worker_without_pools_has_nothing_to_compare(sockets: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """A worker also runs for a virtual_server that is ignored, because it has no real server."""
+    idle = LvsSnapshot(ipvs_ready=True, ipvs_problem=None)
+    with serving(sockets / "1.sock", replace(EXAMPLE_STATUS, lvs=idle)):
+        assert diff(directory=str(sockets)) == 1
+    assert capsys.readouterr().err.startswith("pyvrrp: the daemon has no virtual servers to compare")
