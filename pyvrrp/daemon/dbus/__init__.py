@@ -364,6 +364,7 @@ class DbusService(Part):
             except (DBusFastError, OSError, EOFError) as error:
                 reason = reason_of(error, "no answer")
                 problem = f"cannot connect to the system bus ({reason}); is dbus.service running?"
+                error.__traceback__ = None  # it would form a cycle that keeps the buffers of the connection
             except Exception as error:  # the next attempt can succeed
                 self._errors.report(error)
                 problem = f"unexpected error {error!r}."

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 from collections.abc import Callable
+from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 from dbus_fast import Message, MessageType, Variant
 
+from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.model.tracked import TrackUnit
 from pyvrrp.trackers import systemd_units
 from pyvrrp.trackers.systemd_units import UnitTracker
@@ -153,3 +157,18 @@ async def test_a_bus_that_ends_the_login_is_tried_again(monkeypatch: pytest.Monk
     await eventually(lambda: len(attempts) > 2)
     tracker.close()
     assert lines == ["systemd does not report the states of tracked units: the connection has ended"]
+
+
+@pytest.mark.slow
+async def test_a_failed_connection_leaves_no_reference_cycle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A reload would freeze that garbage, and the worker would grow by megabytes."""
+    monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/missing")
+    report = Mock()
+    tracker = UnitTracker(Mock(), report)
+    gc.collect()
+    with pause_gc():
+        tracker.watch([TrackUnit(name="u", unit="u.service")])
+        await eventually(lambda: report.called)
+        garbage = gc.collect()
+    tracker.close()
+    assert garbage == 0

@@ -3,16 +3,21 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import json
 from dataclasses import replace
+from pathlib import Path
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.daemon import dbus
 from pyvrrp.daemon.dbus import Actions, DbusService, History, InstanceObject, instance_path, read_histories, root_path
+from pyvrrp.model.config import Config
 from tests.unit.daemon.helpers.samples import VRRP_INSTANCE
+from tests.waiting import eventually
 
 
 def changes(*states: str) -> list[dict[str, Any]]:
@@ -59,3 +64,20 @@ async def test_the_service_tries_again_after_an_unexpected_error(monkeypatch: py
     with pytest.raises(asyncio.CancelledError):
         await service._run("org.example.vrrp")
     assert serve.call_count == 2
+
+
+@pytest.mark.slow
+async def test_a_failed_connection_leaves_no_reference_cycle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A reload would freeze that garbage, and the main process would grow."""
+    monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/missing")
+    log = Mock()
+    service = DbusService(log, None, Mock(), Mock(), Mock())
+    service.configure(Config())
+    gc.collect()
+    with pause_gc():
+        attempts = asyncio.create_task(service._run("org.example.vrrp"))
+        await eventually(lambda: log.called)
+        garbage = gc.collect()
+    attempts.cancel()
+    assert "cannot connect to the system bus" in log.call_args.args[1]
+    assert garbage == 0
