@@ -49,7 +49,7 @@ ALLOWED_GROWTH = Usage(memory=1024, descriptors=3, children=2)
 def allowed_memory(director: str, process: str, seconds: float) -> int:
     """The limit in KiB between two samples that are `seconds` apart: the usual steps, and 1 KiB a second."""
     if director == FLAPPING and process in ("supervisor", "vrrp"):
-        steps = 768  # each reload leaves garbage, which is collected much later
+        steps = 768  # reloads fill Python's caches, and freeze any garbage for a long time
     elif process in ("supervisor", "connections"):
         steps = 384
     else:
