@@ -35,6 +35,7 @@ from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
 from tests.kernel.helpers.ipvs_host import VIP, VIP6, IpvsHost, at
+from tests.kernel.helpers.ipvs_modules import unload
 from tests.topology.helpers.net import inside
 from tests.waiting import until
 
@@ -61,8 +62,7 @@ def here() -> Iterator[LinuxIpvs]:
 @pytest.fixture
 def unloaded() -> Iterator[None]:
     """The kernel without its IPVS modules. These tests come first, because it cannot unload modules in use."""
-    loaded = [line.split()[0] for line in Path("/proc/modules").read_text().splitlines() if line.startswith("ip_vs")]
-    subprocess.run(["modprobe", "-r", *(name for name in loaded if name != "ip_vs"), "ip_vs"], check=True)
+    unload()
     yield
     subprocess.run(["modprobe", "ip_vs"], check=True)
 

@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import contextlib
 import os
-import re
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
+from tests.kernel.helpers.ipvs_modules import modules, unload, unloaded
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Host, Net
 from tests.waiting import until
@@ -48,12 +48,6 @@ virtual_server 10.77.0.1 80 {
 """
 
 
-def modules() -> list[str]:
-    """The loaded modules of IPVS, schedulers first."""
-    loaded = re.findall(r"^(ip_vs\S*)", Path("/proc/modules").read_text(), re.MULTILINE)
-    return sorted(loaded, key=lambda name: name == "ip_vs")
-
-
 RULES = ["-A -t 10.77.0.1:80 -s rr", "-a -t 10.77.0.1:80 -r 127.0.0.11:80 -m -w 3"]
 SYNC = """global_defs {
  lvs_sync_daemon dummy0 VI id 7
@@ -70,16 +64,9 @@ def load() -> None:
     subprocess.run(["modprobe", "ip_vs"], check=True)
 
 
-def unloaded() -> bool:
-    for name in modules():
-        subprocess.run(["modprobe", "-r", name], check=False, capture_output=True)
-    return not modules()
-
-
 @pytest.fixture
 def host() -> Iterator[Host]:
-    # The kernel may still be removing namespaces of earlier tests.
-    until(unloaded, "IPVS is not in use any more")
+    unload()
     RULE.write_text("install ip_vs /bin/false\n")
     try:
         with contextlib.closing(Net()) as net:
