@@ -10,10 +10,10 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.kernel import ipvs_connections
-from pyvrrp.observe.control import socket_path
 from pyvrrp.wire import ipvs_connections as wire
 from tests.kernel.helpers.copying_pair import copied
 from tests.kernel.helpers.traffic_bed import FAMILIES, PORT, VIP, VIP6, TrafficBed, public, server, virtual
+from tests.topology.helpers.daemons import show
 from tests.topology.helpers.lab import instance
 from tests.topology.helpers.net import inside
 from tests.waiting import until
@@ -64,11 +64,13 @@ def test_clients_keep_the_server_that_the_holder_of_the_vip_has_chosen(tmp_path:
         visit_all_pools(bed, "d1", "rs1")
         bed.start(configuration("rs1", 100), "d2")
         bed.until(lambda: templates(bed, "rs1") == 4, what="copies arrive although d2 has the VIPs on lo")
+        socket = bed.daemons["d1"].socket
         # While d1 reads the first report of d2, a busy guest can need longer for an answer than the API waits.
-        bed.until(lambda: "10.77.0.3 would take over" in bed.daemons["d1"].log(), what="d1 has the report of d2")
-        bed.daemons["d1"].show()
+        bed.until(
+            lambda: "10.77.0.3 would take over" in show("--socket", socket).stdout, what="d1 has the report of d2"
+        )
 
-        api.failover("web", socket=socket_path(bed.daemons["d1"].pid), force=True)
+        api.failover("web", socket=socket, force=True)
         bed.reload(configuration("rs2", 100), "d2")
         visit_all_pools(bed, "d2", "rs2")
         bed.until(lambda: copied(bed, "d2") >= 4, what="d2 follows d1")
