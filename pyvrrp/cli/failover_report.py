@@ -8,11 +8,11 @@ from functools import partial
 from shlex import quote
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import Result
-from pyvrrp.checkers.ask.deliveries import MANUAL
 from pyvrrp.cli.output import say
 from pyvrrp.cli.show import print_lines
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict, describe_rows, row_lines
+from pyvrrp.reachability.answers import Result
+from pyvrrp.reachability.deliveries import MANUAL
 from pyvrrp.sentences import listing
 from pyvrrp.units import seconds
 

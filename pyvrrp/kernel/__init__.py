@@ -24,8 +24,6 @@
 | BFD sockets | `bfd_sockets` |
 | socket filters; packet capture | `bpf`, `capture` |
 | whether one neighbor, such as a gateway, is reachable | `neighbor` |
-| which other machines have our VIPs (split brain) | `neighborhood` |
-| when a question may be sent, if the configuration limits ARP | `arp_pace` |
 | **Firewall and load balancing** | |
 | changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |
 | connection tracking | `conntrack` |

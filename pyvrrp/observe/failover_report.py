@@ -7,10 +7,10 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
-from pyvrrp.checkers.ask.answers import Port, describe_result
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
+from pyvrrp.reachability.answers import Port, describe_result
 from pyvrrp.sentences import listing
 from pyvrrp.units import SECOND, Micros, seconds
 

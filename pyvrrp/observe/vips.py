@@ -1,4 +1,4 @@
-"""Turns instances and their ports (`ports`) into the VIPs that `pyvrrp.checkers.ask` tests."""
+"""Turns instances and their ports (`ports`) into the VIPs that `pyvrrp.reachability` tests."""
 
 from __future__ import annotations
 
@@ -7,7 +7,6 @@ from dataclasses import replace
 from math import gcd
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.checkers.ask.answers import Place, Port, Vip
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
@@ -15,6 +14,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
+from pyvrrp.reachability.answers import Place, Port, Vip
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.ipvs_table import Destination, Table

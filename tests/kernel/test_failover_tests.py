@@ -14,9 +14,9 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.checkers.ask.local import watch_check
 from pyvrrp.cli.failover import try_failover
 from pyvrrp.config import load
+from pyvrrp.reachability.local import watch_check
 from tests.kernel.helpers.traffic_bed import DIRECTORS, PORT, VIP, VIP6, TrafficBed, pool, server, virtual
 from tests.topology.helpers.lab import CALM, instance
 from tests.topology.helpers.net import inside

@@ -18,7 +18,6 @@ from ipaddress import ip_address
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.checkers.ask.answers import Place, Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.connections.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
@@ -27,6 +26,7 @@ from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
+from pyvrrp.reachability.answers import Place, Port, PortAnswer, Reaction, Result, Vip
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.log import Log

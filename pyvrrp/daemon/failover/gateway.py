@@ -13,14 +13,14 @@ from ipaddress import ip_address
 from itertools import takewhile
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import Vip
-from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer, describe, name_gateways, name_vips
-from pyvrrp.checkers.ask.gateway import Question, ask_gateways
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.errors import reason_of
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Report
+from pyvrrp.reachability.answers import Vip
+from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer, describe, name_gateways, name_vips
+from pyvrrp.reachability.gateway import Question, ask_gateways
 from pyvrrp.units import seconds
 
 _TIMEOUT_SECONDS: Final = 60.0

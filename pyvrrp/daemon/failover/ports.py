@@ -12,8 +12,6 @@ from functools import cache, partial
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT, Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
-from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.core.lvs.ipvs_table import Table
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.errors import KernelError
@@ -28,6 +26,8 @@ from pyvrrp.observe.failover_report import Named, PortRow, Verdict
 from pyvrrp.observe.master_actions import master_actions
 from pyvrrp.observe.script_texts import Read, read_script
 from pyvrrp.observe.vips import VipMaker, has_thresholds, place_of
+from pyvrrp.reachability.answers import ARP_LIMIT, Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
+from pyvrrp.reachability.vips import ask
 from pyvrrp.wire.dns import RCODES
 
 _ASK_TIMEOUT_SECONDS: Final = 120.0

@@ -15,9 +15,6 @@ from functools import partial
 from shlex import quote
 from typing import TYPE_CHECKING, Final, Protocol
 
-from pyvrrp.checkers.ask.answers import Result
-from pyvrrp.checkers.ask.local import watch_check
-from pyvrrp.checkers.ask.vips import MAX_PORTS
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
@@ -43,6 +40,9 @@ from pyvrrp.observe.failover_report import (
     check_limit,
     parse_named,
 )
+from pyvrrp.reachability.answers import Result
+from pyvrrp.reachability.local import watch_check
+from pyvrrp.reachability.vips import MAX_PORTS
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:

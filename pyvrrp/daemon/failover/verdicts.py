@@ -6,12 +6,12 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT, PARTLY_TESTED, Place
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
 from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
+from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, Place
 from pyvrrp.sentences import listing
 
 

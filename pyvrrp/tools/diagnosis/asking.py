@@ -7,9 +7,6 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT, Place, Port, PortAnswer, Result, Vip, VipAnswer
-from pyvrrp.checkers.ask.deliveries import MANUAL
-from pyvrrp.checkers.ask.vips import ask
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.real_server import Forwarding
@@ -18,6 +15,9 @@ from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
 from pyvrrp.observe.ports import find_ports, program_of
 from pyvrrp.observe.vips import VipMaker, place_of
+from pyvrrp.reachability.answers import ARP_LIMIT, Place, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.reachability.deliveries import MANUAL
+from pyvrrp.reachability.vips import ask
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding

@@ -16,8 +16,6 @@ from ipaddress import ip_address
 from shlex import quote
 from typing import Any, Final, TextIO
 
-from pyvrrp.checkers.ask.answers import Port
-from pyvrrp.checkers.ask.deliveries import GatewayAnswer
 from pyvrrp.config import load
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
@@ -35,6 +33,8 @@ from pyvrrp.observe.control import OVERVIEW, ControlError, NotAllowedError, run_
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
+from pyvrrp.reachability.answers import Port
+from pyvrrp.reachability.deliveries import GatewayAnswer
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.tools.diagnosis import gateway, ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic

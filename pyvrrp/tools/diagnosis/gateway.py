@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import VipAnswer
-from pyvrrp.checkers.ask.deliveries import MANUAL, Delivery, GatewayAnswer, describe, name_gateways, name_vips
-from pyvrrp.checkers.ask.gateway import Question, ask_gateways
 from pyvrrp.errors import ConfigProblem, KernelError, Severity, reason_of
 from pyvrrp.model.vmac import DeviceKind
+from pyvrrp.reachability.answers import VipAnswer
+from pyvrrp.reachability.deliveries import MANUAL, Delivery, GatewayAnswer, describe, name_gateways, name_vips
+from pyvrrp.reachability.gateway import Question, ask_gateways
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.real_server import BEST_SOURCE

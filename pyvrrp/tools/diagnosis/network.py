@@ -9,18 +9,18 @@ from itertools import islice, zip_longest
 from shlex import join, quote
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT
 from pyvrrp.core.vrrp.advertiser import addresses_that_fit
 from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, Membership
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood, Place
 from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.summary import refused_signature
+from pyvrrp.reachability.answers import ARP_LIMIT
+from pyvrrp.reachability.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood, Place
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case

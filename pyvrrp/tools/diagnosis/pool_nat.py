@@ -9,11 +9,11 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Final
 
-from pyvrrp.checkers.ask.vips import TIMEOUT_SECONDS
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
+from pyvrrp.reachability.vips import TIMEOUT_SECONDS
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis import firewall, openings
 from pyvrrp.tools.diagnosis.case import Case

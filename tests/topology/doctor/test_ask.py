@@ -1,4 +1,4 @@
-"""Asking a VIP (`pyvrrp.checkers.ask`) in real networks. d1 asks, and d2 has the VIP."""
+"""Asking a VIP (`pyvrrp.reachability`) in real networks. d1 asks, and d2 has the VIP."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from pyvrrp.checkers.ask import vips
-from pyvrrp.checkers.ask.answers import Port, Reaction, Result, Vip, VipAnswer
-from pyvrrp.checkers.ask.local import LocalRequests
+from pyvrrp.reachability import vips
+from pyvrrp.reachability.answers import Port, Reaction, Result, Vip, VipAnswer
+from pyvrrp.reachability.local import LocalRequests
 from tests.topology.helpers.lab import VIP, Lab
 from tests.topology.helpers.listeners import Listeners
 from tests.topology.helpers.net import inside

@@ -13,8 +13,8 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.cli.failover import failover, resume
-from pyvrrp.kernel.neighborhood import Neighborhood
 from pyvrrp.observe.control import RefusedError, read_status, run_command
+from pyvrrp.reachability.neighborhood import Neighborhood
 from pyvrrp.units import MINUTE, SECOND
 from tests.topology.helpers.commands import add_release, events, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS, show

@@ -11,7 +11,7 @@ from ipaddress import ip_address
 
 import pytest
 
-from pyvrrp.kernel.neighborhood import Neighborhood
+from pyvrrp.reachability.neighborhood import Neighborhood
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces
 from tests.topology.helpers.echo import PORT, TIMEOUT, works

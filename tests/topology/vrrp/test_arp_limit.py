@@ -12,9 +12,9 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT
-from pyvrrp.kernel.neighborhood import Neighborhood
 from pyvrrp.model.arp_limits import ArpLimits
+from pyvrrp.reachability.answers import ARP_LIMIT
+from pyvrrp.reachability.neighborhood import Neighborhood
 from pyvrrp.units import SECOND
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.findings import doctor, of, report

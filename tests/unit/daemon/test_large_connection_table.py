@@ -12,7 +12,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.checkers.ask import local
 from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Dump, Service, ServiceState
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.daemon.checkers import unanswered_clients
@@ -23,6 +22,7 @@ from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
+from pyvrrp.reachability import local
 from pyvrrp.tools.diagnosis import ipvs_buckets, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers
 from pyvrrp.units import MINUTE

@@ -11,10 +11,10 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.daemon.connections import questions
 from pyvrrp.daemon.connections.messages import ANSWERS, QUESTIONS
 from pyvrrp.model.config import Config
+from pyvrrp.reachability.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from tests.conformance.helpers.play import instance
 from tests.unit.observe.helpers import example_status
 

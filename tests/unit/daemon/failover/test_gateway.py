@@ -8,12 +8,12 @@ from ipaddress import ip_interface
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import Vip
-from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
 from pyvrrp.cli.failover_report import print_report
 from pyvrrp.daemon.failover.gateway import GatewayTest, History, add_result, failure_back, failure_there
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
+from pyvrrp.reachability.answers import Vip
+from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
 from tests.topology.helpers.lab import instance
 from tests.unit.config.helpers.files import loaded
 

@@ -10,9 +10,6 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
-from pyvrrp.checkers.ask.direct import _Probe
-from pyvrrp.checkers.ask.sockets import Datagrams
 from pyvrrp.config import load
 from pyvrrp.core.lvs.ipvs_table import Destination, Service, Table
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
@@ -24,6 +21,9 @@ from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
 from pyvrrp.observe.vips import VipMaker
+from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result
+from pyvrrp.reachability.direct import _Probe
+from pyvrrp.reachability.sockets import Datagrams
 from pyvrrp.wire import probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Segment, Unreachable
 from tests.unit.config.helpers.files import source

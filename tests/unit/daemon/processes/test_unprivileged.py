@@ -14,13 +14,13 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import Vip
 from pyvrrp.daemon.connections import port_watch
 from pyvrrp.daemon.failover import ports as failover_ports
 from pyvrrp.daemon.processes import unprivileged
 from pyvrrp.daemon.processes.unprivileged import in_unprivileged_child
 from pyvrrp.kernel.listeners import Sockets
 from pyvrrp.model.config import Config
+from pyvrrp.reachability.answers import Vip
 
 
 @dataclass(frozen=True)

@@ -8,10 +8,10 @@ from ipaddress import ip_address, ip_interface
 
 import pytest
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.observe.others import Successor
+from pyvrrp.reachability.answers import Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.tools.diagnosis import asking
 from pyvrrp.tools.diagnosis.asking import Seen, failures
 from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms

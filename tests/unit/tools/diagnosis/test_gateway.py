@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
 from pyvrrp.errors import Severity
+from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
 from pyvrrp.tools.diagnosis import gateway
 from pyvrrp.tools.diagnosis.doctor import render
 from tests.unit.tools.diagnosis.helpers.examined import examine

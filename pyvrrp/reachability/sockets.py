@@ -10,12 +10,12 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.checkers.connection import connect, connection_error, open_socket, target_address
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.waiting import Socket
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.net import Address
+from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.units import seconds
 from pyvrrp.wire import dns
 

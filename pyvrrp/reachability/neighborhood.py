@@ -10,10 +10,10 @@ from contextlib import suppress
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.arp_pace import ASKING_SECONDS, ArpPace
 from pyvrrp.kernel.capture import Capture
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.net import Address
+from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual_mac

@@ -21,16 +21,16 @@ from enum import Enum, auto
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import ARP_LIMIT, Vip
-from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
-from pyvrrp.checkers.ask.direct import Direct
-from pyvrrp.checkers.ask.turns import Turns
-from pyvrrp.checkers.ask.vips import TIMEOUT_SECONDS, Machine, Way
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.raw_sockets import mac_address
 from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.net import Address
+from pyvrrp.reachability.answers import ARP_LIMIT, Vip
+from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
+from pyvrrp.reachability.direct import Direct
+from pyvrrp.reachability.turns import Turns
+from pyvrrp.reachability.vips import TIMEOUT_SECONDS, Machine, Way
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.frames import is_virtual_mac
 from pyvrrp.wire.probes import ACK, SYN, Echo, EchoKind, Path, Segment

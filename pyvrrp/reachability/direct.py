@@ -15,13 +15,13 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
-from pyvrrp.checkers.ask.answers import Port, PortAnswer, Result
-from pyvrrp.checkers.ask.sockets import Datagrams
-from pyvrrp.checkers.ask.turns import Turns
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.raw_sockets import mac_address
 from pyvrrp.net import Address
+from pyvrrp.reachability.answers import Port, PortAnswer, Result
+from pyvrrp.reachability.sockets import Datagrams
+from pyvrrp.reachability.turns import Turns
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Path, Segment, Unreachable
 

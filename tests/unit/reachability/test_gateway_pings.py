@@ -7,9 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.checkers.ask import gateway
-from pyvrrp.checkers.ask.answers import Vip
-from pyvrrp.checkers.ask.deliveries import Delivery, GatewayAnswer
+from pyvrrp.reachability import gateway
+from pyvrrp.reachability.answers import Vip
+from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
 from pyvrrp.wire import probes
 
 OWN_MAC = bytes.fromhex("020000000001")

@@ -1,4 +1,4 @@
-"""Lets the tasks of a command wait for their turns to send ARP or neighbor discovery (`kernel.arp_pace`)."""
+"""Lets the tasks of a command wait for their turns to send ARP or neighbor discovery (`reachability.pacing`)."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ import asyncio
 from collections import defaultdict
 from typing import Final
 
-from pyvrrp.kernel.arp_pace import ASKING_SECONDS, ArpPace
 from pyvrrp.model.arp_limits import ArpLimits, LimitKey
 from pyvrrp.net import Address
+from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
 
 KERNEL_REQUESTS: Final = 3
 """How often the kernel asks for a neighbor that does not answer."""

@@ -8,9 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.kernel import arp_pace
-from pyvrrp.kernel.arp_pace import ArpPace
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
+from pyvrrp.reachability import pacing
+from pyvrrp.reachability.pacing import ArpPace
 from pyvrrp.units import SECOND
 from pyvrrp.wire import neighbors
 
@@ -25,8 +25,8 @@ ANNOUNCEMENT = neighbors.encode_arp(neighbors.gratuitous(MAC, VIP))
 def clock(monkeypatch: pytest.MonkeyPatch) -> Mock:
     made = Mock(now=0.0)
     made.monotonic = lambda: made.now
-    monkeypatch.setattr(arp_pace, "time", made)
-    monkeypatch.setattr(arp_pace, "_listen", lambda: None)
+    monkeypatch.setattr(pacing, "time", made)
+    monkeypatch.setattr(pacing, "_listen", lambda: None)
     return made
 
 

@@ -11,10 +11,6 @@ from ipaddress import ip_interface
 from itertools import islice
 from typing import Final
 
-from pyvrrp.checkers.ask import sockets
-from pyvrrp.checkers.ask.answers import ARP_LIMIT, PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
-from pyvrrp.checkers.ask.direct import Direct
-from pyvrrp.checkers.ask.turns import KERNEL_REQUESTS, Turns
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.vmacs import LinuxVmacs
@@ -22,6 +18,10 @@ from pyvrrp.model.arp_limits import NO_LIMITS
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, Interface
+from pyvrrp.reachability import sockets
+from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.reachability.direct import Direct
+from pyvrrp.reachability.turns import KERNEL_REQUESTS, Turns
 from pyvrrp.units import SECOND
 from pyvrrp.wire.probes import Path
 

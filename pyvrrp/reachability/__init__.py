@@ -1,0 +1,16 @@
+"""The probes: they ask the network who has an address, and whether clients reach it.
+
+| question | modules |
+|---|---|
+| Does a VIP answer a client: ARP or neighbor discovery, TCP, DNS? | `vips`; arguments and results in `answers` |
+| The same with the sockets of health checks; with frames, as root | `sockets`; `direct` |
+| Where does the default gateway send the packets for a VIP? | `gateway`; results in `deliveries` |
+| Which other machines have our VIPs (split brain)? | `neighborhood` |
+| Has a request of another program stayed on this machine? | `local` |
+| When may a question be sent, if the configuration limits ARP? | `pacing`; with asyncio, `turns` |
+
+With frames, the routes, caches and IPVS table of this machine do not matter.
+
+The program on the server sees a TCP connection only with `thorough`. Never use that periodically: MariaDB
+and MySQL block a host that often connects without logging in.
+"""
