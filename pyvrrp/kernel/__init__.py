@@ -22,7 +22,7 @@
 | **Packets** | |
 | advertisements and gratuitous ARP; their sockets | `packets`, `raw_sockets` |
 | BFD sockets | `bfd_sockets` |
-| socket filters; packet capture | `bpf`, `capture` |
+| socket filters; frames for probes; packet capture | `bpf`, `packet_socket`, `capture` |
 | whether one neighbor, such as a gateway, is reachable | `neighbor` |
 | **Firewall and load balancing** | |
 | changing nftables; which devices the firewall's rules name | `nftables`, `ruleset` |

@@ -15,9 +15,8 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Final
 
-from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
-from pyvrrp.kernel.raw_sockets import mac_address
+from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Port, PortAnswer, Result
 from pyvrrp.reachability.sockets import Datagrams
@@ -25,14 +24,12 @@ from pyvrrp.reachability.turns import Turns
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Path, Segment, Unreachable
 
-_ETH_P_ALL: Final = 3
 _FIRST_PORT: Final = 0xF000
 """Source ports are from here to 65535. Linux gives few of them to connections."""
 _ATTEMPTS: Final = 3
 _OTHERS_SECONDS: Final = 0.02
 """How long to wait for more machines after the first has answered ARP."""
 _BUFFER_BYTES: Final = 1 << 20
-_FRAMES_AT_ONCE: Final = 1000
 _JUMP_AT_LEAST: Final = 0x35
 _MIN_TTL_OPTIONS: Final = {4: (socket.IPPROTO_IP, 21), 6: (socket.IPPROTO_IPV6, 73)}
 """IP_MINTTL and IPV6_MINHOPCOUNT, which Python lacks."""
@@ -80,11 +77,8 @@ class Direct:
         self._turns = turns
         self._introduced: set[tuple[str, Address | None]] = set()
         """The devices and source addresses from which a question was sent."""
-        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
-        with suppress(KernelError):  # too long for the kernel: `_read` ignores other frames too
-            bpf.attach(self._socket, _filter(sources))
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
+        self._socket = PacketSocket(_filter(sources), is_filter_optional=True)  # `_read` ignores other frames too
+        self._socket.set_buffer(_BUFFER_BYTES)
         self._owners: dict[tuple[str, Address], list[Callable[[bytes], None]]] = {}
         self._listeners: dict[int, Callable[[Segment | Unreachable], None]] = {}
         """By our port."""
@@ -99,27 +93,16 @@ class Direct:
 
     def mac(self, device: str) -> bytes | None:
         """Return the MAC address of a device, or None if it is no Ethernet device."""
-        try:
-            return mac_address(self._socket, device)
-        except OSError:
-            return None
-
-    def _send(self, device: str, frame: bytes) -> None:
-        with suppress(OSError):  # the device is down, or its queue is full: there is no answer then
-            self._socket.sendto(frame, (device, 0))
+        return self._socket.mac(device)
 
     def _read(self) -> None:
-        for _ in range(_FRAMES_AT_ONCE):
-            try:
-                frame, (device, _, kind, *_) = self._socket.recvfrom(4096)
-            except OSError:
-                return
-            if kind == socket.PACKET_OUTGOING or device == "lo":
+        for frame in self._socket.receive():
+            if frame.is_outgoing or frame.device == "lo":
                 continue
-            if (found := probes.owner(frame)) is not None:
-                for note in self._owners.get((device, found[0]), ()):
+            if (found := probes.owner(frame.data)) is not None:
+                for note in self._owners.get((frame.device, found[0]), ()):
                     note(found[1])
-            elif (seen := probes.decode(frame)) is not None:
+            elif (seen := probes.decode(frame.data)) is not None:
                 ports = (
                     (seen.target_port, seen.source_port) if isinstance(seen, Segment) else (seen.original.source_port,)
                 )
@@ -152,7 +135,7 @@ class Direct:
         self._owners.setdefault((device, vip), []).append(note)
         for attempt in range(_ATTEMPTS):
             if attempt == 0 or await self._turns.wait(device, vip):
-                self._send(device, neighbors.question(mac, vip, source))
+                self._socket.try_send(device, neighbors.question(mac, vip, source))
             if await self._wait(answered, seconds / _ATTEMPTS):
                 await asyncio.sleep(_OTHERS_SECONDS)
                 break
@@ -167,7 +150,7 @@ class Direct:
         if source is None or (device, source) in self._introduced or self._turns.pace.announcer(device, vip) is None:
             return
         self._introduced.add((device, source))
-        self._send(device, neighbors.question(mac, vip, source))
+        self._socket.try_send(device, neighbors.question(mac, vip, source))
 
     async def ask_port(
         self,
@@ -196,9 +179,9 @@ class Direct:
                         _open_sink(sinks, path.source.version, Port(ours, port.protocol), vrf)
                 self._listeners[ours] = probe.received
                 if payload is None:
-                    self._send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
+                    self._socket.try_send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
                 else:
-                    self._send(device, probes.udp_frame(path, ours, port.number, payload))
+                    self._socket.try_send(device, probes.udp_frame(path, ours, port.number, payload))
                 self._read()  # the answers to many probes would overflow the buffer
                 is_done = await self._wait(probe.done, seconds / len(payloads))
                 if is_done or (as_one_client and probe.answer.result is Result.ANSWERED):
@@ -207,7 +190,7 @@ class Direct:
             for ours in used:
                 if self._listeners.pop(ours, None) is not None and port.protocol == "tcp":
                     for frame in probe.last_frames(ours, is_balanced=is_balanced):
-                        self._send(device, frame)
+                        self._socket.try_send(device, frame)
             sinks.close()
         return probe.answer
 

@@ -11,19 +11,16 @@ from __future__ import annotations
 
 import asyncio
 import os
-import select
-import socket
 import time
 from collections.abc import Collection, Sequence
-from contextlib import closing, suppress
+from contextlib import closing
 from dataclasses import dataclass, replace
 from enum import Enum, auto
 from ipaddress import ip_address
 from typing import Final
 
-from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
-from pyvrrp.kernel.raw_sockets import mac_address
+from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import ARP_LIMIT, Vip
@@ -43,9 +40,7 @@ _GAP_SECONDS: Final = 0.02
 """The time between the pings for two VIPs."""
 _TTL: Final = 8
 """An EVPN fabric routes a packet twice on its way to a neighbor."""
-_ETH_P_ALL: Final = 3
 _BUFFER_BYTES: Final = 1 << 20
-_FRAMES_AT_ONCE: Final = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -336,17 +331,10 @@ class _Line:
 
     def __init__(self, vips: Sequence[Vip]) -> None:
         """Raises OSError without CAP_NET_RAW."""
-        kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
-        self._socket = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
-        with suppress(KernelError):  # `_receive` ignores other frames too
-            bpf.attach(self._socket, _filter([vip.address.ip for vip in vips if not vip.is_here]))
-        self._socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, _BUFFER_BYTES)
-        self.macs: dict[str, bytes] = {}
-        """Of all Ethernet devices of this machine."""
-        for _, name in socket.if_nameindex():
-            with suppress(OSError):  # it has gone
-                if (mac := mac_address(self._socket, name)) is not None:
-                    self.macs[name] = mac
+        watched = [vip.address.ip for vip in vips if not vip.is_here]
+        self._socket = PacketSocket(_filter(watched), is_filter_optional=True)  # `_receive` ignores other frames too
+        self._socket.set_buffer(_BUFFER_BYTES)
+        self.macs = self._socket.macs()
         self._pings: dict[int, tuple[_Probe, _Ping]] = {}
         self._watched: dict[Address, _Probe] = {}
 
@@ -363,34 +351,27 @@ class _Line:
         self._watched[vip] = probe
 
     def send(self, device: str, frame: bytes) -> None:
-        with suppress(OSError):  # the device is down, or its queue is full: there is no answer then
-            self._socket.sendto(frame, (device, 0))
+        self._socket.try_send(device, frame)
 
     def listen(self, seconds: float) -> None:
         end = time.monotonic() + seconds
         last_read = end + seconds  # this process may be stalled, so it also reads what is left, but not for ever
-        poll = select.poll()
-        poll.register(self._socket, select.POLLIN)
-        while poll.poll(max(0, end - time.monotonic()) * 1000):
+        while self._socket.wait(end - time.monotonic()):
             self._receive()
             if time.monotonic() > last_read:
                 return
 
     def _receive(self) -> None:
-        for _ in range(_FRAMES_AT_ONCE):
-            try:
-                frame, (device, _, kind, *_) = self._socket.recvfrom(4096)
-            except OSError:
-                return
-            if kind == socket.PACKET_OUTGOING or device == "lo":
+        for frame in self._socket.receive():
+            if frame.is_outgoing or frame.device == "lo":
                 continue
-            target_mac, source_mac = frame[:6], frame[6:12]
-            if (echo := probes.decode_echo(frame)) is not None:
+            target_mac, source_mac = frame.data[:6], frame.data[6:12]
+            if (echo := probes.decode_echo(frame.data)) is not None:
                 if echo.number in self._pings:
                     probe, ping = self._pings[echo.number]
                     probe.note_ping(ping, echo, target_mac, source_mac)
                 continue
-            seen = probes.decode(frame)
+            seen = probes.decode(frame.data)
             if isinstance(seen, Segment) and seen.flags & (SYN | ACK) == SYN and seen.target in self._watched:
                 self._watched[seen.target].note_client(target_mac, source_mac)
 

@@ -6,7 +6,6 @@ A backup answers its own requests if it has the VIP on lo. Its IPVS table sends 
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import Awaitable, Callable, Collection, Iterable
 from contextlib import closing, suppress
 from functools import partial
@@ -18,12 +17,12 @@ from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_clients import spell
 from pyvrrp.kernel.ipvs_listing import parse_rows, read_connections
+from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.net import Address
 
-_ETH_P_ALL: Final = 3
-_DESTINATION_OFFSET: Final = {4: 16, 6: 24}
-"""The offset in the IP header, by IP version."""
+_DESTINATION_OFFSET: Final = {4: 30, 6: 38}
+"""The offset in a frame, by IP version."""
 _POLL_SECONDS: Final = 5.0
 """IPVS keeps a closed connection in its table for 10 s."""
 _READ_TIMEOUT_SECONDS: Final = 20.0
@@ -86,19 +85,13 @@ class LocalRequests:
 
     def __init__(self, vips: Collection[Address]) -> None:
         """Raises OSError."""
-        self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC)
-        try:
-            with suppress(KernelError):  # the filter is too long: then each packet on lo counts
-                bpf.attach(self._socket, _filter(vips))
-            self._socket.bind(("lo", _ETH_P_ALL))
-        except OSError:
-            self._socket.close()
-            raise
+        # If the filter is too long, each packet on lo counts.
+        self._socket = PacketSocket(_filter(vips), device="lo", is_filter_optional=True)
 
     def describe(self) -> str:
         """Say what has stayed on this machine; empty if nothing has."""
         with suppress(OSError):  # there is no packet, or lo is down
-            self._socket.recv(1)
+            self._socket.receive_one()
             return "this machine has answered a request to the VIP itself"
         return ""
 

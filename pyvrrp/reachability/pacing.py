@@ -8,14 +8,13 @@ therefore always go first. Two senders that use the same pause still keep the li
 
 from __future__ import annotations
 
-import socket
 import time
-from contextlib import suppress
 from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
+from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.model.arp_limits import ArpLimits, LimitKey
 from pyvrrp.net import Address
 from pyvrrp.units import seconds
@@ -29,8 +28,6 @@ _POLL_SECONDS: Final = 0.01
 """A packet counts from the time when it is read, so it must be read soon."""
 _SHORT_SECONDS: Final = 0.001
 """An event loop cannot wait for less than this time."""
-_FRAMES_AT_ONCE: Final = 1000
-_ETH_P_ALL: Final = 3
 _ARP_ADDRESSES: Final = (slice(28, 32), slice(38, 42))
 """The sender and the target in a frame with ARP."""
 _NEIGHBOR_TARGET: Final = slice(62, 78)
@@ -95,12 +92,8 @@ class ArpPace:
     def _read(self) -> None:
         if self._socket is None:
             return
-        for _ in range(_FRAMES_AT_ONCE):
-            try:
-                frame, (device, _, kind, *_) = self._socket.recvfrom(256)
-            except OSError:
-                return
-            self.note(device, frame, is_own=kind == socket.PACKET_OUTGOING)
+        for frame in self._socket.receive():
+            self.note(frame.device, frame.data, is_own=frame.is_outgoing)
 
     def note(self, device: str, frame: bytes, *, is_own: bool) -> None:
         """Count a frame with ARP or neighbor discovery. Of other machines, only frames about a VIP count."""
@@ -114,18 +107,8 @@ class ArpPace:
             self._announced[self._announcement_key(device, seen.address)] = seen.mac
 
 
-def _listen() -> socket.socket | None:
-    kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC
+def _listen() -> PacketSocket | None:
     try:
-        listener = socket.socket(socket.AF_PACKET, kind, socket.htons(_ETH_P_ALL))
-    except OSError:
+        return PacketSocket(_FILTER)
+    except (OSError, KernelError):
         return None
-    try:
-        bpf.attach(listener, _FILTER)
-    except KernelError:
-        listener.close()
-        return None
-    with suppress(OSError):  # remove the frames that arrived before the filter was set
-        for _ in range(_FRAMES_AT_ONCE):
-            listener.recv(1)
-    return listener

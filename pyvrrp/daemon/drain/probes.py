@@ -6,9 +6,8 @@ names the drain, and its acknowledgment number is a random one that the sender r
 
 from __future__ import annotations
 
-import socket
 from collections.abc import Sequence
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, closing
 from ipaddress import ip_address
 from secrets import randbits
 from typing import Final
@@ -18,7 +17,7 @@ from pyvrrp.core.drain.rules import Path
 from pyvrrp.daemon.drain.network import Network
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import translated
-from pyvrrp.kernel.socket_buffers import set_receive_buffer
+from pyvrrp.kernel.packet_socket import SEND_ONLY, PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.wire import probes
 from pyvrrp.wire.neighbors import ETHERTYPE_IPV4, ETHERTYPE_IPV6
@@ -28,8 +27,6 @@ _SOURCE_PORT: Final = 9
 _ANY_CLIENT: Final = {4: "203.0.113.113", 6: "2001:db8:ffff::113"}
 """A probe has one of these addresses for documentation as its source if no client is connected."""
 _SEQUENCE_OFFSETS: Final = {ETHERTYPE_IPV4: 38, ETHERTYPE_IPV6: 58}
-_RAW: Final = socket.SOCK_RAW | socket.SOCK_NONBLOCK
-_FRAME_BYTES: Final = 128
 _BUFFER_BYTES: Final = 1024 * MAX_SEGMENTS
 
 
@@ -67,12 +64,11 @@ class Plan:
 
     def send(self, drain_id: str) -> None:
         """Send each probe once. Raises KernelError."""
-        with translated("send a probe"), socket.socket(socket.AF_PACKET, _RAW) as sock:
+        with translated("send a probe"), closing(PacketSocket(protocol=SEND_ONLY)) as sock:
             for device, addresses, number in self._probes:
                 port = self.ports[addresses.target][0]
                 frame = probes.tcp_frame(addresses, _SOURCE_PORT, port, _sequence(drain_id), probes.ACK, number)
-                with suppress(OSError):  # the device is down, so the test fails
-                    sock.sendto(frame, (device, int.from_bytes(frame[12:14], "big")))
+                sock.try_send(device, frame, protocol=int.from_bytes(frame[12:14], "big"))
 
 
 def _segments_of(services: Sequence[Service]) -> list[Segment]:
@@ -87,25 +83,23 @@ class Receiver:
 
     def __init__(self, drain_id: str) -> None:
         self._sequence = _sequence(drain_id)
-        self._sockets: list[socket.socket] = []
+        self._sockets: list[PacketSocket] = []
         with translated("listen for probes"), ExitStack() as stack:
             # A socket for one protocol gets a frame after the ingress filters of tc and nftables.
             for protocol, offset in _SEQUENCE_OFFSETS.items():
-                sock = socket.socket(socket.AF_PACKET, _RAW, socket.htons(protocol))
-                self._sockets.append(stack.enter_context(sock))
                 is_probe = (bpf.LOAD_WORD, 0, 0, offset), (bpf.JUMP_EQUAL, 0, 1, self._sequence)
-                bpf.attach(sock, (*is_probe, bpf.KEEP, bpf.DROP))
-                set_receive_buffer(sock, _BUFFER_BYTES, force=True)
+                sock = PacketSocket((*is_probe, bpf.KEEP, bpf.DROP), protocol=protocol)
+                stack.callback(sock.close)
+                sock.set_buffer(_BUFFER_BYTES)
+                self._sockets.append(sock)
             self.close = stack.pop_all().close
 
     def read(self) -> list[int]:
         """Return the numbers of the probes that have arrived since the last call."""
         numbers = []
         for sock in self._sockets:
-            with suppress(OSError):
-                for _ in range(MAX_SEGMENTS):
-                    frame, (_, _, kind, *_) = sock.recvfrom(_FRAME_BYTES)
-                    found = probes.decode(frame) if kind == socket.PACKET_HOST else None
-                    if isinstance(found, probes.Segment) and found.sequence == self._sequence:
-                        numbers.append(found.acknowledged)
+            for frame in sock.receive(MAX_SEGMENTS):
+                found = probes.decode(frame.data) if frame.is_for_this_device else None
+                if isinstance(found, probes.Segment) and found.sequence == self._sequence:
+                    numbers.append(found.acknowledged)
         return numbers
