@@ -34,7 +34,7 @@
 | **Processes** | |
 | running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |
 | running our own functions and programs in a child, with a timeout | `child` |
-| listing and watching all processes of the machine | `processlist` |
+| listing and watching all processes of the machine; which are in containers | `processlist`, `process_namespaces` |
 | programs and their listening sockets; listing and resetting their TCP connections | `listeners`, `tcp_sockets` |
 | checking a script before it runs; why it cannot run; its user | `scripts`, `file_access`, `obstacles`, `users` |
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |

@@ -33,6 +33,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
+| tracked processes in other containers | `tracked_containers` |
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
 | IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports`, `arp_rules` |

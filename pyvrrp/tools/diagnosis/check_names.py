@@ -18,6 +18,7 @@ CHECKS: Final = {
         " in place of pyvrrpd.",
         "status": "`pyvrrp show` reports a fault whose cause no other check has found.",
         "tracker": "A tracked script, process, unit or interface fails, here or on the other director.",
+        "tracker-container": "A tracked process is in another container.",
         "tracker-weight": "The weight of a tracker is too small to cause a failover.",
         "script-error": "A tracked script succeeds, although its shell prints an error.",
         "notify": "A notify script has failed.",

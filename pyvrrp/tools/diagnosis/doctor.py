@@ -77,6 +77,7 @@ from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
 from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.tools.diagnosis.stop_order import stop_order
+from pyvrrp.tools.diagnosis.tracked_containers import tracked_containers
 from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
@@ -149,7 +150,8 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     except KernelError as error:
         reason = NEEDS_ROOT if os.geteuid() else str(error)
         unread.append(Unread("advertisements of other directors", reason, "pyvrrp sniff"))
-    found = with_causes(diagnose(case, DAEMON), diagnose(case, [stopped_services]))  # meanwhile, the network answers
+    # Meanwhile, the network answers.
+    found = with_causes(diagnose(case, DAEMON), diagnose(case, [tracked_containers, stopped_services]))
     # `own_rules` is not in MACHINE, because it tries rules in this kernel, whatever the host of the case is.
     found += diagnose(case, (*MACHINE, own_rules))
     found += _of_file(case)

@@ -273,6 +273,9 @@ class Host:
     """IP versions with too many routes to list, as on a BGP router. `default_routes` may then lack other tables."""
     ipvs_clients: Callable[[], ClientTable] | None = None
     """Returns the connections of IPVS, which it reads only once."""
+    is_in_other_container: Callable[[int], bool] = lambda pid: False
+    sees_only_own_container: bool = False
+    """pyvrrp runs in a container, and `programs` lacks the processes outside it."""
     own_addresses: frozenset[Address] = field(init=False)
 
     def __post_init__(self) -> None:

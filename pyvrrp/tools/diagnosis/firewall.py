@@ -233,6 +233,10 @@ class Firewall:
                 rules.setdefault((rule.mark, rule.mark_mask), []).append(rule)
         return found
 
+    def may_mark(self, packet: Mapping[str, Value]) -> bool:
+        """Whether a rule may set a mark on a packet that this machine forwards."""
+        return any(self._reachable("mark", (*HOOKS["forward"], "nat prerouting", "nat postrouting"), packet))
+
     def dnat_rules(self, packet: Mapping[str, Value]) -> list[Rule]:
         """Returns the DNAT rules that may apply to an arriving packet."""
         return list(self._reachable("dnat", ("nat prerouting",), _completed("input", packet)))

@@ -23,6 +23,7 @@ from pyvrrp.kernel import nftables, selinux
 from pyvrrp.kernel.ipvs_clients import read_client_table
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
 from pyvrrp.kernel.obstacles import is_script
+from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.kernel.route_lookups import summarize_routes
 from pyvrrp.observe.control import (
@@ -132,6 +133,8 @@ def gather() -> Host:
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
         daemons=daemons,
         programs=programs,
+        is_in_other_container=is_in_other_container,
+        sees_only_own_container=sees_only_own_container(),
         settings=LazyMapping(lambda program: _settings(program, listeners)),
         is_disabled=lambda unit: _boot_state(unit) == "disabled" and not _is_wanted_at_boot(unit),
         unit_order=_unit_order,

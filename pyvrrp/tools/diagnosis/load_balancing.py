@@ -144,6 +144,8 @@ def _copies(case: Case) -> Iterator[ConfigProblem]:
     if host.firewall is None or not inside or find(case.config) is not None:  # the provider's address moves, too
         return
     packet: dict[str, Value] = {"family": "ipv4", "saddr": inside}
+    if not host.firewall.may_mark(packet):
+        packet["mark"] = 0  # Podman masquerades by a mark, which only packets from this machine and its containers get
     if any(host.firewall.translates({**packet, "oifname": name}, ("masquerade",)) for name in devices):
         message = "the firewall masquerades connections: they use this machine's own address"
         hint = "write `snat to` and a virtual address instead of `masquerade`"

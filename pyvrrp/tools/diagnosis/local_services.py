@@ -220,7 +220,7 @@ def _unbindable_vips(case: Case, vips: list[Address]) -> dict[str, Address]:
 def _not_running(case: Case, service: LocalService, target: Target, works: Observation) -> Iterator[ConfigProblem]:
     """A tracked program is missing on a backup, or before the first start. A master has the daemon's finding."""
     host, name, vips = case.host, service.name, [vip.address for vip in service.vips]
-    if not vips:
+    if not vips or host.sees_only_own_container:  # see `tracked_containers`
         return
     # A script can also look for a process that only the primary of a database has.
     is_installed = bool(host.settings.get(name)) and not isinstance(target, Container)

@@ -18,6 +18,8 @@ from shutil import which
 from typing import Final
 
 from pyvrrp.kernel import processlist
+from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
+from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
 
 _PROXIES: Final = {
@@ -58,6 +60,8 @@ _UNITS: Final = {
 """The usual unit of a service that has several names."""
 _PROCESS_NAME_MAX: Final = 15
 """The kernel truncates a process name to this many bytes."""
+_PODMAN_FILES: Final = (".container", ".kube", ".pod")
+"""Podman generates units from such files (Quadlet). A generated unit cannot be enabled."""
 _SYSTEM_BUS: Final = "/run/dbus/system_bus_socket"
 _SYSTEMCTL_TIMEOUT_SECONDS: Final = 10
 
@@ -71,6 +75,8 @@ class LocalService:
     process: str | None
     """The tracked process. None: the unit is tracked."""
     warnings: tuple[str, ...] = ()
+    is_in_container: bool = False
+    """A container engine runs it, so `systemctl enable` would fail, or start a second copy."""
 
     @property
     def kind(self) -> str:
@@ -108,27 +114,55 @@ def parse_service(text: str) -> LocalService:
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
     if unit and known not in PROCESSES:
-        return LocalService(name=name, process=None, warnings=(*_unit_warnings(name, unit), *_advice(name)))
+        warnings = (*_unit_warnings(name, unit), *_advice(name))
+        is_from_podman = unit.get("SourcePath", "").endswith(_PODMAN_FILES)
+        return LocalService(name=name, process=None, warnings=warnings, is_in_container=is_from_podman)
+    return _service_by_process(name, known)
+
+
+def _service_by_process(name: str, known: str) -> LocalService:
+    """`known`: the name that the user wrote, in lower case."""
     # An instance of a template, such as redis-server@cache, runs the program of the template.
     program = name.partition("@")[0]
     candidates = PROCESSES.get(known) or PROCESSES.get(program) or (program[:_PROCESS_NAME_MAX],)
-    names = set(map(processlist.process_name, processlist.process_ids()))
-    running = [process for process in candidates if process.encode() in names]
+    names = {pid: processlist.process_name(pid) for pid in processlist.process_ids()}
+    running = [process for process in candidates if process.encode() in names.values()]
     installed = [process for process in candidates if which(process) or which(process, path="/usr/sbin")]
     process = [*running, *installed, *candidates][0]
+    pids = [pid for pid, found in names.items() if found == process.encode()]
+    contained = [pid for pid in pids if is_in_other_container(pid)]
+    is_in_container = bool(pids) and contained == pids
     warnings = []
-    if not running:
-        warning = f"The process `{process}` does not run on this machine now."
-        if known not in PROCESSES:
-            similar = get_close_matches(known, PROCESSES, n=1, cutoff=0.75)
-            warning += f" Did you mean {similar[0]}?" if similar else " If `ps -e` shows another name, use that one."
-        warnings.append(warning)
-    return LocalService(name=name, process=process, warnings=(*warnings, *_advice(name)))
+    if not pids:
+        warnings.append(_why_not_found(process, known))
+    elif contained:
+        warnings.append(
+            f"The process `{process}` {'runs' if is_in_container else 'also runs'} in a container."
+            f" If your service stops, any other `{process}` on this machine keeps the address here."
+            f" Track a request instead: {RECIPE}."
+        )
+    warnings += _advice(name)
+    return LocalService(name=name, process=process, warnings=tuple(warnings), is_in_container=is_in_container)
+
+
+def _why_not_found(process: str, known: str) -> str:
+    if sees_only_own_container():
+        return (
+            f"pyvrrp runs in a container, and cannot see a process `{process}` outside it."
+            f" With this file, the director would stay in FAULT. Track a request instead: {RECIPE}."
+            " For a process of the host, start the container of pyvrrp with --pid host."
+        )
+    warning = f"The process `{process}` does not run on this machine now."
+    if known in PROCESSES:
+        return warning
+    if similar := get_close_matches(known, PROCESSES, n=1, cutoff=0.75):
+        return f"{warning} Did you mean {similar[0]}?"
+    return f"{warning} If `ps -e` shows another name, use that one."
 
 
 def _read_unit(name: str) -> dict[str, str]:
     """Some properties of a service. Empty if systemd does not run, or has no such unit."""
-    command = ["systemctl", "show", "--property=Id,LoadState,Type", f"{name}.service"]
+    command = ["systemctl", "show", "--property=Id,LoadState,Type,SourcePath", f"{name}.service"]
     try:
         done = subprocess.run(command, capture_output=True, text=True, timeout=_SYSTEMCTL_TIMEOUT_SECONDS, check=False)
     except (OSError, subprocess.TimeoutExpired):

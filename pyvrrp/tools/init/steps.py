@@ -11,6 +11,7 @@ from typing import Final
 from pyvrrp.core.lvs.failed_servers import GONE
 from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.daemon.options import Options as DaemonOptions
+from pyvrrp.kernel.process_namespaces import sees_only_own_container
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
@@ -20,6 +21,10 @@ from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import Pool
 
 CONFIG_FILE: Final = DaemonOptions().config_file
+_COMPOSE_RUN: Final = "docker compose run --rm --entrypoint pyvrrp pyvrrp"
+_IF_DOCTOR_FAILS: Final = (
+    "If doctor finds a problem, the daemon does not start. Correct the problem, and repeat the last line."
+)
 
 
 def service_notes(pair: Pair) -> Iterator[str]:
@@ -46,18 +51,23 @@ def _paragraph(text: str, *commands: str) -> str:
 def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     """The text of each step from the files to a running service."""
     is_pair = len(paths) > 1
-    yield _paragraph(f"Try the {'files' if is_pair else 'file'} without a network:", f"pyvrrp simulate {join(paths)}")
+    is_in_image = "PYVRRP_IMAGE" in os.environ or sees_only_own_container()
+    if not is_in_image:  # the next container may not have these paths
+        files = "files" if is_pair else "file"
+        yield _paragraph(f"Try the {files} without a network:", f"pyvrrp simulate {join(paths)}")
     if pair.pool is not None:
         yield from _pool_steps(pair.pool, pair.vip)
     if copies := _copy_instructions(paths, pair):
         yield "".join(map(_paragraph, copies))
-    yield _start_step("each director" if is_pair else "the director", pair)
-    yield _paragraph("After a few seconds, look at the result:", "pyvrrp show")
+    where = "each director" if is_pair else "the director"
+    yield _container_start_step(where, pair) if is_in_image else _start_step(where, pair)
+    pyvrrp = "docker exec pyvrrp pyvrrp" if is_in_image else "pyvrrp"
+    yield _paragraph("After a few seconds, look at the result:", f"{pyvrrp} show")
     if is_pair:
         yield _paragraph(
             "Test a real failover on the master. If you add notify scripts, the test runs them,"
             " so do not test a database that they promote.",
-            "pyvrrp failover --test",
+            f"{pyvrrp} failover --test",
         )
 
 
@@ -102,29 +112,43 @@ def _pool_steps(pool: Pool, vip: Interface) -> Iterator[str]:
     )
 
 
-def _start_step(where: str, pair: Pair) -> str:
+def _sysctl_commands(pair: Pair) -> list[str]:
     commands = []
     if pair.services:
         versions = sorted({vip.version for vip in pair.vips})
         settings = [(f"net/ipv{version}/ip_nonlocal_bind", 1) for version in versions]
         commands.append(set_sysctls(*settings))
-        names = join(service.name for service in pair.services)
-        # A service that could not bind the address has failed, and one that runs has its former configuration.
-        commands += (f"systemctl {verb} {names}" for verb in ("enable", "restart"))
     # For IPv6, doctor prints the command, because forwarding can remove this machine's default route.
     has_ipv4_nat = pair.pool is not None and pair.pool.method == "NAT" and pair.vip.version == 4
     if has_ipv4_nat or pair.uplink is not None:
         commands.append(set_sysctls(("net/ipv4/ip_forward", 1)))
+    return commands
+
+
+def _container_start_step(where: str, pair: Pair) -> str:
+    commands = _sysctl_commands(pair)
+    if pair.pool is not None:  # the container cannot load it
+        commands.append("modprobe ip_vs && echo ip_vs > /etc/modules-load.d/pyvrrp.conf")
+    # Compose would leave a running container with its former configuration.
+    commands.append(f"{_COMPOSE_RUN} doctor --before-start && docker compose up --detach --force-recreate")
+    text = f"Start the container. On {where}, run as root, in the directory of compose.yaml (see containers.md):"
+    return _paragraph(text, *commands) + _paragraph(_IF_DOCTOR_FAILS)
+
+
+def _start_step(where: str, pair: Pair) -> str:
+    commands = _sysctl_commands(pair)
+    names = [service.name for service in pair.services if not service.is_in_container]
+    if names:
+        # A service that could not bind the address has failed, and one that runs has its former configuration.
+        commands += (f"systemctl {verb} {join(names)}" for verb in ("enable", "restart"))
     # A new master can take another cluster down, so nothing may start it after doctor has failed.
     doctor = "pyvrrp doctor --before-start"
     # If the daemon runs already, only the reload loads the file.
     commands.append(f"{doctor} && systemctl enable --now pyvrrp && pyvrrp reload")
     text = _paragraph(f"Start the daemon. On {where}, run as root:", *commands)
-    text += _paragraph(
-        "If doctor finds a problem, the daemon does not start. Correct the problem, and repeat the last line."
-    )
+    text += _paragraph(_IF_DOCTOR_FAILS)
     if pair.services and not os.path.isdir("/run/systemd/system"):
-        restarts = (f"service {quote(service.name)} restart" for service in pair.services)
+        restarts = (f"service {quote(name)} restart" for name in names)
         text += _paragraph(
             "Without systemd, use these in place of the lines with systemctl."
             " Also run them at each boot, but without doctor:",

@@ -20,6 +20,7 @@ case $3 in
 shop.service | store.service) printf 'Id=shop.service\\nLoadState=loaded\\nType=simple\\n' ;;
 shop@eu.service | haproxy.service) printf 'Id=%s\\nLoadState=loaded\\nType=notify\\n' $3 ;;
 vpn.service) printf 'Id=vpn.service\\nLoadState=loaded\\nType=oneshot\\n' ;;
+blog.service) printf 'Id=blog.service\\nLoadState=loaded\\nSourcePath=/etc/containers/systemd/blog.container\\n' ;;
 mysql.service) printf 'Id=mariadb.service\\nLoadState=loaded\\nType=notify\\n' ;;
 *) printf 'Id=%s\\nLoadState=not-found\\nType=\\n' $3 ;;
 esac
@@ -165,3 +166,32 @@ def test_the_printed_command_lets_a_backup_bind_the_vip(tmp_path: Path, vip: str
         grep -r ip_nonlocal_bind /etc/sysctl.d"""
     done = in_namespace(script, tmp_path)
     assert done.returncode == 0, done.stdout + done.stderr
+
+
+@pytest.mark.parametrize(("contained", "words"), [({7, 8}, "runs"), ({8}, "also runs")])
+def test_a_process_in_a_container(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, contained: set[int], words: str
+) -> None:
+    monkeypatch.setattr(init_service.processlist, "process_ids", lambda: [7, 8])
+    monkeypatch.setattr(init_service, "is_in_other_container", contained.__contains__)
+    said = init(tmp_path / "a.conf", *VIP, "--service", "mariadb", "--service", "haproxy").stdout
+    assert f"`mariadbd` {words} in a container" in said
+    assert init_service.RECIPE in " ".join(said.split())
+    units = "haproxy" if contained == {7, 8} else "mariadb haproxy"
+    assert re.findall(r"systemctl (?:enable|restart) (\w.*)", said) == [units, units]
+
+
+def test_a_unit_that_podman_generates_is_not_enabled(tmp_path: Path) -> None:
+    said = init(tmp_path / "a.conf", *VIP, "--service", "blog").stdout
+    assert tracked(tmp_path / "a.conf") == ["blog.service"]
+    assert "systemctl enable blog" not in said
+
+
+def test_the_steps_inside_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYVRRP_IMAGE", "1")
+    monkeypatch.setattr(init_service, "sees_only_own_container", lambda: True)
+    said = " ".join(init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP, "--service", "nginx").stdout.split())
+    assert "systemctl" not in said
+    assert "--pid host" in said
+    assert "doctor --before-start && docker compose up" in said
+    assert "docker exec pyvrrp pyvrrp failover --test" in said
