@@ -1,10 +1,26 @@
-# The image of pyvrrp, from the Debian package. In a checkout of pyvrrp:
-#     conf/deb/build
-#     docker build --tag REGISTRY/pyvrrp:1 --file conf/container/Dockerfile dist
-# The package needs the Python that built it or a newer one. curl is for scripts that check a service.
-FROM debian:trixie-slim
-COPY pyvrrp_*.deb /tmp/
+# The image of pyvrrp. In a checkout of pyvrrp:
+#     docker build --tag pyvrrp:1 --file conf/container/Dockerfile .
+# In place of the checkout, you can name a directory with the Debian package, such as dist after conf/deb/build. That
+# package must come from a Python that is not newer than the one of the image.
+FROM debian:trixie-slim AS build
+# git tells the build its commit, which `pyvrrp --version` shows.
 RUN apt-get update \
- && apt-get install --yes --no-install-recommends ca-certificates curl libnftables1 /tmp/pyvrrp_*.deb \
+ && apt-get install --yes --no-install-recommends ca-certificates git python3-pip
+COPY . /context/
+RUN mkdir /package \
+ && if [ -e /context/conf/deb/build ]; then \
+        python3 /context/conf/deb/build /package; \
+    else \
+        cp /context/pyvrrp_*.deb /package; \
+    fi
+
+FROM debian:trixie-slim
+COPY --from=build /package/pyvrrp_*.deb /tmp/
+# curl and dig (bind9-dnsutils) are for scripts that check a service. `pyvrrp doctor` reads the firewall with nft.
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends \
+        bind9-dnsutils ca-certificates curl libnftables1 nftables /tmp/pyvrrp_*.deb \
  && rm -r /var/lib/apt/lists /tmp/pyvrrp_*.deb
+# With this variable, pyvrrp prints commands for Docker instead of systemd.
+ENV PYVRRP_IMAGE=1
 ENTRYPOINT ["pyvrrpd", "-n", "-l"]

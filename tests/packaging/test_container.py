@@ -38,8 +38,9 @@ MOUNTS = "mount -t proc proc proc; mount --rbind /dev dev"
 
 
 def instructions() -> list[tuple[str, str]]:
-    """The instructions of the Dockerfile."""
+    """The instructions of the last stage of the Dockerfile. test_docker.py also runs the build stage."""
     text = re.sub(r"^#.*\n", "", (FILES / "Dockerfile").read_text(), flags=re.MULTILINE).replace("\\\n", "")
+    text = text[text.rindex("FROM ") :]
     return [(word, rest) for word, _, rest in (line.partition(" ") for line in text.splitlines())]
 
 
@@ -55,15 +56,15 @@ def image(package: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
             for name in ("hosts", "resolv.conf"):
                 shutil.copy(f"/etc/{name}", place / "etc")
         elif word == "COPY":
-            pattern, target = rest.split()
-            for path in package.glob(pattern):
+            _, pattern, target = rest.split()
+            for path in package.glob(Path(pattern).name):
                 shutil.copy(path, place / target[1:])
         elif word == "RUN":
             script = f"cd {place}; {MOUNTS}; exec chroot . env -i {PATH} sh -c {shlex.quote(rest)}"
             done = subprocess.run(["unshare", "--mount", "sh", "-ec", script], capture_output=True, text=True)
             assert done.returncode == 0, done.stdout + done.stderr
         else:
-            assert word == "ENTRYPOINT"
+            assert word in ("ENV", "ENTRYPOINT")
     return place
 
 
