@@ -1,13 +1,15 @@
-"""Where the default gateway delivers the packets for a VIP: the results of `gateway`, and sentences about them."""
+"""Decides from the pings of `gateway` where the packets for a VIP go, and makes sentences about that."""
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
-from enum import StrEnum
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum, StrEnum, auto
 from typing import Final
 
+from pyvrrp.net import Address
 from pyvrrp.sentences import listing
+from pyvrrp.wire.probes import Echo, EchoKind
 
 MANUAL: Final = 'see "The VIP has moved, but clients do not follow" in troubleshooting.md'
 
@@ -48,6 +50,118 @@ class GatewayAnswer:
     """With ELSEWHERE on the master: the MAC address of the other machine."""
     doubt: str = ""
     """Why this does not show whether clients are served, as the end of a sentence."""
+
+
+class Ping(Enum):
+    """The pings for one VIP. All but the last go to the MAC address of the gateway."""
+
+    THROUGH = auto()
+    """From the own address to the VIP. The gateway forwards it as it forwards the packets of clients."""
+    FROM_VIP = auto()
+    """From the VIP to the gateway. The answer takes the same way."""
+    FROM_VIP_EXPIRING = auto()
+    """From the VIP with the TTL 1, as traceroute sends it. A gateway that drops pings may still report the error."""
+    FROM_OWN = auto()
+    FROM_OWN_EXPIRING = auto()
+    """These two are the same from the own address, for comparison."""
+    DIRECT = auto()
+    """From a backup to the MAC address of the master, for comparison."""
+
+
+PINGS_FROM_VIP: Final = frozenset({Ping.FROM_VIP, Ping.FROM_VIP_EXPIRING})
+_FOR_COMPARISON: Final = frozenset({Ping.FROM_OWN, Ping.FROM_OWN_EXPIRING, Ping.DIRECT})
+
+
+class Evidence:
+    """What has arrived for one VIP, and the verdict."""
+
+    def __init__(self, gateway: GatewayAnswer, own_address: Address, own_macs: Collection[bytes]) -> None:
+        """`gateway` is the answer without a verdict."""
+        self._gateway = gateway
+        self._gateway_mac = parse_mac(gateway.gateway_mac)
+        self._is_master = gateway.is_master
+        self._own_address = own_address
+        self._own_macs = own_macs
+        self._answered: set[Ping] = set()
+        self._has_returned = False
+        self._is_translated = False
+        self._has_new_client = False
+        self._other_mac = b""
+        """Where a packet for the VIP went, if not to this machine."""
+        self._is_routed_away = False
+
+    def note_ping(self, ping: Ping, echo: Echo, target_mac: bytes, source_mac: bytes) -> None:
+        """Judge a ping for this VIP, or an answer to it, that has arrived."""
+        is_for_us = target_mac in self._own_macs
+        if target_mac == self._gateway_mac:
+            return  # a switch or another interface of this machine shows us our own frame
+        if echo.kind is EchoKind.REQUEST:
+            if ping is Ping.THROUGH and is_for_us:
+                self._has_returned = True
+                self._is_translated = echo.source != self._own_address
+            elif ping is Ping.THROUGH:
+                self._other_mac = target_mac  # the switch floods frames for a machine that is gone
+        elif ping in PINGS_FROM_VIP and not is_for_us:
+            self._other_mac = target_mac
+        elif ping is not Ping.THROUGH:
+            self._answered.add(ping)
+        elif echo.kind is EchoKind.REPLY:
+            self._answered.add(ping)
+            self._is_routed_away = source_mac == self._gateway_mac
+            self._other_mac = source_mac
+
+    def note_client(self, target_mac: bytes, source_mac: bytes) -> None:
+        """A real client opens a connection to the VIP. That is the only evidence if the gateway drops all pings."""
+        if source_mac == self._gateway_mac and target_mac in self._own_macs:
+            self._has_new_client = True
+
+    @property
+    def is_decided(self) -> bool:
+        if self._is_master:
+            return not self._answered.isdisjoint(PINGS_FROM_VIP)
+        return self._has_returned or Ping.THROUGH in self._answered
+
+    def answer(self) -> GatewayAnswer:
+        answer = replace(
+            self._gateway,
+            has_returned=self._has_returned,
+            is_translated=self._is_translated,
+        )
+        return self._as_master(answer) if self._is_master else self._as_backup(answer)
+
+    def _as_master(self, answer: GatewayAnswer) -> GatewayAnswer:
+        gateway = f"the gateway {answer.gateway}"
+        answers_own = not self._answered.isdisjoint(_FOR_COMPARISON)
+        only_own = f"{gateway} answers this director's own address, but not the VIP"
+        only_own += "; a switch or hypervisor may block the VIP"
+        if self.is_decided or (self._has_returned and not answers_own):
+            return replace(answer, delivery=Delivery.HERE)
+        if self._has_returned:
+            return replace(answer, delivery=Delivery.ONE_WAY, doubt=only_own)
+        if self._is_routed_away:  # or it is the other master on an isolated switch port
+            return GatewayAnswer(vip=answer.vip, doubt=f"{gateway} seems to route the VIP to another network")
+        if self._other_mac:
+            return replace(answer, delivery=Delivery.ELSEWHERE, other_mac=self._other_mac.hex(":"))
+        if answers_own:
+            return replace(answer, delivery=Delivery.LOST, doubt=only_own)
+        return replace(answer, doubt=f"{gateway} answers no ping")
+
+    def _as_backup(self, answer: GatewayAnswer) -> GatewayAnswer:
+        gateway = f"the gateway {answer.gateway}"
+        if self._has_returned:
+            return replace(answer, delivery=Delivery.HERE)
+        if Ping.THROUGH in self._answered:
+            return replace(answer, delivery=Delivery.ELSEWHERE)
+        if self._has_new_client:
+            return replace(answer, delivery=Delivery.HERE)
+        if Ping.DIRECT in self._answered:
+            doubt = f"{gateway} does not forward a ping to the other director"
+            return replace(answer, delivery=Delivery.LOST, doubt=doubt)
+        return replace(answer, doubt=f"the other director answers no ping, neither directly nor through {gateway}")
+
+
+def parse_mac(text: str) -> bytes:
+    return bytes.fromhex(text.replace(":", ""))
 
 
 def name_vips(answers: Iterable[GatewayAnswer]) -> str:

@@ -1,7 +1,7 @@
 """Finds out where the default gateway sends the packets for a VIP. Clients behind it depend on its neighbor cache.
 
 All pings are frames to a MAC address, so the routes and the firewall of this machine do not matter. Gateways drop
-different kinds of pings, so `_Ping` has several.
+different kinds of pings, so there are several. `deliveries` decides what the answers mean.
 
 Only the master sends from the VIP. Some gateways learn MAC addresses from such packets, and would send the clients to
 a backup.
@@ -12,10 +12,9 @@ from __future__ import annotations
 import asyncio
 import os
 import time
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
-from enum import Enum, auto
 from ipaddress import ip_address
 from typing import Final
 
@@ -24,13 +23,13 @@ from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import ARP_LIMIT, Vip
-from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
+from pyvrrp.reachability.deliveries import PINGS_FROM_VIP, Evidence, GatewayAnswer, Ping, parse_mac
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import Turns
 from pyvrrp.reachability.vips import TIMEOUT_SECONDS, Machine, Way
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.frames import is_virtual_mac
-from pyvrrp.wire.probes import ACK, SYN, Echo, EchoKind, Path, Segment
+from pyvrrp.wire.probes import ACK, SYN, Path, Segment
 
 MAX_VIPS: Final = 32
 """Routers limit the packets for their CPU, so more pings could be lost."""
@@ -50,26 +49,6 @@ class Question:
     """The same gateway is asked again. A backup may lack the route to it."""
     master_mac: str = ""
     """On a backup: the MAC address that answers for the VIP."""
-
-
-class _Ping(Enum):
-    """The pings for one VIP. All but the last go to the MAC address of the gateway."""
-
-    THROUGH = auto()
-    """From the own address to the VIP. The gateway forwards it as it forwards the packets of clients."""
-    FROM_VIP = auto()
-    """From the VIP to the gateway. The answer takes the same way."""
-    FROM_VIP_EXPIRING = auto()
-    """From the VIP with the TTL 1, as traceroute sends it. A gateway that drops pings may still report the error."""
-    FROM_OWN = auto()
-    FROM_OWN_EXPIRING = auto()
-    """These two are the same from the own address, for comparison."""
-    DIRECT = auto()
-    """From a backup to the MAC address of the master, for comparison."""
-
-
-_FROM_VIP: Final = frozenset({_Ping.FROM_VIP, _Ping.FROM_VIP_EXPIRING})
-_FOR_COMPARISON: Final = frozenset({_Ping.FROM_OWN, _Ping.FROM_OWN_EXPIRING, _Ping.DIRECT})
 
 
 def ask_gateways(questions: Sequence[Question], *, virtual: Collection[Address] = ()) -> list[GatewayAnswer]:
@@ -193,7 +172,7 @@ def _ping(targets: Sequence[_Target]) -> None:
     with closing(_Line([target.question.vip for target in targets])) as line:
         all_probes = [_Probe(target, line) for target in targets]
         for attempt, seconds in enumerate(_WAITS_SECONDS):
-            waiting = [probe for probe in all_probes if not probe.is_decided]
+            waiting = [probe for probe in all_probes if not probe.evidence.is_decided]
             if not waiting:
                 break
             for probe in waiting:
@@ -201,133 +180,59 @@ def _ping(targets: Sequence[_Target]) -> None:
                 line.listen(_GAP_SECONDS)
             line.listen(seconds)
     for target, probe in zip(targets, all_probes, strict=True):
-        target.answer = probe.answer()
+        target.answer = probe.evidence.answer()
+
+
+def _own_macs(target: _Target, macs: Mapping[str, bytes]) -> set[bytes]:
+    """Return the MAC addresses which show that a frame is for this director."""
+    vip = target.question.vip
+    own = set(macs.values())
+    if vip.is_here:
+        return own
+    # All directors have a virtual MAC address, and a switch may flood the frames for it.
+    shared = {macs.get(vip.device)} - {macs.get(target.way.device)}
+    return {mac for mac in own - shared if not is_virtual_mac(mac)}
 
 
 class _Probe:
-    """The pings for one VIP, and what has arrived."""
+    """Sends the pings for one VIP."""
 
     def __init__(self, target: _Target, line: _Line) -> None:
         self._vip = target.question.vip
         self._device = target.way.device
         self._own_address = target.own_address
-        self._gateway = target.answer
-        self._gateway_mac = _parse_mac(target.answer.gateway_mac)
-        self._master_mac = _parse_mac(target.question.master_mac)
+        self._gateway = replace(target.answer, is_master=self._vip.is_here)
+        self._gateway_mac = parse_mac(target.answer.gateway_mac)
+        self._master_mac = parse_mac(target.question.master_mac)
         self._line = line
-        self._own_macs = set(line.macs.values())
+        self.evidence = Evidence(self._gateway, target.own_address, _own_macs(target, line.macs))
+        self._numbers = {ping: line.expect_ping(self.evidence, ping) for ping in Ping}
         if not self._vip.is_here:
-            # All directors have a virtual MAC address, and a switch may flood the frames for it.
-            shared = {line.macs.get(self._vip.device)} - {line.macs.get(self._device)}
-            self._own_macs = {mac for mac in self._own_macs - shared if not is_virtual_mac(mac)}
-        self._numbers = {ping: line.expect_ping(self, ping) for ping in _Ping}
-        self._answered: set[_Ping] = set()
-        self._has_returned = False
-        self._is_translated = False
-        self._has_new_client = False
-        self._other_mac = b""
-        """Where a packet for the VIP went, if not to this machine."""
-        self._is_routed_away = False
-        if not self._vip.is_here:
-            line.expect_clients(self, self._vip.address.ip)
+            line.expect_clients(self.evidence, self._vip.address.ip)
 
     def send(self, *, is_first: bool) -> None:
         own, vip = self._own_address, self._vip.address.ip
         gateway = ip_address(self._gateway.gateway)
-        self._send(_Ping.THROUGH, own, vip, _TTL)
+        self._send(Ping.THROUGH, own, vip, _TTL)
         if self._vip.is_here:
-            self._send(_Ping.FROM_VIP, vip, gateway, _TTL)
-            self._send(_Ping.FROM_VIP_EXPIRING, vip, own, 1)
-            self._send(_Ping.FROM_OWN, own, gateway, _TTL)
-            self._send(_Ping.FROM_OWN_EXPIRING, own, vip, 1)
+            self._send(Ping.FROM_VIP, vip, gateway, _TTL)
+            self._send(Ping.FROM_VIP_EXPIRING, vip, own, 1)
+            self._send(Ping.FROM_OWN, own, gateway, _TTL)
+            self._send(Ping.FROM_OWN_EXPIRING, own, vip, 1)
         elif self._master_mac and not is_first:
             # This ping arrives earlier. If the master limits pings, it may be the only one that is answered.
-            self._send(_Ping.DIRECT, own, vip, _TTL)
+            self._send(Ping.DIRECT, own, vip, _TTL)
 
-    def _send(self, ping: _Ping, source: Address, target: Address, ttl: int) -> None:
-        device = self._vip.device if ping in _FROM_VIP else self._device
-        target_mac = self._master_mac if ping is _Ping.DIRECT else self._gateway_mac
+    def _send(self, ping: Ping, source: Address, target: Address, ttl: int) -> None:
+        device = self._vip.device if ping in PINGS_FROM_VIP else self._device
+        target_mac = self._master_mac if ping is Ping.DIRECT else self._gateway_mac
         if (source_mac := self._line.macs.get(device)) is not None:
             path = Path(source_mac, target_mac, source, target)
             self._line.send(device, probes.echo_frame(path, self._numbers[ping], ttl))
 
-    def note_ping(self, ping: _Ping, echo: Echo, target_mac: bytes, source_mac: bytes) -> None:
-        """Judge a ping of this probe, or an answer to it, that has arrived."""
-        is_for_us = target_mac in self._own_macs
-        if target_mac == self._gateway_mac:
-            return  # a switch or another interface of this machine shows us our own frame
-        if echo.kind is EchoKind.REQUEST:
-            if ping is _Ping.THROUGH and is_for_us:
-                self._has_returned = True
-                self._is_translated = echo.source != self._own_address
-            elif ping is _Ping.THROUGH:
-                self._other_mac = target_mac  # the switch floods frames for a machine that is gone
-        elif ping in _FROM_VIP and not is_for_us:
-            self._other_mac = target_mac
-        elif ping is not _Ping.THROUGH:
-            self._answered.add(ping)
-        elif echo.kind is EchoKind.REPLY:
-            self._answered.add(ping)
-            self._is_routed_away = source_mac == self._gateway_mac
-            self._other_mac = source_mac
-
-    def note_client(self, target_mac: bytes, source_mac: bytes) -> None:
-        """A real client opens a connection to the VIP. That is the only evidence if the gateway drops all pings."""
-        if source_mac == self._gateway_mac and target_mac in self._own_macs:
-            self._has_new_client = True
-
-    @property
-    def is_decided(self) -> bool:
-        if self._vip.is_here:
-            return not self._answered.isdisjoint(_FROM_VIP)
-        return self._has_returned or _Ping.THROUGH in self._answered
-
-    def answer(self) -> GatewayAnswer:
-        answer = replace(
-            self._gateway,
-            is_master=self._vip.is_here,
-            has_returned=self._has_returned,
-            is_translated=self._is_translated,
-        )
-        return self._as_master(answer) if self._vip.is_here else self._as_backup(answer)
-
-    def _as_master(self, answer: GatewayAnswer) -> GatewayAnswer:
-        gateway = f"the gateway {answer.gateway}"
-        answers_own = not self._answered.isdisjoint(_FOR_COMPARISON)
-        only_own = f"{gateway} answers this director's own address, but not the VIP"
-        only_own += "; a switch or hypervisor may block the VIP"
-        if self.is_decided or (self._has_returned and not answers_own):
-            return replace(answer, delivery=Delivery.HERE)
-        if self._has_returned:
-            return replace(answer, delivery=Delivery.ONE_WAY, doubt=only_own)
-        if self._is_routed_away:  # or it is the other master on an isolated switch port
-            return GatewayAnswer(vip=answer.vip, doubt=f"{gateway} seems to route the VIP to another network")
-        if self._other_mac:
-            return replace(answer, delivery=Delivery.ELSEWHERE, other_mac=self._other_mac.hex(":"))
-        if answers_own:
-            return replace(answer, delivery=Delivery.LOST, doubt=only_own)
-        return replace(answer, doubt=f"{gateway} answers no ping")
-
-    def _as_backup(self, answer: GatewayAnswer) -> GatewayAnswer:
-        gateway = f"the gateway {answer.gateway}"
-        if self._has_returned:
-            return replace(answer, delivery=Delivery.HERE)
-        if _Ping.THROUGH in self._answered:
-            return replace(answer, delivery=Delivery.ELSEWHERE)
-        if self._has_new_client:
-            return replace(answer, delivery=Delivery.HERE)
-        if _Ping.DIRECT in self._answered:
-            doubt = f"{gateway} does not forward a ping to the other director"
-            return replace(answer, delivery=Delivery.LOST, doubt=doubt)
-        return replace(answer, doubt=f"the other director answers no ping, neither directly nor through {gateway}")
-
-
-def _parse_mac(text: str) -> bytes:
-    return bytes.fromhex(text.replace(":", ""))
-
 
 class _Line:
-    """A packet socket for all devices, which passes the frames that arrive to their probes."""
+    """A packet socket for all devices, which adds each frame that arrives to the evidence for its VIP."""
 
     def __init__(self, vips: Sequence[Vip]) -> None:
         """Raises OSError without CAP_NET_RAW."""
@@ -335,20 +240,20 @@ class _Line:
         self._socket = PacketSocket(_filter(watched), is_filter_optional=True)  # `_receive` ignores other frames too
         self._socket.set_buffer(_BUFFER_BYTES)
         self.macs = self._socket.macs()
-        self._pings: dict[int, tuple[_Probe, _Ping]] = {}
-        self._watched: dict[Address, _Probe] = {}
+        self._pings: dict[int, tuple[Evidence, Ping]] = {}
+        self._watched: dict[Address, Evidence] = {}
 
     def close(self) -> None:
         self._socket.close()
 
-    def expect_ping(self, probe: _Probe, ping: _Ping) -> int:
+    def expect_ping(self, evidence: Evidence, ping: Ping) -> int:
         """Return the number of the ping. It is random, so only a machine that has seen the ping can answer it."""
         number = int.from_bytes(os.urandom(4))
-        self._pings[number] = probe, ping
+        self._pings[number] = evidence, ping
         return number
 
-    def expect_clients(self, probe: _Probe, vip: Address) -> None:
-        self._watched[vip] = probe
+    def expect_clients(self, evidence: Evidence, vip: Address) -> None:
+        self._watched[vip] = evidence
 
     def send(self, device: str, frame: bytes) -> None:
         self._socket.try_send(device, frame)
@@ -368,8 +273,8 @@ class _Line:
             target_mac, source_mac = frame.data[:6], frame.data[6:12]
             if (echo := probes.decode_echo(frame.data)) is not None:
                 if echo.number in self._pings:
-                    probe, ping = self._pings[echo.number]
-                    probe.note_ping(ping, echo, target_mac, source_mac)
+                    evidence, ping = self._pings[echo.number]
+                    evidence.note_ping(ping, echo, target_mac, source_mac)
                 continue
             seen = probes.decode(frame.data)
             if isinstance(seen, Segment) and seen.flags & (SYN | ACK) == SYN and seen.target in self._watched:

@@ -1,57 +1,136 @@
-"""The pings of a backup, in a simulated network in which the way through the gateway is the slower one."""
+"""The pings of a master and of a backup, in a simulated network with a gateway and another director."""
 
 from __future__ import annotations
 
-from ipaddress import ip_interface
+from collections.abc import Iterator
+from ipaddress import ip_address, ip_interface
 from unittest.mock import Mock
 
 import pytest
 
+from pyvrrp.kernel.packet_socket import Frame
+from pyvrrp.net import Address
 from pyvrrp.reachability import gateway
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
-from pyvrrp.wire import probes
+from pyvrrp.wire import icmp, probes
+from tests.fakes.packet_socket import FakeNetwork
 
 OWN_MAC = bytes.fromhex("020000000001")
-MASTER_MAC = bytes.fromhex("020000000002")
-VIP = Vip(address=ip_interface("192.0.2.100/24"), device="eth0", interface="eth0", is_here=False)
-EARLIER = GatewayAnswer(vip="192.0.2.100", gateway="192.0.2.254", gateway_mac="02:00:00:00:00:fe")
+OTHER_MAC = bytes.fromhex("020000000002")
+GATEWAY_MAC = bytes.fromhex("0200000000fe")
 
 
-class LimitedLine(gateway._Line):
-    """The firewall of the master lets only one ping in."""
+class Site:
+    """The gateway answers and forwards pings. It does not report an expired TTL."""
 
-    def __init__(self, *, forwards: bool) -> None:
-        self.macs = {"eth0": OWN_MAC}
-        self._pings = {}
-        self._watched = {}
-        self._socket = Mock()
-        self._forwards = forwards
-        self._direct: list[bytes] = []
-        self._through: list[bytes] = []
-        self._has_answered = False
+    def __init__(self, prefix: str) -> None:
+        self.own = ip_address(f"{prefix}1")
+        self.vip = ip_address(f"{prefix}100")
+        self.gateway = ip_address(f"{prefix}254")
+        self.network = FakeNetwork({"eth0": OWN_MAC}, self._respond)
+        self.entry = OWN_MAC
+        """What the gateway has in its cache for the VIP."""
+        self.gateway_answers = True
+        self.gateway_forwards = True
+        self.switch_floods = False
+        self.other_answers = False
+        self.sources: set[Address] = set()
+        """Those of the pings of this director."""
 
-    def send(self, device: str, frame: bytes) -> None:
-        if frame[:6] == MASTER_MAC:
-            self._direct.append(frame)
-        elif self._forwards:
-            self._through.append(frame)
+    def ask(self, *, is_master: bool) -> GatewayAnswer:
+        vip = Vip(address=ip_interface(self.vip), device="eth0", interface="eth0", is_here=is_master)
+        earlier = GatewayAnswer(vip=str(self.vip), gateway=str(self.gateway), gateway_mac=GATEWAY_MAC.hex(":"))
+        (answer,) = gateway.ask_gateways([gateway.Question(vip, earlier, "" if is_master else OTHER_MAC.hex(":"))])
+        return answer
 
-    def listen(self, seconds: float) -> None:
-        arrived = self._direct + self._through
-        if arrived and not self._has_answered:
-            self._has_answered = True
-            number = probes.decode_echo(arrived[0]).number
-            probe, ping = self._pings[number]
-            probe.note_ping(ping, probes.Echo(probes.EchoKind.REPLY, number, VIP.address.ip), OWN_MAC, MASTER_MAC)
+    def _respond(self, frame: Frame) -> Iterator[bytes]:
+        data = frame.data
+        echo = probes.decode_echo(data)
+        ttl, packed = (data[22], data[30:34]) if self.vip.version == 4 else (data[21], data[38:54])
+        self.sources.add(echo.source)
+        path = probes.Path(data[6:12], data[:6], echo.source, ip_address(packed))
+        return self._carry(path, echo.number, ttl, is_reply=False)
+
+    def _carry(self, path: probes.Path, number: int, ttl: int, *, is_reply: bool) -> Iterator[bytes]:
+        """Yield the frames that this director gets because of one frame."""
+        if path.target_mac == OWN_MAC or (self.switch_floods and path.source_mac != OWN_MAC):
+            frame = bytearray(probes.echo_frame(path, number, ttl))
+            if is_reply:
+                frame[-8] = icmp.REPLY[self.vip.version]
+            yield bytes(frame)
+        if path.target_mac == GATEWAY_MAC:
+            if path.target == self.gateway and self.gateway_answers:
+                yield from self._carry(self._from_gateway(self.gateway, path.source), number, 64, is_reply=True)
+            elif path.target != self.gateway and self.gateway_forwards and ttl > 1:
+                yield from self._carry(self._from_gateway(path.source, path.target), number, ttl - 1, is_reply=False)
+        elif path.target_mac == OTHER_MAC and self.other_answers and not is_reply:
+            yield from self._carry(probes.Path(OTHER_MAC, OWN_MAC, self.vip, self.own), number, 64, is_reply=True)
+
+    def _from_gateway(self, source: Address, target: Address) -> probes.Path:
+        if target == self.vip:
+            return probes.Path(GATEWAY_MAC, self.entry, source, target)
+        return probes.Path(GATEWAY_MAC, OWN_MAC, source, target)
+
+
+@pytest.fixture(params=["192.0.2.", "2001:db8::"], ids=["IPv4", "IPv6"])
+def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Site:
+    made = Site(request.param)
+    way = Mock(device="eth0", source_device="eth0", source=ip_interface(made.own), local=[made.own, made.vip])
+    monkeypatch.setattr(gateway, "Machine", lambda _: Mock(way_to=lambda _: way))
+    monkeypatch.setattr(gateway, "PacketSocket", made.network.open)
+    monkeypatch.setattr(gateway, "_WAITS_SECONDS", (0, 0, 0))
+    monkeypatch.setattr(gateway, "_GAP_SECONDS", 0)
+    return made
+
+
+@pytest.mark.parametrize(
+    ("entry", "answers", "forwards", "delivery"),
+    [
+        (OWN_MAC, True, True, Delivery.HERE),
+        (OWN_MAC, True, False, Delivery.HERE),
+        (OWN_MAC, False, True, Delivery.HERE),
+        (OWN_MAC, False, False, Delivery.UNKNOWN),
+        (OTHER_MAC, True, True, Delivery.LOST),
+        (OTHER_MAC, False, True, Delivery.UNKNOWN),
+    ],
+)
+def test_as_master(site: Site, entry: bytes, answers: bool, forwards: bool, delivery: Delivery) -> None:
+    site.entry = entry
+    site.gateway_answers = answers
+    site.gateway_forwards = forwards
+    answer = site.ask(is_master=True)
+    assert answer.delivery is delivery
+    assert answer.is_master
+
+
+@pytest.mark.parametrize("forwards", [True, False])
+def test_a_flooded_answer_to_the_dead_master_is_not_delivered(site: Site, forwards: bool) -> None:
+    site.entry = OTHER_MAC
+    site.switch_floods = True
+    site.gateway_forwards = forwards
+    answer = site.ask(is_master=True)
+    assert answer.delivery is Delivery.ELSEWHERE
+    assert answer.other_mac == OTHER_MAC.hex(":")
+
+
+@pytest.mark.parametrize(
+    ("entry", "master_answers", "delivery"),
+    [(OTHER_MAC, True, Delivery.ELSEWHERE), (OTHER_MAC, False, Delivery.UNKNOWN), (OWN_MAC, True, Delivery.HERE)],
+)
+def test_a_backup_never_sends_from_the_vip(site: Site, entry: bytes, master_answers: bool, delivery: Delivery) -> None:
+    site.entry = entry
+    site.other_answers = master_answers
+    assert site.ask(is_master=False).delivery is delivery
+    assert site.sources == {site.own}
 
 
 @pytest.mark.parametrize(("forwards", "delivery"), [(True, Delivery.ELSEWHERE), (False, Delivery.LOST)])
-def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(
-    forwards: bool, delivery: Delivery, monkeypatch: pytest.MonkeyPatch
-) -> None:
-    way = Mock(device="eth0", source_device="eth0", source=ip_interface("192.0.2.1/24"))
-    monkeypatch.setattr(gateway, "Machine", lambda _: Mock(way_to=lambda _: way))
-    monkeypatch.setattr(gateway, "_Line", lambda _: LimitedLine(forwards=forwards))
-    (answer,) = gateway.ask_gateways([gateway.Question(VIP, EARLIER, MASTER_MAC.hex(":"))])
-    assert answer.delivery is delivery
+def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(site: Site, forwards: bool, delivery: Delivery) -> None:
+    """The direct ping would arrive first, and the firewall of the master may let only one ping in."""
+    site.entry = OTHER_MAC
+    site.other_answers = True
+    site.gateway_forwards = forwards
+    assert site.ask(is_master=False).delivery is delivery
+    has_pinged_directly = any(frame.data[:6] == OTHER_MAC for frame in site.network.sent)
+    assert has_pinged_directly == (not forwards)
