@@ -109,9 +109,7 @@ class GatewayTest:
     def __init__(self, config: Config, vips: Sequence[Vip]) -> None:
         self._vips = [vip for vip in vips if not vip.address.is_link_local]
         self._virtual = config.vips
-        self._in_cloud = {
-            vip.address for instance in config.vrrp_instances if instance.cloud for vip in instance.addresses
-        }
+        self._in_cloud = config.cloud_vips
         self.histories: list[History] = []
         """In the order of the VIPs."""
         self._instances = [[vip.address for vip in instance.addresses] for instance in config.vrrp_instances]

@@ -220,7 +220,7 @@ class _Results:
 class Survey:
     """The ports of some instances, and their answers."""
 
-    def __init__(self, config: Config, instances: Sequence[VrrpInstance], found: _Found, *, is_test: bool) -> None:
+    def __init__(self, config: Config, found: _Found, *, is_test: bool) -> None:
         self.vips = found.vips
         self.is_guessed = found.is_guessed
         self.may_start_late = found.may_start_late
@@ -232,7 +232,7 @@ class Survey:
             for place in places
         }
         self._virtual = config.vips
-        self._in_cloud = {vip.address for instance in instances if instance.cloud for vip in instance.addresses}
+        self._in_cloud = config.cloud_vips
         self._is_test = is_test
         self._addresses: dict[Address, VipAnswer] = {}
         """The last answer of each VIP after the handover."""
@@ -253,7 +253,7 @@ class Survey:
         """
         find = partial(_find, config, instances, named, table, guess=is_test)
         found = await in_child(find, 30 if is_test else 2)
-        survey = cls(config, instances, found, is_test=is_test)
+        survey = cls(config, found, is_test=is_test)
         for place, observed in survey.observed.items():
             observed.is_named, observed.is_pinned = named is not None, place in (named or ())
         return survey

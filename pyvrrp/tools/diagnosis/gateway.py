@@ -26,7 +26,7 @@ def ask(case: Case, vips: Sequence[VipAnswer]) -> tuple[GatewayAnswer, ...]:
     """Ask for those VIPs that a master has, and that clients in other networks can use."""
     if case.before_start:
         return ()
-    in_cloud = {vip.address for instance in case.instances if instance.cloud for vip in instance.addresses}
+    in_cloud = case.config.cloud_vips
     questions = [
         Question(answer.vip, master_mac=answer.macs[0] if answer.macs else "")
         for answer in vips
