@@ -85,6 +85,8 @@ class Observed:
             is_open = after.port.protocol == "udp" and not after.port.is_dns and after.port.number != 0
             return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
         note = self._describe_failure(after)
+        if after.port.is_dns and after.result is Result.OTHER_ADDRESS:
+            return Verdict.DEAD, note
         failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
         if failed_before and answers_elsewhere and not self.is_pinned:
             return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
@@ -273,7 +275,7 @@ class Survey:
         """Test the ports of this director. Raises OSError."""
         for place, answer in by_place(await self._ask(self.only(self.observed, is_here=True))).items():
             self.observed[place].before = answer
-            if self.is_guessed and answer.result is not Result.ANSWERED:
+            if self.is_guessed and answer.result not in (Result.ANSWERED, Result.OTHER_ADDRESS):
                 del self.observed[place]
 
     async def ask_after(self, *, only_failed: bool = False) -> None:
@@ -314,6 +316,18 @@ class Survey:
             place
             for place, observation in self.observed.items()
             if observation.before and observation.before.result is Result.ANSWERED
+        ]
+
+    @property
+    def wrong_sources(self) -> list[Place]:
+        """The DNS ports on which this director has answered a backup from another address than the VIP.
+
+        `before` cannot show that: the kernel chooses another source for an answer that stays on this machine.
+        """
+        return [
+            (address, port)
+            for (address, port), observed in self.observed.items()
+            if port.is_dns and observed.from_backup and observed.from_backup.result is Result.OTHER_ADDRESS
         ]
 
     @property

@@ -43,6 +43,7 @@ from pyvrrp.observe.failover_report import (
 from pyvrrp.reachability.answers import Result
 from pyvrrp.reachability.local import watch_check
 from pyvrrp.reachability.vips import MAX_PORTS
+from pyvrrp.sentences import listing
 from pyvrrp.units import Micros, seconds
 
 if TYPE_CHECKING:
@@ -352,6 +353,9 @@ class FailoverTest:
             partly_tested=survey.partly_tested,
             limited=survey.limited,
         )
+        if survey.wrong_sources and self._report.ending is not Ending.FAILED:
+            vips = listing([address for address, _ in survey.wrong_sources], short=True)
+            self._fail_also(f"this director answers DNS queries for {vips} from another address, which clients refuse")
 
     async def _was_master_again(self) -> bool:
         before = sum(state.stats.become_master for state in self._before)

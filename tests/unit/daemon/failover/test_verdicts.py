@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Container
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
 from typing import Any
 from unittest.mock import AsyncMock, Mock
 
@@ -21,7 +21,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
 from pyvrrp.observe.vips import VipMaker
-from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result
+from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.reachability.direct import _Probe
 from pyvrrp.reachability.sockets import Datagrams
 from pyvrrp.wire import probes
@@ -143,11 +143,37 @@ def test_a_port(observed: Observed, verdict: Verdict) -> None:
         (Observed(before=YES, after=REFUSED, is_on_all_addresses=True), Verdict.IGNORED),
         (Observed(before=YES, from_backup=YES, after=SILENT, is_on_all_addresses=True), Verdict.DEAD),
         (Observed(before=RESOLVES, after=WRONG_SOURCE, is_on_all_addresses=True), Verdict.DEAD),
+        (Observed(before=WRONG_SOURCE, after=WRONG_SOURCE, is_on_all_addresses=True), Verdict.DEAD),
         (Observed(before=YES, after=SILENT), Verdict.HIDDEN),
     ],
 )
 def test_a_port_that_answers_in_another_network(observed: Observed, verdict: Verdict) -> None:
     assert observed.judge(answers_elsewhere=True, answers_on_other_device=True)[0] is verdict
+
+
+@pytest.mark.parametrize(
+    ("before", "is_kept"), [(RESOLVES, True), (WRONG_SOURCE, True), (PortAnswer(DNS, Result.SILENT), False)]
+)
+async def test_a_guessed_port_is_tested_if_any_address_answers(
+    before: PortAnswer, is_kept: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    survey = guessed_dns()
+    answer = Mock(vip=survey.vips[0], ports=[before])
+    monkeypatch.setattr(failover_ports, "ask_in_child", AsyncMock(return_value=[answer]))
+    await survey.ask_before()
+    assert ((VIP, DNS) in survey.observed) == is_kept
+
+
+@pytest.mark.parametrize(("from_backup", "found"), [(WRONG_SOURCE, [(VIP, DNS)]), (RESOLVES, []), (None, [])])
+def test_only_a_backup_sees_the_wrong_source_of_this_director(from_backup: PortAnswer | None, found: list) -> None:
+    survey = guessed_dns()
+    survey.observed[VIP, DNS] = Observed(before=WRONG_SOURCE, from_backup=from_backup, after=RESOLVES)
+    assert survey.wrong_sources == found
+
+
+def guessed_dns() -> failover_ports.Survey:
+    vip = Vip(address=ip_interface(VIP), device="eth0", interface="eth0", is_here=True, ports=(DNS,))
+    return failover_ports.Survey(Config(), failover_ports._Found([vip], is_guessed=True), is_test=True)
 
 
 def row(port: str, verdict: Verdict) -> PortRow:
