@@ -40,6 +40,9 @@ class FakeWorker:
     def mail(self, subject: str, body: str) -> None:
         self.mails.append((subject, body))
 
+    def report_fifo(self, path: str, is_replaced: bool) -> None:
+        """There is no other worker."""
+
     def happened(self, note: Note) -> None:
         self.history.append(note)
 

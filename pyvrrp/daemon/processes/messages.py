@@ -101,6 +101,15 @@ class EndReaders:
 
 
 @dataclass(frozen=True, slots=True)
+class ReopenFifo:
+    """Report of the worker that starts the script of a FIFO, and then order for the other one: reopen the FIFO."""
+
+    path: str
+    is_replaced: bool
+    """Whether a new file has the path."""
+
+
+@dataclass(frozen=True, slots=True)
 class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
@@ -175,6 +184,7 @@ Order: TypeAlias = (
     | Ping
     | Record
     | EndReaders
+    | ReopenFifo
     | SendGarps
     | NoteDirectorConnected
     | NoteCopies
@@ -279,6 +289,7 @@ Body: TypeAlias = (
     | Happened
     | Recorded
     | ReadersEnded
+    | ReopenFifo
     | Said
     | NotePools
 )

@@ -37,6 +37,7 @@ from pyvrrp.daemon.processes.messages import (
     Ready,
     Recorded,
     Reloaded,
+    ReopenFifo,
     Said,
     SendSnapshot,
     SnapshotReport,
@@ -99,6 +100,8 @@ class _Workers(Protocol):
     def check(self) -> None: ...
     def start_order(self, role: Succession, config: Any) -> Start | Task: ...
     def worker_ready(self, role: Succession) -> None: ...
+    def send(self, order: Order, role: str | None = None) -> None: ...
+
     def worker_reloaded(self, role: Succession, problem: str | None) -> None: ...
     def worker_missing(self, role: Succession, problem: str) -> None: ...
     def worker_died(self, role: Succession, death: Death, error: str | None, fault: str) -> bool: ...
@@ -434,6 +437,8 @@ class Succession:
                 self._workers.happened(notes)
             case NotePools() if self.role == "checkers":
                 self._workers.pools.forward(report)
+            case ReopenFifo() if self.traits.is_worker:
+                self._workers.send(report, "checkers" if self.role == "vrrp" else "vrrp")
             case Reloaded(problem):
                 process.state.configs = process.state.configs[1:] or process.state.configs
                 self._workers.worker_reloaded(self, problem)

@@ -286,14 +286,14 @@ class RunningConfig:
             return
         from pyvrrp.notify.fifo import hold_open
 
+        with suppress(TimeoutError):
+            async with asyncio.timeout(_READERS_TIMEOUT_SECONDS):
+                await self.workers.end_readers()  # this can replace the files
         new_paths = set() if new.global_defs.fifos is None else new.global_defs.fifos.paths
         earlier = self._open_fifos
         self._open_fifos = await hold_open(fifos.paths & new_paths)
         for descriptor in earlier:
             os.close(descriptor)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(_READERS_TIMEOUT_SECONDS):
-                await self.workers.end_readers()
 
     def _apply_reload(self, new: Loaded) -> None:
         self.write_init_files(new.config, at_start=False)

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 import os
+import signal
 from pathlib import Path
 
 import pytest
 
-from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import Lab, instance
+from tests.waiting import lives
 
 pytestmark = pytest.mark.root
 
@@ -50,3 +52,34 @@ def test_a_removed_fifo_keeps_no_old_lines(lab: Lab, tmp_path: Path) -> None:
         return True
 
     lab.until(lambda: not has_reader(), what="no process has the FIFO open")
+
+
+def test_a_detached_reader_of_two_workers_never_gets_a_rival(lab: Lab, tmp_path: Path) -> None:
+    """No signal reaches it, so it ends only if both workers close its FIFO."""
+    pids, seen, reader = tmp_path / "pids", tmp_path / "seen", tmp_path / "reader"
+    reader.write_text(f"#!/bin/sh\nsetsid sh -c 'echo $$ >>{pids}; exec cat >>{seen}' <$1 &\nwait\n")
+    reader.chmod(0o755)
+    pids.touch()
+    definitions = f"global_defs {{\nscript_user root\nnotify_fifo {tmp_path}/fifo\nnotify_fifo_script {reader}\n}}\n"
+    blocks = definitions, instance(), "virtual_server 192.0.2.100 80 {\n protocol TCP\n}\n"
+
+    def until_only_reader(number: int) -> None:
+        expected = [False] * (number - 1) + [True]
+        lab.until(lambda: [lives(int(pid)) for pid in pids.read_text().split()] == expected, what=f"reader {number}")
+
+    lab.start("d1", OURS, *blocks)
+    daemon = lab.daemons["d1"]
+    lab.until_master("d1")
+    until_only_reader(1)
+    lab.reload("d1", *blocks, "vrrp_instance broken {\n interface missing0\n}\n")
+    assert pyvrrp("reload", "--socket", str(daemon.socket)).returncode != 0
+    until_only_reader(1)
+    lab.reload("d1", *blocks)
+    until_only_reader(2)
+    os.kill(int(next(tmp_path.rglob("d1.checkers.pid")).read_text()), signal.SIGKILL)
+    until_only_reader(3)
+    assert pyvrrp("restart", "--socket", str(daemon.socket)).returncode == 0
+    until_only_reader(4)
+    lab.hosts["d1"].run("ip", "link", "set", "eth0", "down")
+    lab.until(lambda: "FAULT" in seen.read_text(), what="the last reader gets the event")
+    assert [line.split()[2] for line in seen.read_text().splitlines()] == ["BACKUP", "MASTER", "FAULT"]
