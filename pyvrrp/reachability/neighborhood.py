@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 import time
 from collections import deque
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
 from typing import Final, NamedTuple, TypeAlias
 
@@ -21,7 +21,11 @@ from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
 _MAX_PROBES: Final = 250
-"""Maximum number of addresses that are probed."""
+"""Maximum number of addresses that are probed, unless all must be."""
+_BURST: Final = 100
+"""If all must be probed, this many questions are sent at once. Their answers must fit into the socket's buffer."""
+_BURST_SECONDS: Final = 0.2
+"""Time between two such bursts."""
 ANSWER_SECONDS: Final = 0.5
 """Time for an answer, also over Wi-Fi."""
 
@@ -44,11 +48,15 @@ class Neighborhood:
         all_groups: bool = True,
         limits: ArpLimits = NO_LIMITS,
         asking_seconds: float = ASKING_SECONDS,
+        must_ask_all: bool = False,
     ) -> None:
         """Raises KernelError if a capability is missing. What arrives from now on is kept for `adverts`.
 
         `asking_seconds`: how long `adverts` can take for the questions that must keep one of the `limits`.
+        `must_ask_all`: this time begins again with each question, and the number of addresses has no maximum.
         """
+        self.show_progress: Callable[[int], None] = lambda waiting: None
+        """Gets the number of the questions that still wait."""
         self.answers: dict[Place, bytes] = {}
         """The MAC addresses of other machines that have an address."""
         self.all_answers: dict[Place, set[bytes]] = {}
@@ -64,6 +72,7 @@ class Neighborhood:
         self._waiting: dict[LimitKey, deque[_Question]] = {}
         """The questions that wait for their turns."""
         self._asking_seconds = asking_seconds
+        self._must_ask_all = must_ask_all
         self._has_new_questions = False
         self._answers_due = 0.0
         """When the answer to the last of those questions must have arrived (CLOCK_MONOTONIC)."""
@@ -99,9 +108,11 @@ class Neighborhood:
 
     def _ask(self, questions: list[_Question]) -> None:
         limited: list[tuple[LimitKey, _Question]] = []
-        for question in questions[:_MAX_PROBES]:
+        if not self._must_ask_all:
+            questions = questions[:_MAX_PROBES]
+        for number, question in enumerate(questions):
             key = self._pace.limits.key(question.device, question.address.version)
-            if self._pace.limits.interval(key):
+            if self._pace.limits.interval(key) or (self._must_ask_all and number >= _BURST):
                 limited.append((key, question))
             else:
                 self._send(question)
@@ -118,13 +129,16 @@ class Neighborhood:
         """Send the questions whose turns have come. Returns the seconds until the next attempt; 0 if none is left."""
         delays = []
         for queue in self._waiting.values():
-            while queue:
+            for _ in range(min(len(queue), _BURST)):
                 device, address, _ = queue[0]
                 if delay := self._pace.take_turn(device, address.version):
                     delays.append(delay)
                     break
                 self._send(queue.popleft())
                 self._answers_due = time.monotonic() + ANSWER_SECONDS
+            else:
+                if queue:
+                    delays.append(_BURST_SECONDS)
         return min(delays, default=0.0)
 
     def close(self) -> None:
@@ -139,8 +153,12 @@ class Neighborhood:
         began = time.monotonic()
         asking_seconds = max(seconds, self._asking_seconds) if self._has_new_questions else seconds
         self._has_new_questions = False
-        while time.monotonic() < began + asking_seconds and (delay := self._send_waiting()):
+        deadline = began + asking_seconds
+        while time.monotonic() < deadline and (delay := self._send_waiting()):
+            self.show_progress(sum(map(len, self._waiting.values())))
             yield from self._listen(delay)
+            if self._must_ask_all:
+                deadline = max(deadline, self._answers_due + asking_seconds)
         yield from self._listen(max(began + seconds, self._answers_due) - time.monotonic())
 
     def _listen(self, seconds: float) -> Iterator[tuple[Micros, str, Advert]]:

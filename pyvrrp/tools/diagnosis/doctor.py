@@ -159,7 +159,8 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
         interval = max(SECOND, *(instance.advert_int for instance in case.instances))
         wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
         seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
-        with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …"):
+        with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …") as show:
+            neighborhood.show_progress = lambda left: show(f"Searching for duplicate addresses: {left} left …")
             heard = network.hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
         case.host = replace(case.host, heard=heard)
     seen = Seen(why_not="--listen 0 skips that")
@@ -175,7 +176,12 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
     found += refused_clusters(case)  # last, because another cluster explains no split brain
-    not_tested = (*seen.not_tested, *network.untested(neighborhood), *gateway.untested(deliveries))
+    not_tested = tuple(seen.not_tested)
+    if case.before_start:
+        found += network.unchecked_addresses(neighborhood)
+    else:
+        not_tested += tuple(network.untested(neighborhood))
+    not_tested += tuple(gateway.untested(deliveries))
     not_tested += (*pool_nat.untested(case), *pool_traffic.untested_clients(case))
     return found, replace(seen, not_tested=not_tested, gateway_note=gateway.describe_success(deliveries))
 
@@ -286,20 +292,28 @@ def _real_server_findings(service: Service) -> Iterator[ConfigProblem]:
 
 
 @contextmanager
-def _progress(text: str) -> Iterator[None]:
-    """Show on a terminal what the `with` block waits for, and erase it afterwards."""
+def _progress(text: str) -> Iterator[Callable[[str], None]]:
+    """Show on a terminal what the `with` block waits for, and erase it afterwards. The block can show another text."""
     width = _width(sys.stderr)
-    if width is None:
-        yield
-        return
-    line = text[: width - 1]  # a wrapped line could not be erased
-    print(line, end="", file=sys.stderr, flush=True)  # noqa: T201
+    shown = ""
+
+    def show(text: str) -> None:
+        nonlocal shown
+        line = "" if width is None else text[: width - 1]  # a wrapped line could not be erased
+        if line == shown:
+            return
+        if shown:
+            unprotect(sys.stderr)
+            print(f"\r{' ' * len(shown)}\r", end="", file=sys.stderr, flush=True)  # noqa: T201
+            protect(sys.stderr)
+        print(line, end="", file=sys.stderr, flush=True)  # noqa: T201
+        shown = line
+
+    show(text)
     try:
-        yield
+        yield show
     finally:
-        unprotect(sys.stderr)
-        print(f"\r{' ' * len(line)}\r", end="", file=sys.stderr, flush=True)  # noqa: T201
-        protect(sys.stderr)
+        show("")
 
 
 def _print(

@@ -40,6 +40,8 @@ if TYPE_CHECKING:
 
 LISTEN_MAX_SECONDS: Final = 10.0
 """Maximum time to listen, unless the user sets it."""
+_TURN_TIMEOUT_SECONDS: Final = 30.0
+"""Before a start: how long a question waits for its turn, besides the two intervals that each one needs."""
 _PROXY_SECONDS: Final = 1.0
 """Linux delays the answers of proxy ARP by up to 0.8 s."""
 _REPLAYS: Final = (Reason.HMAC_REPLAY, Reason.AH_REPLAY)
@@ -59,7 +61,12 @@ def ask(case: Case) -> Neighborhood:
     # If a limit leaves too little time, the first VIP of each instance matters most: it shows a split brain.
     rounds = zip_longest(*map(_places, own))
     vips = dict.fromkeys(place for places in rounds for place in places if place and place[0] in devices)
-    neighborhood = Neighborhood(vips, limits=ArpLimits.of(case.config))
+    limits = ArpLimits.of(case.config)
+    if case.before_start:
+        timeout = _TURN_TIMEOUT_SECONDS + 2 * limits.longest / SECOND
+        neighborhood = Neighborhood(vips, limits=limits, asking_seconds=timeout, must_ask_all=True)
+    else:
+        neighborhood = Neighborhood(vips, limits=limits)
     interfaces = {instance.interface for instance in own}
     neighborhood.ask([place for place in _own_places(case) if place[0] in interfaces])
     return neighborhood
@@ -71,6 +78,19 @@ def untested(neighborhood: Neighborhood | None) -> Iterator[str]:
         addresses = listing([address for _, address in neighborhood.unasked], short=True)
         advice = "To allow more time, give --listen a longer duration."
         yield f"Whether another machine has {addresses} was not tested: {ARP_LIMIT}. {advice}"
+
+
+def unchecked_addresses(neighborhood: Neighborhood | None) -> Iterator[ConfigProblem]:
+    """The same as a finding, which prevents a start."""
+    if neighborhood is not None and neighborhood.unasked:
+        device, _ = neighborhood.unasked[0]
+        addresses = listing([address for _, address in neighborhood.unasked], short=True)
+        hint = "other packets use up the limit. If a master announces its VIPs, try again later, or give --listen a"
+        hint += " longer duration. If this command lists a dead neighbor, stop the traffic to it"
+        command = f"ip neighbor show dev {quote(device)} nud incomplete nud failed"
+        yield finding(
+            "unread", f"whether another machine has {addresses}", ARP_LIMIT, command, Severity.UNCHECKED, hint
+        )
 
 
 def _own_places(case: Case) -> list[Place]:
