@@ -8,6 +8,7 @@ import errno
 import socket
 from collections.abc import Callable, Iterable
 
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.packet_socket import ALL_PROTOCOLS, Frame, PacketSocket
 
@@ -47,7 +48,11 @@ class FakePacketSocket(PacketSocket):
         self._protocol = protocol
         self._frames: list[Frame] = []
         self._socket, self._inlet = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
-        self._set_filter(program, is_optional=is_filter_optional)
+        try:
+            self._set_filter(program, is_optional=is_filter_optional)
+        except KernelError:
+            self.close()
+            raise
         network.sockets.append(self)
 
     def offer(self, frame: Frame) -> None:
