@@ -5,7 +5,7 @@
 | Does a VIP answer a client: ARP or neighbor discovery, TCP, DNS? | `vips`; arguments and results in `answers` |
 | The same with the sockets of health checks; with frames, as root | `sockets`; `direct` |
 | Where does the default gateway send the packets for a VIP? | `gateway`; verdicts, without I/O, in `deliveries` |
-| Which other machines have our VIPs (split brain)? | `neighborhood` |
+| Which other machines have our VIPs (split brain)? | `neighborhood`, `places`, `quiet_network` |
 | Has a request of another program stayed on this machine? | `local` |
 | When may a question be sent, if the configuration limits ARP? | `pacing`; with asyncio, `turns` |
 

@@ -28,7 +28,7 @@ LIMITS = {
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
     "connections": ("import pyvrrp.daemon.connections.program", 112, 159),
-    "neighborhood": ("import pyvrrp.daemon.neighborhood", 37, 85),
+    "neighborhood": ("import pyvrrp.daemon.neighborhood", 38, 85),
     "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
     "units": ("import pyvrrp.daemon.units.program", 63, 194),
     "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
