@@ -7,7 +7,8 @@
 | `adapters.py` | helpers for those files | with them |
 
 The import hook, `pyvrrp.import_hook`, does the loading. The daemon and the commands run without all this, so they must
-use present names only: mypy checks that. CONTRIBUTING.md has the recipe. This file reads `names.txt`.
+use present names only: mypy checks that. docs/development/releasing.md has the recipe.
+This file reads `names.txt`.
 """
 
 from __future__ import annotations

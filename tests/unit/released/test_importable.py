@@ -1,6 +1,6 @@
 """Each module and each public name of the releases after 0.2.0 can still be imported.
 
-If a test fails, CONTRIBUTING.md says under "Released versions" what to add to `pyvrrp/released`.
+If a test fails, docs/development/releasing.md says under "Released versions" what to add to `pyvrrp/released`.
 """
 
 import importlib

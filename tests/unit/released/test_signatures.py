@@ -1,6 +1,6 @@
 """The public names of each release still exist, with their parameters, members and constant values.
 
-If a test fails, CONTRIBUTING.md says under "Released versions" what to add to `pyvrrp/released`.
+If a test fails, docs/development/releasing.md says under "Released versions" what to add to `pyvrrp/released`.
 """
 
 import lzma
