@@ -33,6 +33,7 @@ VERSIONS = {
     "3d7c0cbd": "0.9.0",
     "cedd08d5": "0.10.0",
     "60f2c43a": "0.11.0",
+    "f364234e": "0.12.0",
 }
 """The version of each commit, from the oldest."""
 
