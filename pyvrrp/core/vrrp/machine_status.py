@@ -7,16 +7,18 @@ from typing import TYPE_CHECKING
 from pyvrrp.core.vrrp.other_masters import SplitBrain
 from pyvrrp.core.vrrp.receiver import ReceivedAdvert
 from pyvrrp.core.vrrp.resources import routing_snapshots
-from pyvrrp.core.vrrp.snapshot import AddressSnapshot, InstanceSnapshot
+from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, AddressSnapshot, InstanceSnapshot
 from pyvrrp.core.vrrp.unit_checks import describe_unnamed
 from pyvrrp.model.vrrp import State, describe_own_addresses, describe_unreachable
 from pyvrrp.sentences import listing
+from pyvrrp.units import SECOND, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.machine import Machine
 
 
-def take_snapshot(machine: Machine, group: str | None) -> InstanceSnapshot:
+def take_snapshot(machine: Machine, group: str | None, listens_from: Micros = 0) -> InstanceSnapshot:
+    """`listens_from`: when this worker begins to read advertisements."""
     instance, config = machine.instance, machine.config
     known = _master_advert(machine)
     split_brain = _split_brain(machine)
@@ -52,6 +54,7 @@ def take_snapshot(machine: Machine, group: str | None) -> InstanceSnapshot:
         last_reject_at=instance.receiver.rejected_at,
         last_reject_membership=instance.receiver.rejected_membership,
         strangers=tuple(instance.strangers.by_source.values()),
+        master_expires=_master_expires(machine, listens_from),
         master_lacks=_master_lacks(machine),
         second_master=None if split_brain is None else split_brain.describe(),
         second_master_address=None if split_brain is None else split_brain.second,
@@ -100,6 +103,16 @@ def _master_advert(machine: Machine) -> ReceivedAdvert | None:
     if machine.state is State.BACKUP and heard_at is not None and heard_at < machine.instance.since:
         return None  # a director that was master before this one
     return master.advert
+
+
+def _master_expires(machine: Machine, listens_from: Micros) -> Micros | None:
+    """When the silence is long enough to show a director in FAULT that nobody is master."""
+    if machine.state is not State.FAULT:
+        return None
+    master = machine.instance.current_master
+    heard_at, interval = master.overheard
+    silent_since = max(heard_at, machine.instance.since, listens_from)
+    return silent_since + TIMEOUT_INTERVALS * max(interval, master.interval, SECOND)
 
 
 def _split_brain(machine: Machine) -> SplitBrain | None:
