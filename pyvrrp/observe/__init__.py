@@ -8,7 +8,9 @@
 | dataclasses to JSON and back; times of day in that JSON | `codec`, `json_times` |
 | the protocol and client of the control socket; finding the daemon | `control`, `selection` |
 | **pyvrrp show** | |
-| the whole output; its first sentences; tables for 80 columns | `views`, `summary`, `layout` |
+| the whole output; tables for 80 columns | `views`, `layout` |
+| its first sentences; those about VIPs and about pools | `summary`, `summary_vrrp`, `summary_lvs` |
+| the rule for OK, warning and critical | `verdicts` |
 | the tables of instances and of virtual servers | `view_vrrp`, `view_lvs` |
 | the tables of BFD sessions and of announced addresses | `view_bfd`, `view_announcements` |
 | the state of `track_virtual_servers` in words | `pool_tracker` |

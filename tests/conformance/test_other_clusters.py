@@ -67,7 +67,7 @@ def test_another_setting_and_other_addresses_mean_another_cluster(kind: str) -> 
     assert line.endswith("uses virtual_router_id 51 for 192.0.2.77; give one of the two clusters a free ID")
     assert first_lines(d) == [
         "This machine has 192.0.2.100.",
-        "Another cluster uses virtual router id 51 on eth0: 192.0.2.2. To get a free id: pyvrrp doctor",
+        "Another cluster uses virtual router id 51 on eth0: 192.0.2.2. To get a free id, run: pyvrrp doctor",
     ]
     check("vrrp", d.router)
     d.run(80)

@@ -17,6 +17,7 @@ from pyvrrp.observe.page.html import Html, tag
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import balancing_problem, missing_in_ipvs, missing_workers, summarize
 from pyvrrp.observe.timeline import Timeline, with_present_names
+from pyvrrp.observe.verdicts import Verdict, worst_verdict
 from pyvrrp.observe.views import daemon_facts, local_time, notes, tables
 
 # ---- The last events on the status page, newest first.
@@ -74,6 +75,8 @@ _WORDS: Final = {
     "INACT": "inactive",
 }
 """Headers that `pyvrrp show` abbreviates."""
+_HEADINGS: Final = {Verdict.WARNING: {"class_": "warn"}, Verdict.CRITICAL: {"class_": "bad"}}
+"""The attributes of the heading, by the worst verdict."""
 _STATE_ORDER: Final = ("MASTER", "BACKUP", "INIT", "FAULT", "STOP", "DELETED")
 
 
@@ -110,7 +113,7 @@ def _content(
         return
     facts = " ".join(piece.text for piece in daemon_facts(status))
     sentences = summarize(status)
-    worst = {"class_": "bad"} if any(sentence.style is Style.BAD for sentence in sentences) else {}
+    worst = _HEADINGS.get(worst_verdict(sentences), {})
     answers = (tag("p", sentence.text, class_=f"answer {_class(sentence.style)}") for sentence in sentences)
     yield tag("header", tag("h1", name, **worst), *answers, tag("p", facts, class_="faint"))
     if status.other_directors is not None:

@@ -7,11 +7,11 @@ from shlex import quote
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.replaced_python import python_problem
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import SEE_DOCTOR, summarize
+from pyvrrp.observe.verdicts import Verdict
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.down_timer import short_gaps
@@ -133,7 +133,7 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
 def unexplained(status: Status) -> Iterator[ConfigProblem]:
     """Yields the problems in the first lines of `pyvrrp show` whose cause no examination knows."""
     for sentence in summarize(status):
-        if sentence.style is Style.BAD and not sentence.command:
+        if sentence.verdict is not Verdict.OK and not sentence.command and not sentence.can_be_meant:
             message = sentence.text.removesuffix(SEE_DOCTOR).removesuffix(".")
             yield finding(sentence.check, message, "", "pyvrrp show", hint="this has the details")
 

@@ -248,8 +248,8 @@ def test_the_first_line_says_whether_somebody_would_take_over(lab: Lab, gateways
     until_first_line("d2", f"{lab.address('d1')} has {GATEWAY}")
     lab.until(lambda: lab.address("d1") in timeline(), what="d2 knows the events of d1")
     lose_power(lab, "d1")
-    until_first_line("d2", f"Nobody would take over: {lab.address('d1')} has not been there for ")
-    lab.until_logged("d2", f"(VI_1) Nobody would take over: {lab.address('d1')} is not there")
+    until_first_line("d2", f"Nobody would take over: {lab.address('d1')} has been unreachable for ")
+    lab.until_logged("d2", f"(VI_1) Nobody would take over: {lab.address('d1')} is unreachable")
     owners = [row["owners"] for row in map(json.loads, timeline().splitlines())]
     assert owners == [[lab.address("d1")], [], ["this machine"]], "with the time in which nobody had the addresses"
 
@@ -268,8 +268,8 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
     lab.until(lambda: seen("d1") == "BACKUP", what="d1 knows d2")
     lab.set_cable("d2", 1, up=False)
     lab.until(lambda: seen("d1") == "FAULT", what="d1 knows the fault")
-    why = "eth1, which carries a virtual address, is down there"
-    text = f"{lab.address('d2')} is there, but would not take over: {why}"
+    why = "its interface eth1, which carries a virtual address, is down"
+    text = f"{lab.address('d2')} would not take over: {why}"
     lab.until(lambda: f"(VI_1) {text}" in lab.daemons["d1"].log(), what="d1 says so")
     assert seen("d2") == "MASTER"
     lab.set_cable("d1", 1, up=False)

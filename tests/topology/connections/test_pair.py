@@ -62,7 +62,7 @@ def test_a_new_director_with_a_fault_finds_the_master(lab: Lab) -> None:
     lab.start("d1", OURS, instance(priority=150, more="keep_connections"))
     lab.until_master("d1")
     lab.start("d2", OURS, script, instance(more="keep_connections\ntrack_script {\n web\n }"))
-    text = f"{lab.address('d2')} is there, but would not take over: track_script web fails"
+    text = f"{lab.address('d2')} would not take over: its track_script web fails"
     lab.until(lambda: text in first_lines(lab, "d1"), within=40, what=f"d1 says: {text}")
 
     def known() -> list[tuple[str, bool]]:

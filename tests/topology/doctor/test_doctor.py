@@ -322,7 +322,7 @@ def test_a_tracked_script_that_fails(lab: Lab) -> None:
     lab.start("d1", OURS, script, instance(more="track_script {\n web\n }"))
     lab.until(lambda: lab.daemons["d1"].instance("VI_1")["faults"], what="the script fails")
     (found,) = of(doctor(lab.hosts["d1"], "--listen", "0"), "tracker")
-    assert "tracked script failed: web" in found["message"]
+    assert "its track_script web fails" in found["message"]
     assert found["command"].endswith("pyvrrp show web")
 
 

@@ -130,17 +130,19 @@ def test_a_master_that_knows_no_backup_names_its_priority() -> None:
 
 
 @pytest.mark.parametrize(
-    ("fields", "style"),
+    ("fields", "severity"),
     [
-        ({"failure": "has no link", "is_up": False}, Style.BAD),
-        ({"failure": "is up", "is_up": True}, Style.WARN),
-        ({"failure": "is down"}, Style.BAD),  # from an earlier release
-        ({"failure": "is up"}, Style.WARN),
+        ({"failure": "has no link", "is_up": False}, Severity.WARNING),
+        ({"failure": "is up", "is_up": True}, Severity.NOTICE),
+        ({"failure": "is down"}, Severity.WARNING),  # from an earlier release
+        ({"failure": "is up"}, Severity.NOTICE),
     ],
 )
-def test_a_link_that_is_down_on_a_backup_is_a_problem(fields: dict[str, Any], style: Style) -> None:
+def test_a_link_that_is_down_on_a_backup_is_a_problem(fields: dict[str, Any], severity: Severity) -> None:
     link = InstanceTracker(kind="track_interface", name="eth1", weight=5, **fields)
-    assert first(of(replace(BACKUP, trackers=(link,))))[1] is style
+    status = of(replace(BACKUP, trackers=(link,)))
+    assert first(status)[1] is Style.WARN
+    assert severities(status) == [severity]
 
 
 def test_a_script_without_a_result_in_this_release_and_in_earlier_ones() -> None:
@@ -201,7 +203,7 @@ def test_a_member_of_a_sync_group_that_hears_no_master() -> None:
     inner = replace(outer, name="inner", interface="eth1", addresses=addresses, last_advert=NOW - 9 * SECOND)
     deaf, hearing = summarize(of(outer, inner))
     assert deaf.text.startswith("192.0.2.1 is master of both, but no advertisement for 198.51.100.10 arrives on eth1")
-    assert (deaf.style, deaf.command, hearing.text) == (Style.BAD, "pyvrrp sniff eth1", "192.0.2.1 has 192.0.2.10.")
+    assert (deaf.style, deaf.command, hearing.text) == (Style.WARN, "pyvrrp sniff eth1", "192.0.2.1 has 192.0.2.10.")
     assert first(of(replace(outer, last_advert=NOW - 8 * SECOND), inner))[0].startswith("Nobody has")
 
 

@@ -11,6 +11,7 @@ from pyvrrp.observe.layout import Style
 from pyvrrp.observe.status import InternetSnapshot
 from pyvrrp.observe.summary import Sentence, summarize
 from tests.unit.observe.helpers.example_status import NOW, WORST
+from tests.unit.observe.helpers.samples import ALONE, of
 
 MASTER = InternetSnapshot(
     instance="VI_6",
@@ -44,7 +45,8 @@ def test_the_first_lines_of_a_master_have_it() -> None:
     good = Sentence("The Internet connection has 203.0.113.57 from 203.0.113.1.", Style.GOOD)
     assert good in summarize(replace(WORST, internet=MASTER))
     bad = Sentence("The Internet connection has no address yet.", Style.BAD)
-    assert bad[:2] in [sentence[:2] for sentence in summarize(replace(WORST, internet=replace(MASTER, address=None)))]
+    master = of(replace(ALONE, name=MASTER.instance), internet=replace(MASTER, address=None))
+    assert bad[:2] in [sentence[:2] for sentence in summarize(master)]
     assert "Internet" not in str(summarize(replace(WORST, internet=replace(MASTER, is_here=False))))
 
 

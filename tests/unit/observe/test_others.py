@@ -32,10 +32,10 @@ FAILS = replace(READY, state="FAULT", problem="track_script chk_nginx fails ther
     [
         (None, f"{HAS}.", 0),
         ((OTHER,), f"{HAS}; 10.9.0.3 would take over.", 0),
-        ((GONE,), f"{HAS}. Nobody would take over: 10.9.0.3 has not been there for 3 days.", 13),
+        ((GONE,), f"{HAS}. Nobody would take over: 10.9.0.3 has been unreachable for 3 days.", 13),
         (
             (replace(GONE, since=NOW - 3601 * SECOND),),
-            f"{HAS}. Nobody would take over: 10.9.0.3 has not been there for 1 hour.",
+            f"{HAS}. Nobody would take over: 10.9.0.3 has been unreachable for 1 hour.",
             13,
         ),
         ((), f"{HAS}. Nobody knows whether another director would take over: none is connected.", 13),
@@ -46,17 +46,17 @@ FAILS = replace(READY, state="FAULT", problem="track_script chk_nginx fails ther
         ),
         (
             (replace(OTHER, instances=(FAILS,)), GONE),
-            f"{HAS}. 10.9.0.3 is there, but would not take over: track_script chk_nginx fails there.",
+            f"{HAS}. 10.9.0.3 would not take over: track_script chk_nginx fails there.",
             13,
         ),
         (
             (replace(OTHER, instances=(replace(READY, addresses=("192.0.2.11",)),)),),
-            f"{HAS}. 10.9.0.3 is there, but would not take over: it has no instance with these addresses.",
+            f"{HAS}. 10.9.0.3 would not take over: it has no instance with these addresses.",
             13,
         ),
         (
             (replace(OTHER, instances=(replace(READY, name="web", addresses=("192.0.2.11",)),)),),
-            f"{HAS}. 10.9.0.3 is there, but would not take over: it has no instance with these addresses.",
+            f"{HAS}. 10.9.0.3 would not take over: it has no instance with these addresses.",
             13,
         ),
         (
@@ -120,27 +120,27 @@ def test_a_backup_is_worse_than_a_master_without_successor() -> None:
         ({"state": "BACKUP", "failover": "on"}, ""),
         (
             {"state": "BACKUP", "failover": "forced"},
-            "`pyvrrp failover` keeps it backup until you run there: pyvrrp resume web",
+            "it stays backup until you run this command on it: pyvrrp resume web",
         ),
         ({"state": "INIT"}, "it is starting"),
-        ({"state": "STOP"}, "it stops"),
-        ({"state": "FAULT", "faults": ("interface down: eth0",)}, "eth0 is down there"),
-        ({"state": "FAULT", "faults": ("tracked interface down: eth1",)}, "eth1 is down there"),
+        ({"state": "STOP"}, "it is stopping"),
+        ({"state": "FAULT", "faults": ("interface down: eth0",)}, "its interface eth0 is down"),
+        ({"state": "FAULT", "faults": ("tracked interface down: eth1",)}, "its interface eth1 is down"),
         (
             {"state": "FAULT", "faults": ("interface down: eth1, which carries a virtual address",)},
-            "eth1, which carries a virtual address, is down there",
+            "its interface eth1, which carries a virtual address, is down",
         ),
-        ({"state": "FAULT", "faults": ("tracked script failed: web",)}, "track_script web fails there"),
+        ({"state": "FAULT", "faults": ("tracked script failed: web",)}, "its track_script web fails"),
         (
             {"state": "FAULT", "faults": ("tracked process: nginx: 0 processes",)},
-            "track_process nginx does not run (0 processes) there",
+            "its track_process nginx does not run (0 processes)",
         ),
-        ({"state": "FAULT", "faults": ("tracked BFD session down: gw",)}, "track_bfd gw is down there"),
+        ({"state": "FAULT", "faults": ("tracked BFD session down: gw",)}, "its track_bfd gw is down"),
         (
             {"state": "FAULT", "faults": (), "cause": Cause.GROUP, "detail": "inside"},
-            "inside, which is in the same sync group, has a fault there",
+            "its instance inside, which is in the same sync group, has a fault",
         ),
-        ({"state": "FAULT", "faults": ("no source address: eth0 has none",)}, "no source address: eth0 has none there"),
+        ({"state": "FAULT", "faults": ("no source address: eth0 has none",)}, "no source address: eth0 has none"),
     ],
 )
 def test_an_instance_says_why_it_would_not_take_over(changes: dict[str, object], text: str) -> None:

@@ -43,12 +43,12 @@ def test_a_master_says_which_connections_are_not_copied() -> None:
         (
             {**HEARD, "failover": "forced"},
             "192.0.2.1 has 192.0.2.10; this machine stays backup until you run: pyvrrp resume web.",
-            Style.CALM,
+            Style.WARN,
         ),
         (
             {**HEARD, "failover": "forced", "name": "web $(x)"},
             "192.0.2.1 has 192.0.2.10; this machine stays backup until you run: pyvrrp resume 'web $(x)'.",
-            Style.CALM,
+            Style.WARN,
         ),
         (
             {**HEARD, "failover": "forced", "last_advert": NOW - 60 * SECOND},
@@ -62,18 +62,18 @@ def test_a_master_says_which_connections_are_not_copied() -> None:
         ),
         (
             {"state": "FAULT", "addresses": ABSENT, "faults": ("interface down: eth0",)},
-            "This machine cannot have 192.0.2.10: eth0 is down.",
-            Style.BAD,
+            "This machine cannot have 192.0.2.10: its interface eth0 is down.",
+            Style.WARN,
         ),
         (
             {"state": "FAULT", "addresses": ABSENT, "cause": Cause.GROUP, "detail": "inside"},
-            "This machine cannot have 192.0.2.10: inside, which is in the same sync group, has a fault.",
-            Style.BAD,
+            "This machine cannot have 192.0.2.10: its instance inside, which is in the same sync group, has a fault.",
+            Style.WARN,
         ),
         (
             {"state": "FAULT", "addresses": ABSENT, "faults": ("tracked script failed: {}",)},
-            "This machine cannot have 192.0.2.10: tracked script failed: {}.",
-            Style.BAD,
+            "This machine cannot have 192.0.2.10: its track_script {} fails.",
+            Style.WARN,
         ),
         (
             {"second_master_address": "192.0.2.3", "second_master_reason": "password differs"},
@@ -134,7 +134,9 @@ def test_load_balancing(servers: tuple[Any, ...], problem: str | None, texts: li
     assert [sentence.text for sentence in summarize(replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(), lvs=lvs))] == texts
 
 
-@pytest.mark.parametrize(("age", "news"), [(5, []), (20, ["192.0.2.2 finds a:80 and b:80 up; here they are down."])])
+@pytest.mark.parametrize(
+    ("age", "news"), [(5, []), (20, ["192.0.2.2 finds a:80 and b:80 up, but this machine finds them down."])]
+)
 def test_the_news_of_another_director_need_some_seconds(age: int, news: list[str]) -> None:
     """Shortly after servers have died, the other director still calls them up."""
     assert EXAMPLE_STATUS.lvs is not None

@@ -157,7 +157,7 @@ def test_the_log_does_not_follow_each_change_of_another_director(monkeypatch: py
     assert log.call_count == 10
     now += 600
     pair.connected([B])
-    assert log.call_args.args[1] == f"(web) {B} is there, but would not take over: reason\\n98"
+    assert log.call_args.args[1] == f"(web) {B} would not take over: reason\\n98"
 
 
 def test_a_lost_director_counts_after_some_seconds(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -182,7 +182,7 @@ def test_a_lost_director_counts_after_some_seconds(monkeypatch: pytest.MonkeyPat
         pair.connected(addresses)
         known = pair.reports["other_directors"]
         assert (known and known[0].is_there) is is_there, second  # type: ignore[index]
-    assert log.call_args.args[1] == f"(web) Nobody would take over: {B} is not there"
+    assert log.call_args.args[1] == f"(web) Nobody would take over: {B} is unreachable"
     (note,) = history.add.call_args.args[0]
     assert (note.kind, note.subject) == ("takeover", "web")
 

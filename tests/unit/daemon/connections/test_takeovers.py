@@ -47,7 +47,7 @@ STOPPING = backup(problem="it stops", priority=200)
 @pytest.mark.parametrize(
     ("others", "reason"),
     [
-        ((STOPPING,), "192.0.2.2 is there, but would not take over: it stops"),
+        ((STOPPING,), "192.0.2.2 would not take over: it stops"),
         ((STOPPING, GONE), "it stops"),
         ((STOPPING, backup(3, problem="it stops")), "it stops"),
         ((STOPPING, backup(3, failed_trackers=FAILED)), "192.0.2.3 would take over, but track_script web fails"),

@@ -95,7 +95,7 @@ def test_a_long_table_shows_what_has_failed() -> None:
 def test_the_answer_comes_first() -> None:
     text = status_page(EXAMPLE_STATUS, (), 2).decode()
     assert (
-        '<h1 class="bad">director1</h1><p class="answer good">This machine has 192.0.2.10 and 10.71.12.1.</p>' in text
+        '<h1 class="warn">director1</h1><p class="answer good">This machine has 192.0.2.10 and 10.71.12.1.</p>' in text
     )
     assert "<title>director1: 1 MASTER, 1/2 servers up</title>" in text
 

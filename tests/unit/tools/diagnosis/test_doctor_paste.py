@@ -79,7 +79,7 @@ def paste(text: str, shell: str, directory: Path) -> list[str]:
 def all_texts() -> Iterator[str]:
     """Each sentence in the modules whose messages doctor prints, with a hostile name for each value."""
     root = Path(pyvrrp.__file__).parent
-    for pattern in ("tools/diagnosis/*.py", "config/**/*.py", "observe/summary.py", "observe/others.py"):
+    for pattern in ("tools/diagnosis/*.py", "config/**/*.py", "observe/summary*.py", "observe/others.py"):
         for node in (node for path in root.glob(pattern) for node in ast.walk(ast.parse(path.read_text()))):
             if isinstance(node, ast.JoinedStr):
                 yield "".join(str(part.value) if isinstance(part, ast.Constant) else WORD for part in node.values)
