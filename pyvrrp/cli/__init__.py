@@ -9,7 +9,7 @@
 | **Talking to a daemon** | |
 | running a command in it; replacing its program; messages and errors | `daemon_commands`, `new_program`, `output` |
 | **Commands that read** | |
-| show, and the exit statuses of status | `show`, `state_status` |
+| show; the exit statuses of status; its option --plugin | `show`, `state_status`, `plugin` |
 | events; lvs diff; record | `events`, `lvs`, `record` |
 | **Commands that change the daemon** | |
 | reload; its options --plan FILE and --wait; restart | `reload`, `file_plan`, `reload_wait`, `restart` |

@@ -1,0 +1,142 @@
+"""``pyvrrp status --plugin``: a check for Nagios, Icinga, Checkmk and Zabbix.
+
+It follows the guidelines of the Monitoring Plugins: whatever happens, it prints one line on stdout, and its exit status
+is a `Verdict`. The sentences and their verdicts are those of `pyvrrp show`.
+"""
+
+from __future__ import annotations
+
+import signal
+import sys
+from collections import Counter
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from pyvrrp.cli.show import needed_part
+from pyvrrp.observe.control import GROUP, SOCKET_DIRECTORY, ControlError, NoDaemonError, NotAllowedError, read_status
+from pyvrrp.observe.selection import UnknownNameError, as_shown, find_daemon, select_part
+from pyvrrp.observe.status import Status
+from pyvrrp.observe.summary import installation_problems, summarize
+from pyvrrp.observe.summary_lvs import hidden_failures
+from pyvrrp.observe.verdicts import Sentence, Verdict, worst_first, worst_verdict
+from pyvrrp.terminal import printable
+
+DEFAULT_TIMEOUT_SECONDS: Final = 8.0
+"""check_nrpe gives up after 10 s."""
+_MAX_TEXT_BYTES: Final = 700
+"""Version 2 of NRPE transfers 1,023 bytes, and the performance data must fit too."""
+_ESCAPES: Final = {ord(character): f"\\x{ord(character):02x}" for character in "|<\\"}
+"""Monitoring programs take these for the start of performance data, of HTML, and of an escaped line break."""
+
+
+class _DeadlineError(Exception):
+    """The time for the check is over. The socket's client would catch a TimeoutError, and try again."""
+
+
+def check(
+    name: str | None = None,
+    *,
+    timeout: float | None = None,
+    socket: str | None = None,
+    netns: str | None = None,
+    directory: str = SOCKET_DIRECTORY,
+) -> int:
+    """Judge the daemon, or only the objects called `name`, and print the result. Returns the exit status."""
+    name = None if name is None else as_shown(name)
+    timeout = timeout or DEFAULT_TIMEOUT_SECONDS
+    try:
+        with _deadline(timeout):
+            part = needed_part(name, json_output=False)
+            found = find_daemon(path=socket, netns=netns, directory=directory, timeout=timeout, part=part)
+            shown, sentences = _judge(found.status, name)
+            if _needs_all_servers(shown, sentences):
+                shown, sentences = _judge(read_status(found.path, timeout), name)
+    except _DeadlineError:
+        return _report(Verdict.UNKNOWN, f"pyvrrpd did not answer within {timeout:g} s.")
+    except NoDaemonError as error:
+        return _report(Verdict.CRITICAL, str(error))
+    except NotAllowedError as error:
+        return _report(Verdict.UNKNOWN, f"{error}. Add this user to the group {GROUP}, and restart its agent.")
+    except (ControlError, UnknownNameError) as error:
+        return _report(Verdict.UNKNOWN, str(error))
+    if not sentences:
+        return _report(Verdict.UNKNOWN, f"There is no verdict for {name or 'this daemon'}. Run: pyvrrp show")
+    text = " ".join(f"{sentence.text.removesuffix('.')}." for sentence in worst_first(sentences))
+    return _report(worst_verdict(sentences), text, " ".join(_performance_data(shown)))
+
+
+def run_guarded(command: Callable[[], object]) -> int:
+    """Run a command line with --plugin. A wrong one would otherwise exit with 2, which means CRITICAL."""
+    try:
+        command()  # a check ends with SystemExit
+    except Exception as error:
+        # The class of the parser's errors depends on the version of typer.
+        if hasattr(error, "format_message"):
+            return _report(Verdict.UNKNOWN, f"The command line is wrong: {error.format_message()}")
+        return _report(Verdict.UNKNOWN, f"The check has failed: {type(error).__name__}: {error}")
+    return Verdict.UNKNOWN.value  # as the guidelines demand after --help
+
+
+def _judge(status: Status, name: str | None) -> tuple[Status, list[Sentence]]:
+    """The part of the status that has this name, and the sentences about it."""
+    _, shown = select_part(status, name)
+    return shown, [*summarize(shown, status), *installation_problems(status)]
+
+
+def _needs_all_servers(shown: Status, sentences: list[Sentence]) -> bool:
+    """Whether the verdict depends on servers that an overview leaves out. They may all be drained."""
+    if shown.lvs is None or worst_verdict(sentences) is not Verdict.WARNING:
+        return False
+    return any(hidden_failures(shown.lvs))
+
+
+@contextmanager
+def _deadline(seconds: float) -> Iterator[None]:
+    """Limit the whole time. The timeout of the socket does not, because a busy daemon keeps sending spaces."""
+
+    def expire(*_: object) -> None:
+        raise _DeadlineError
+
+    previous = signal.signal(signal.SIGALRM, expire)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.signal(signal.SIGALRM, previous)
+
+
+def _performance_data(status: Status) -> Iterator[str]:
+    """Values in the form ``label=value;warn;crit;min;max``. Master and backup have the same labels."""
+    if status.instances:
+        states = Counter(instance.state for instance in status.instances)
+        for state in ("MASTER", "BACKUP", "FAULT"):
+            yield f"{state.lower()}={states[state]};;;0;{len(status.instances)}"
+        takeovers = sum(instance.stats.become_master for instance in status.instances)
+        yield f"takeovers={takeovers}c"
+    if status.lvs is not None and (totals := status.lvs.count()).virtual_servers:
+        yield f"virtual_servers_up={totals.virtual_servers_up};;;0;{totals.virtual_servers}"
+        yield f"real_servers_up={totals.real_servers_up};;;0;{totals.real_servers}"
+    restarts = sum(worker.restarts for worker in status.daemon.workers)
+    yield f"worker_restarts={restarts}c"
+
+
+def _report(verdict: Verdict, text: str, performance_data: str = "") -> int:
+    """Print the line. Returns the exit status."""
+    line = f"PYVRRP {verdict.name} - {_as_plain_text(text)}"
+    if performance_data:
+        line += f" | {performance_data}"
+    sys.stdout.write(f"{line}\n")
+    return verdict.value
+
+
+def _as_plain_text(text: str) -> str:
+    """Make one short line, in which no name from the configuration has a meaning for the monitoring program."""
+    one_line = " ".join(text.split())
+    escaped = printable(one_line.translate(_ESCAPES))
+    encoded = escaped.encode()
+    if len(encoded) <= _MAX_TEXT_BYTES:
+        return escaped
+    beginning = encoded[:_MAX_TEXT_BYTES].decode(errors="ignore")
+    return f"{beginning}... To see the rest, run: pyvrrp show"
