@@ -69,6 +69,8 @@ class StatusReader:
     ) -> None:
         self.last_reload: str | None = None
         self.unsaved: str | None = None
+        self.dropped: Mapping[str, frozenset[str]] = {}
+        """The last result of `dropped_after_reload`."""
         self._reloads = {"complete": 0, "incomplete": 0, "refused": 0}
         self._last_reload_result: str | None = None
         self._options = options
@@ -157,4 +159,5 @@ class StatusReader:
             python=sys.executable,
             python_version=f"{sys.version_info.major}.{sys.version_info.minor}",
             problems=tuple(lasting_problems(reading.problems)),
+            dropped=tuple(sorted(self.dropped)),
         )

@@ -65,6 +65,8 @@ class DaemonSnapshot:
     """Version of the Python that runs the supervisor, such as `3.11`; None before version 0.7.1."""
     problems: tuple[str, ...]
     """Problems of the configuration that are fatal or errors; one line each."""
+    dropped: tuple[str, ...] = ()
+    """The VIPs and virtual servers that a reload with new errors has removed."""
 
     @property
     def pids(self) -> list[int]:

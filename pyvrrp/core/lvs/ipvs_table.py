@@ -211,6 +211,8 @@ class ServiceState:
     traffic: Traffic
     unanswered: Instant | None = None
     """Since when clients get no answer; None if they do, or if nobody knows it."""
+    silent_servers: tuple[Endpoint, ...] = ()
+    """The destinations behind NAT that get TCP connections and send nothing back."""
 
 
 class DestinationState(NamedTuple):

@@ -63,6 +63,7 @@ def take_summary(
         unanswered=min(
             (state.unanswered for state, _ in states.values() if state.unanswered is not None), default=None
         ),
+        silent_servers=_silent_servers(states),
         real_servers=real_servers,
     )
 
@@ -109,6 +110,7 @@ def pool_metrics(virtual: VirtualServerState, kernel: Dump | None, wanted: Table
     _, active, inactive, connections, _, _, in_bytes, out_bytes = counters
     weights = [server.shown_weight for server in servers]
     return PoolMetrics(
+        name=virtual.name,
         virtual_server=_address(virtual),
         protocol=_protocol(virtual),
         quorum_up=int(virtual.quorum_up),
@@ -126,7 +128,13 @@ def pool_metrics(virtual: VirtualServerState, kernel: Dump | None, wanted: Table
         out_bytes=column(out_bytes),
         check_duration=column([server.check_duration for server in servers]),
         unanswered=int(any(service_state.unanswered is not None for service_state, _ in states.values())),
+        at_uthreshold=int(has_full_service(states)),
+        silent_servers=_silent_servers(states),
     )
+
+
+def _silent_servers(states: Dump) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(str(server) for state, _ in states.values() for server in state.silent_servers))
 
 
 def _address(virtual: VirtualServerState) -> str:

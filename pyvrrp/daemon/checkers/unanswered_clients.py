@@ -15,6 +15,7 @@ from dataclasses import dataclass, replace
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
+from pyvrrp.daemon.checkers.silent_servers import SilentServers
 from pyvrrp.kernel.ipvs_clients import ClientTable
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
@@ -61,6 +62,7 @@ class UnansweredClients:
         self._is_counted = is_counted
         self._seen: dict[ServiceKey, _Counters] = {}
         self._table, self._table_expires = ClientTable(), 0
+        self._silent_servers = SilentServers()
         self.missing: dict[ServiceKey, Instant] = {}
         """The services without answers, and since when. A status must still confirm a firewall mark with NAT."""
 
@@ -94,7 +96,7 @@ class UnansweredClients:
             if table is None and any(self._needs_table(key, servers) for key, (_, servers) in dump.items()):
                 yield from ({} for _ in self._refresh_table())
                 table = self._table
-            yield self._mark(dump, at, table or ClientTable())
+            yield self._mark(self._mark_silent_servers(dump, at), at, table or ClientTable())
 
         return judge
 
@@ -103,6 +105,13 @@ class UnansweredClients:
             table, timer = ClientTable(), CpuTimer()
             yield from table.load(_MAX_ROWS, _MAX_SECONDS)
             self._table, self._table_expires = table, monotonic() + round(SECOND * _LISTING.pause(timer.seconds()))
+
+    def _mark_silent_servers(self, dump: Dump, at: Instant) -> Dump:
+        marked = dict(dump)
+        for key, (state, destinations) in dump.items():
+            if silent := self._silent_servers.find(key, destinations, at):
+                marked[key] = replace(state, silent_servers=silent), destinations
+        return marked
 
     def _mark(self, dump: Dump, at: Instant, table: ClientTable) -> Dump:
         marked = {}

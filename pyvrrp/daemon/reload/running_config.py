@@ -302,7 +302,16 @@ class RunningConfig:
     def _reload_applied(self, before: Loaded, result: Result) -> None:
         if self._loaded.config != before.config:
             self._before_reload = before
+        self._note_dropped(before)
         self._reload_done(result)
+
+    def _note_dropped(self, before: Loaded) -> None:
+        """Tell the status which VIPs and virtual servers are missing because of errors."""
+        if self._loaded.problems or self._status.dropped:
+            with suppress(MemoryError):  # the reload must end
+                from pyvrrp.daemon.reload.dropped import dropped_after_reload
+
+                self._status.dropped = dropped_after_reload(self._status.dropped, before, self._loaded)
 
     def write_init_files(self, config: Config, *, at_start: bool) -> None:
         if any(file.init_file for file in config.track_files):
@@ -368,6 +377,7 @@ class RunningConfig:
         await self._end_readers(previous.config)
         result = await self._change_when_idle(lambda loaded: previous)
         if result.applied:
+            self._note_dropped(previous)
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)
         else:
             self._before_reload = previous
