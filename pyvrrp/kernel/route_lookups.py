@@ -61,6 +61,8 @@ class Packet(NamedTuple):
     mark: int = 0
     input_device: int = 0
     """0 for a packet of this machine."""
+    output_device: int = 0
+    """0 for any device."""
 
 
 def find_route(address: Address) -> tuple[int, Address | None]:
@@ -90,6 +92,25 @@ def default_gateway(source: Address) -> Gateway | None:
         return None if address is None else Gateway(address, if_indextoname(device))
     except (KernelError, OSError):  # there is no route, or the device has gone
         return None
+
+
+def default_gateways_on(device: int, own_addresses: Sequence[Address]) -> tuple[Address, ...]:
+    """Return the default gateway of each IP version on a device, even if another device has a better route.
+
+    `own_addresses` are those of the device. The first one of each version is the source, for policy rules.
+    """
+    sources = {family(address): address for address in reversed(own_addresses) if not address.is_link_local}
+    packets = [
+        Packet(ip_address(unrouted[0]), sources.get(version), output_device=device)
+        for version, unrouted in _UNROUTED.items()
+    ]
+    packets += [packet._replace(source=None) for packet in packets if packet.source is not None]
+    found: dict[int, Address] = {}
+    with suppress(KernelError):
+        for index, gateway in filter(None, next_hops(packets)):
+            if index == device and gateway is not None:
+                found.setdefault(gateway.version, gateway)
+    return tuple(found.values())
 
 
 def next_hops(packets: Sequence[Packet]) -> list[tuple[int, Address | None] | None]:
@@ -149,16 +170,16 @@ def _request(packet: Packet, flags: int) -> bytes:
 
 
 @lru_cache(maxsize=256)
-def _request_start(size: int, flags: int, selectors: tuple[Address | None, int, int, int]) -> bytes:
+def _request_start(size: int, flags: int, selectors: tuple[Address | None, int, int, int, int]) -> bytes:
     """Encode a request without the last `size` bytes, which are the destination. Many lookups differ only in those."""
-    source, port, mark, input_device = selectors
+    source, port, mark, input_device, output_device = selectors
     version, flags = (AF_INET, flags | _LOOKUP_TABLE) if size == 4 else (AF_INET6, flags)
     request = RTMSG.pack(version, 8 * size, 0 if source is None else 8 * size, 0, 0, 0, 0, 0, flags)
     if source is not None:
         request += attribute(RTA_SRC, source.packed)
     if port:
         request += attribute(_RTA_IP_PROTO, bytes([IPPROTO_TCP])) + attribute(_RTA_SPORT, port.to_bytes(2, "big"))
-    for kind, number in ((_RTA_MARK, mark), (_RTA_IIF, input_device)):
+    for kind, number in ((_RTA_MARK, mark), (_RTA_IIF, input_device), (RTA_OIF, output_device)):
         request += attribute(kind, number.to_bytes(4, sys.byteorder)) if number else b""
     return request + attribute(RTA_DST, bytes(size))[:-size]
 

@@ -70,13 +70,23 @@ class ArpPace:
         pause = _QUIET_INTERVALS * seconds(self.limits.interval(key))
         if not pause:
             return 0.0
-        self._read()
-        left = self._busy_until.get(key, self._began) + pause - time.monotonic()
+        left = self.time_to_turn(key)
         if left > _SHORT_SECONDS:
             return min(left, _POLL_SECONDS)
         time.sleep(max(0.0, left))
         self._busy_until[key] = time.monotonic() + (packets - 1) * pause
         return 0.0
+
+    def time_to_turn(self, key: LimitKey) -> float:
+        """Return the seconds until the next turn, if no other packet comes first. It is 0 or less if it has come."""
+        self.read()
+        pause = _QUIET_INTERVALS * seconds(self.limits.interval(key))
+        return self._busy_until.get(key, self._began) + pause - time.monotonic()
+
+    @property
+    def descriptor(self) -> int | None:
+        """A caller that does not poll must call `read` whenever this file descriptor is readable."""
+        return None if self._socket is None else self._socket.fileno()
 
     def announcer(self, device: str, vip: Address) -> bytes | None:
         """Return the MAC address of another machine that has announced a VIP of this VIP's instance meanwhile.
@@ -89,7 +99,8 @@ class ArpPace:
         instance = self.limits.vips.get(str(vip), str(vip))
         return self.limits.interface(device), vip.version, instance
 
-    def _read(self) -> None:
+    def read(self) -> None:
+        """Count the packets that have passed."""
         if self._socket is None:
             return
         for frame in self._socket.receive():

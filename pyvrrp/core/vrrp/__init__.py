@@ -10,6 +10,7 @@
 | the transition table; its effects in each state; what an instance knows | `machine`, `backup`, `master`, `instance` |
 | the intervals of the protocol; rules that no RFC decides | `timing`, `rules` |
 | faults and priority; track_virtual_servers; the trackers of run_unit | `conditions`, `pool_tracker`, `unit_checks` |
+| track_gateway: its rule; the rounds that instances share | `gateway_tracker`, `gateways` |
 | other masters and split brains; whose director a sender is | `other_masters`, `senders` |
 | **Advertisements** | |
 | creating them; validating them | `advertiser`, `receiver` |

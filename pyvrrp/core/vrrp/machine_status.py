@@ -82,6 +82,7 @@ def take_snapshot(machine: Machine, group: str | None, listens_from: Micros = 0)
         resumed_priority=instance.resumed_priority,
         resuming=instance.keeps_resources,
         track_virtual_servers=None if instance.pools is None else instance.pools.snapshot(),
+        track_gateway=None if instance.gateway is None else instance.gateway.snapshot(),
         stats=instance.stats,
         auth_number=number,
         auth_marks=last_sequences,

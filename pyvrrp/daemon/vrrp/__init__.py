@@ -5,7 +5,7 @@
 | **The worker** | |
 | passing events to the router; the optional parts that a file needs | `role`, `needed_parts` |
 | **Events** | |
-| advertisements; trackers | `listening`, `trackers` |
+| advertisements; trackers; the questions of track_gateway | `listening`, `trackers`, `gateway_probes` |
 | network devices; reading their changes | `known_devices`, `link_reader` |
 | changed addresses; changed networks of routes | `address_watch`, `network_watch` |
 | **Actions** | |

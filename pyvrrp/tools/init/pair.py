@@ -78,6 +78,8 @@ class Pair:
             lines.append(("    share_drains", "pyvrrp drain and undrain reach all directors"))
         if self.tracks_pool:
             lines.append(("    track_virtual_servers", "fail over if only the backup reaches servers"))
+        if self.pool is not None and self.pool.gateway_device not in (None, "", self.interface):
+            lines.append(("    track_gateway", "a director that is cut off leaves the gateway alone"))
         if self.services and self.uplink is None:
             lines.append(("    # drain_timeout 60", "a stop or reboot waits for open connections"))
         if not self.preempt:

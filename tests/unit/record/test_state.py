@@ -18,6 +18,7 @@ from pyvrrp.tools.replay.format_1 import handle
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND
+from tests.conformance.helpers.play import vip
 from tests.property.pools.helpers.cluster import Cluster, Server, Settings
 from tests.unit.core.bfd.helpers.link import connected
 from tests.unit.core.lvs.helpers.announcing import OTHER_PORT, Announcing, announced
@@ -106,6 +107,7 @@ def test_each_line_of_the_tables_has_a_place() -> None:
     """An attribute that exists no more needs no line."""
     hmac, ah = (Router(vrrp_config(instance(**KINDS[kind][0](SECRETS[2])))) for kind in ("HMAC version 2", "AH"))
     next(iter(ah.machines)).instance.track_pools(SECOND)
+    nat = Router(vrrp_config(instance(track_gateway=True, virtual_ipaddress_excluded=(vip("10.0.0.1/24", "eth1"),))))
     group = Router(vrrp_config(instance(), groups=(SyncGroup(name="G", members=("V",)),)))
     pool = Announcing(config(announced(real_server(RS1), slow_start=SECOND)), table={}).balancer
     _, bfd_end, _ = connected()
@@ -115,7 +117,7 @@ def test_each_line_of_the_tables_has_a_place() -> None:
     options = checker.checker
     tables: list[tuple[Any, tuple[Any, ...]]] = [
         (vrrp.ROUTER, (hmac,)),
-        (vrrp.INSTANCE, (*hmac.machines, *ah.machines)),
+        (vrrp.INSTANCE, (*hmac.machines, *ah.machines, *nat.machines)),
         (vrrp.SYNC_GROUP, tuple(vars(group)["_index"].named_groups.values())),
         (checkers.BALANCER, (pool,)),
         (checkers.VIRTUAL_SERVER, (virtual,)),

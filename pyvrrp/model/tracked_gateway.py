@@ -1,0 +1,68 @@
+"""The VIPs that `track_gateway` asks for."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final, NamedTuple, TypeAlias
+
+from pyvrrp.model.config import Config
+from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.net import Address
+from pyvrrp.units import Micros
+
+KEYWORD: Final = "track_gateway"
+_MAX_OTHER_INTERFACES: Final = 3
+"""Each one costs a question in every round."""
+
+Place: TypeAlias = tuple[str, Address]
+"""An interface, and an address in its network. The interface is never a VMAC device."""
+
+
+class Sides(NamedTuple):
+    """The networks in which an instance and its sync group have VIPs."""
+
+    front: Place | None
+    """A VIP on the interface of the instance."""
+    others: tuple[Place, ...]
+    """One VIP on each other interface."""
+    takeover_time: Micros
+    """The longest one in the sync group."""
+    advertises_elsewhere: bool
+    """Whether a member of the sync group advertises on another interface."""
+
+    @property
+    def places(self) -> tuple[Place, ...]:
+        """All these VIPs. It is empty if one side has none, because the keyword cannot act then."""
+        return (self.front, *self.others) if self.front and self.others else ()
+
+
+def find_sides(config: Config) -> Iterator[tuple[VrrpInstance, Sides]]:
+    """Yield each instance with its sides. The members of a sync group share their VIPs."""
+    single = {instance.name: instance for instance in config.vrrp_instances}
+    groups = [[single.pop(name) for name in group.members if name in single] for group in config.vrrp_sync_groups]
+    groups += [[instance] for instance in single.values()]
+    parents = vmac_parents(config)
+    for members in filter(None, groups):
+        places = _first_vips(members, parents)
+        takeover_time = max(member.longest_takeover for member in members)
+        advertises_elsewhere = len({member.interface for member in members}) > 1
+        for member in members:
+            elsewhere = (place for interface, place in places.items() if interface != member.interface)
+            others = tuple(islice(elsewhere, _MAX_OTHER_INTERFACES))
+            yield member, Sides(places.get(member.interface), others, takeover_time, advertises_elsewhere)
+
+
+def vmac_parents(config: Config) -> dict[str, str]:
+    """Return the interface below each VMAC device."""
+    return {vmac.name: vmac.parent for instance in config.vrrp_instances for vmac in instance.vmacs}
+
+
+def _first_vips(members: Iterable[VrrpInstance], parents: dict[str, str]) -> dict[str, Place]:
+    found: dict[str, Place] = {}
+    for member in members:
+        for vip in member.addresses:
+            interface = parents.get(vip.dev, vip.dev)
+            if interface != "lo":
+                found.setdefault(interface, (interface, vip.address))
+    return found
