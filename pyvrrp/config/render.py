@@ -15,7 +15,7 @@ from pyvrrp.config.language.arguments import read_host
 from pyvrrp.config.language.parser import parse
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.schema import schema, secret_words
-from pyvrrp.config.language.secret_lines import mask_line
+from pyvrrp.config.language.secret_lines import SECRET_BLOCKS, mask_line
 from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.words import CODE, split_words
@@ -261,6 +261,6 @@ def _masked(node: Node) -> str:
     if row is None:  # a line of data; after a missing brace, it can be any line
         return mask_line(node.text) if node.word in secret_words() else node.text
     if row.secret is None:  # the content of a block can be in its first line by mistake
-        return mask_line(node.text) if node.word in ("authentication", "auth_hmac") else node.text
+        return mask_line(node.text) if node.word in SECRET_BLOCKS else node.text
     # If an argument is missing, the secret comes earlier.
     return " ".join([row.word, *split_words(node.text)[0][1:-1][: row.secret - 1], MASK])

@@ -2,7 +2,8 @@
 
 The option ``secret`` of a keyword declares them (`schema`). Such a line usually has a mistake, so a keyword also counts
 if it is misspelled, is in the wrong block, or has ``=`` before its value. A key is also recognized by its form, because
-its keyword is too short for that, and because an editor can wrap its long line.
+its keyword is too short for that, and because an editor can wrap its long line. A secret without any keyword is
+recognized by the word before it.
 """
 
 from __future__ import annotations
@@ -15,13 +16,21 @@ from pyvrrp.config.language.misspellings import similar
 from pyvrrp.config.language.schema import blocks_of, secret_words
 from pyvrrp.url_passwords import hide_url_passwords
 
-_KEYWORD: Final = r"""(?:^\s*["'+>-]|(?<![^\s{}=]))([A-Za-z_][\w-]*+)(?:[=:]\s*|\s+|(?="\w))"""
-_VALUE: Final = r'(?:[#!](?=\S))?(?:"[^"]*"?|[^{}#!"]|(?<!\s)[#!])*'
-"""The text up to a brace or a comment. A ``#`` or ``!`` in a word was probably meant as a part of the value."""
+_KEYWORD: Final = r"""(?:^\s*["'+>-]|(?<![^\s{}=]))([A-Za-z_][\w-]*+)(?:[=:]\s*|\s+|(?=["{]\S))"""
+_VALUE: Final = r'(?:[#!](?=\S)|\{\s+(?=[^\s}#!]))?(?:"[^"]*"?|[^{}#!"]|(?<!\s)[#!]|[{}]++(?=\S))*'
+"""The text up to a brace or a comment. A brace, ``#`` or ``!`` in a word was probably meant as a part of the value."""
 _SHORT: Final = 5
 """A keyword of up to this length must be spelled correctly, because too many words are similar to it."""
 _OTHER_NAMES: Final = frozenset({"pass", "_pass", "pwd", "auth_pwd", "auth_key"})
 """What people write for auth_pass, or what a space leaves of it."""
+SECRET_BLOCKS: Final = ("authentication", "auth_hmac")
+_BEFORE_SECRETS: Final = frozenset({*SECRET_BLOCKS, "auth_type", "PASS", "AH"})
+"""If a secret lacks its keyword, it follows one of these words."""
+_AUTH_TYPES: Final = ("pass", "ah", "password", "none", "simple", "md5")
+"""What people write after auth_type."""
+_BASE64_KEY: Final = r"(?<![^\s\"'{}=])[\w+/-]{32,}+=*+(?![^\s\"'{}])"
+_MIN_CASE_CHANGES: Final = 3
+"""A random key has at least so many capitals or digits after a small letter. A path or a long name has fewer."""
 _LIKE_A_KEY: Final = r"(?<=\bhex:)\w{8,}|(?<![\w/.-])[A-Za-z0-9+]{32,}(?![\w/.-])"
 
 
@@ -29,13 +38,13 @@ _LIKE_A_KEY: Final = r"(?<=\bhex:)\w{8,}|(?<![\w/.-])[A-Za-z0-9+]{32,}(?![\w/.-]
 def mask_line(line: str) -> str:
     """Replace each character of a secret with ``*``, so that all columns stay the same."""
     for found in _secrets(line):
-        line = line[: found.start()] + _stars(found[0]) + line[found.end() :]
-    return hide_url_passwords(line, _stars)
+        line = line[: found.start()] + mask_all(found[0]) + line[found.end() :]
+    return hide_url_passwords(line, mask_all)
 
 
 def mask_message(message: str, statement: str) -> str:
     """Hide the secrets of a statement in a message. A short one counts only in backticks."""
-    words = [word for found in _secrets(statement) for word in re.findall(r"""\w[^\s"'`;,]*""", found[0])]
+    words = [word for found in _secrets(statement) for word in re.findall(r"""\w[^\s"'`;,{}]*""", found[0])]
     if not words:
         return message
     choices = "|".join(map(re.escape, sorted(words, key=len, reverse=True)))
@@ -49,15 +58,31 @@ def mask_message(message: str, statement: str) -> str:
 @lru_cache(8)
 def _secrets(line: str) -> tuple[re.Match[str], ...]:
     """The values of the secret keywords in a line, and the words that look like a key."""
-    values = [
-        re.compile(_VALUE).match(line, keyword.end())
-        for keyword in re.finditer(_KEYWORD, line)
-        if keyword[1] in _OTHER_NAMES or _is_secret(keyword[1].lower())
-    ]
+    values = []
+    for keyword in re.finditer(_KEYWORD, line):
+        is_declared = keyword[1] in _OTHER_NAMES or _is_secret(keyword[1].lower())
+        if is_declared or keyword[1] in _BEFORE_SECRETS:
+            value = re.compile(_VALUE).match(line, keyword.end())
+            if value is not None and (is_declared or not _begins_with_known_word(value[0])):
+                values.append(value)
     keys = list(re.finditer(_LIKE_A_KEY, line))
+    keys += (word for word in re.finditer(_BASE64_KEY, line) if _looks_random(word[0]))
     if keys and _is_about_something_else(line.split(maxsplit=1)[0]):
         keys = []
-    return tuple(found for found in (*values, *keys) if found is not None)
+    return (*values, *keys)
+
+
+def _begins_with_known_word(text: str) -> bool:
+    """Whether its first word is a keyword or an authentication type, perhaps misspelled."""
+    first = re.search(r"""[^\s{}="';:]+""", text)
+    if first is None:
+        return True
+    word = first[0].lower()
+    return word in _AUTH_TYPES or bool(blocks_of(word)) or bool(similar(word, ("auth_type", "auth_pass", "active_key")))
+
+
+def _looks_random(word: str) -> bool:
+    return len(re.findall(r"[a-z][A-Z0-9]", word)) >= _MIN_CASE_CHANGES
 
 
 def _is_about_something_else(word: str) -> bool:
@@ -68,11 +93,12 @@ def _is_about_something_else(word: str) -> bool:
 
 @lru_cache(256)
 def _is_secret(word: str) -> bool:
-    if word in secret_words():
+    if word.rstrip("0123456789_-") in secret_words():  # key1
         return True
     long = tuple(secret for secret in secret_words() if len(secret) > _SHORT)
     return bool(word.startswith(long) or similar(word, long)) and not blocks_of(word)
 
 
-def _stars(text: str) -> str:
+def mask_all(text: str) -> str:
+    """Replace each visible character with ``*``."""
     return re.sub(r"\S", "*", text)

@@ -9,7 +9,8 @@ from typing import Final
 
 from pyvrrp.config.language.misspellings import nearest
 from pyvrrp.config.language.problems import Problems
-from pyvrrp.config.language.schema import ROOT, blocks_of, schema
+from pyvrrp.config.language.schema import ROOT, blocks_of, schema, secret_words
+from pyvrrp.config.language.secret_lines import SECRET_BLOCKS, mask_all
 from pyvrrp.config.language.source import Line
 from pyvrrp.errors import ProblemClass, Severity
 
@@ -73,6 +74,12 @@ class UnknownKeywords:
         if suggestion is None and self.searches < SEARCHES_MAX:
             self.searches += 1
             suggestion, meant = _suggest(word, path)
+        if block in SECRET_BLOCKS and suggestion is None:  # probably a secret that lacks its keyword
+            line = line._replace(raw=mask_all(line.raw))
+            message = message.replace(f"`{word}`", "`***`")
+        elif meant in secret_words():
+            before, keyword, arguments = line.raw.partition(word)
+            line = line._replace(raw=before + keyword + mask_all(arguments))
         return self.problems.add(
             line,
             Severity.NOTICE if word in UNNECESSARY else Severity.ERROR,

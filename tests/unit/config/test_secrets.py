@@ -23,7 +23,7 @@ from pyvrrp.observe.reload_changes import compare
 from pyvrrp.record.object_json import to_graph
 from pyvrrp.record.secrets import SecretMask
 from pyvrrp.url_passwords import hide_url_passwords
-from tests.markers import leaks, secret, secret_line, url
+from tests.markers import MARKER, leaks, secret, secret_line, url
 from tests.unit.config.helpers.files import loaded, source
 from tests.unit.config.helpers.keyword_samples import ELSEWHERE, PLACES, SERVER
 from tests.unit.config.helpers.keyword_table import known
@@ -96,12 +96,21 @@ def test_the_password_of_a_url_is_hidden_and_its_change_counts(path: str, word: 
         "}\nKEYWORD VALUE",
         "}\nvirtual_ipaddress {\nKEYWORD VALUE",
         "+KEYWORD VALUE",
+        "KEYWORD $VALUE",
+        "KEYWORD a$VALUE",
+        "KEYWORD ${VALUE}",
+        "KEYWORD ${WORD:-VALUE}",
+        "KEYWORD {VALUE",
+        "KEYWORD { VALUE }",
+        "KEYWORD a}VALUE",
+        "KEYWORD1 VALUE",
         "$WORD=VALUE\nKEYWORD=$WORD",
     ],
 )
+@pytest.mark.parametrize("value", [secret(), MARKER])
 @pytest.mark.parametrize(("path", "word"), SECRET)
-def test_a_line_with_a_mistake_shows_no_secret(path: str, word: str, line: str) -> None:
-    text = around(path, word) % line.replace("KEYWORD", word).replace("VALUE", secret())
+def test_a_line_with_a_mistake_shows_no_secret(path: str, word: str, line: str, value: str) -> None:
+    text = around(path, word) % line.replace("KEYWORD", word).replace("VALUE", value)
     assert leaks({"check": repr(loaded(text).problems), "config": render(source(text), origins=True)}) == {}
 
 
@@ -113,7 +122,44 @@ def test_a_misspelled_keyword_shows_no_secret(word: str) -> None:
     assert leaks(outputs(PLACES["vrrp_instance/authentication"] % f"{word} {secret()}")) == {}
 
 
-@pytest.mark.parametrize("value", [secret(), secret().encode().hex(), f"hex:{secret().encode().hex()}"])
+@pytest.mark.parametrize(
+    "block",
+    [
+        "authentication {\nauth_type PASS VALUE\n}",
+        "authentication {\nauth_type AH VALUE\n}",
+        "authentication {\nauth_type VALUE\n}",
+        "authentication {\nauth_pass\nVALUE\n}",
+        "authentication { VALUE }",
+        "authentication{VALUE}",
+        "authentication PASS VALUE",
+        "auth_hmac {\nkye 1 VALUE\n}",
+        "auth_hmac {\nkey 1\na/VALUE\n}",
+    ],
+)
+def test_a_short_secret_is_recognized_by_its_place(block: str) -> None:
+    text = PLACES["vrrp_instance"] % block.replace("VALUE", MARKER)
+    problems = loaded(text).problems
+    assert problems
+    assert leaks({"check": repr(problems), "config": render(source(text), origins=True)}) == {}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "authentication {",
+        "authentication { auth_type PASS }",
+        "auth_type AH # old",
+        "include /etc/keepalived/sites/Frontend2/main_instance",
+    ],
+)
+def test_a_line_without_a_secret_stays_readable(line: str) -> None:
+    assert snippet(line) == line
+
+
+BASE64 = f"/{MARKER}Ab3/dEf+Zq7xWv9kLmN0pQr5/u_T-v9kYz="
+
+
+@pytest.mark.parametrize("value", [secret(), secret().encode().hex(), f"hex:{secret().encode().hex()}", BASE64])
 @pytest.mark.parametrize(
     "block",
     [
