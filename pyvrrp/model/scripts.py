@@ -35,6 +35,20 @@ class Command:
             return self.words
         return ("/bin/sh", "-c", f'{self.words[0]} "$@"', "sh", *self.words[1:])
 
+    def effective(self, rules: ScriptRules | None) -> Command:
+        """The command with the user and the groups that global_defs gives it.
+
+        A reload has changed a script if, and only if, this has changed. Its earlier results then prove nothing.
+        """
+        if rules is None:
+            return self
+        user, group = self.user, self.group
+        if user is None:
+            user, group = rules.script_user, rules.script_group
+        if rules.set_supplementary_groups:
+            group = ":" + (group or "").removeprefix(":")
+        return Command(self.words, user, group)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VrrpScript:

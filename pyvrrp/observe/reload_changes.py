@@ -17,7 +17,8 @@ from pyvrrp.model.checkers import BY_CLASS, BfdCheck, Checker, FileCheck, MiscCh
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.model.tracked import TRACKER_KINDS, Tracked
+from pyvrrp.model.scripts import ScriptRules
+from pyvrrp.model.tracked import TRACKER_KINDS, Tracked, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.observe.down_timer import DownTimer
 from pyvrrp.observe.reload_plan import Change, How, Kept, Setting, check_name
@@ -83,7 +84,20 @@ def find_untested(old: Config, new: Config, changes: Iterable[Change]) -> tuple[
         if len(change.within) == 2 and change.how is not How.REMOVED:  # only checks are in two blocks
             virtual_server, real_server = change.within
             names.append(check_name(change.what, real_server, virtual_server))
+    names += _checks_with_another_user(old.global_defs.scripts, new)
     return tuple(dict.fromkeys(names))
+
+
+def _checks_with_another_user(old_rules: ScriptRules | None, new: Config) -> Iterator[str]:
+    """The names of the MISC_CHECKs that global_defs changes, although their own blocks may be the same."""
+    rules = new.global_defs.scripts
+    if rules == old_rules:
+        return
+    for virtual in new.virtual_servers:
+        for server in virtual.real_servers:
+            commands = (check.command for check in server.checkers if isinstance(check, MiscCheck))
+            if any(command.effective(rules) != command.effective(old_rules) for command in commands):
+                yield check_name("MISC_CHECK", str(server.endpoint), _service_name(virtual.key))
 
 
 def _trackers(config: Config) -> Iterator[tuple[str, str, Tracked, Hashable]]:
@@ -93,6 +107,9 @@ def _trackers(config: Config) -> Iterator[tuple[str, str, Tracked, Hashable]]:
         for kind, about in TRACKER_KINDS.items()
         for block in getattr(config, about.definitions)
     }
+    rules = config.global_defs.scripts
+    for script in config.vrrp_scripts:
+        blocks[Tracker.SCRIPT, script.name] = replace(script, script=script.script.effective(rules))
     for instance in config.vrrp_instances:
         for kind, track in instance.tracked:
             yield f"{kind.value} {track.name}", instance.name, track, blocks.get((kind, track.name))

@@ -116,13 +116,13 @@ def _new_results(now: Situation, new: Config, results: _Results) -> tuple[_Resul
         if kind is Tracker.FILE:
             continue
         known = {
-            _subject(kind, definition): results[kind, definition.name]
+            _subject(kind, definition, now.config): results[kind, definition.name]
             for definition in getattr(now.config, about.definitions)
             if (kind, definition.name) in results
         }
         for definition in getattr(new, about.definitions):
             tracker = kind, definition.name
-            if (result := known.get(_subject(kind, definition))) is not None:
+            if (result := known.get(_subject(kind, definition, new))) is not None:
                 found[tracker] = result
                 continue
             untested.add(tracker)
@@ -131,9 +131,11 @@ def _new_results(now: Situation, new: Config, results: _Results) -> tuple[_Resul
     return found, untested
 
 
-def _subject(kind: Tracker, definition: Any) -> object:
+def _subject(kind: Tracker, definition: Any, config: Config) -> object:
     """What a tracker tests. Trackers with the same subject have the same result."""
-    return definition.script if kind is Tracker.SCRIPT else replace(definition, name="", weight=0, reverse=False)
+    if kind is Tracker.SCRIPT:
+        return definition.script.effective(config.global_defs.scripts)
+    return replace(definition, name="", weight=0, reverse=False)
 
 
 def _forecasts(group: InstanceGroup, untested: set[tuple[Tracker, str]]) -> Iterator[tuple[Machine, Forecast]]:

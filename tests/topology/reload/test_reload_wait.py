@@ -65,6 +65,22 @@ def test_only_new_or_changed_trackers_and_checks_decide(lab: Lab, capsys: pytest
     assert "track_script app has not passed: no result after 1s" in capsys.readouterr().err
 
 
+def test_a_new_script_user_must_pass_too(lab: Lab, capsys: pytest.CaptureFixture[str]) -> None:
+    needs_root = "/usr/bin/test -r /etc/shadow"
+    as_root = configuration(tracker=needs_root, check=needs_root).replace("/bin/false", "/bin/true")
+    lab.start("d1", OURS, as_root)
+    assert reload_with(lab, as_root, wait=60 * SECOND) == 0
+
+    as_nobody = as_root.replace("script_user root", "script_user nobody")
+    assert reload_with(lab, as_nobody, strict=True, wait=60 * SECOND) == 6
+    errors = capsys.readouterr().err
+    assert "track_script app has not passed" in errors
+    assert "MISC_CHECK of 10.0.0.1:80 in TCP 192.0.2.100:80 has not passed" in errors
+    assert "10.0.0.2:80" not in errors
+
+    assert reload_with(lab, as_root, strict=True, wait=60 * SECOND) == 0
+
+
 @pytest.mark.release
 def test_a_daemon_of_0_11_0_cannot_wait_but_refuses_new_errors(
     lab: Lab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]

@@ -198,3 +198,24 @@ def test_what_a_reload_leaves_untested(old, new, untested):
     changes, _ = compare(before, after)
     assert changes
     assert find_untested(before, after, changes) == untested
+
+
+@pytest.mark.parametrize(
+    ("settings", "own_user", "is_changed"),
+    [
+        ("script_user nobody", "", True),
+        ("script_user root adm", "", True),
+        ("", "", True),
+        ("script_user root\nset_supplementary_groups", "user daemon", True),
+        ("script_user nobody", "user daemon", False),
+        ("script_user root\nenable_script_security", "", False),
+    ],
+)
+def test_a_script_with_another_user_is_untested(settings, own_user, is_changed):
+    text = FILE.replace("timeout 2", own_user)
+    text = text.replace("weight 1", f"MISC_CHECK {{\nmisc_path /bin/true\n{own_user}\n}}")
+    before = loaded(f"global_defs {{\nscript_user root\n}}\n{text}").config
+    after = loaded(f"global_defs {{\n{settings}\n}}\n{text}").config
+    changes, _ = compare(before, after)
+    both = (SCRIPT, PAGE.replace("HTTP_GET", "MISC_CHECK"))
+    assert find_untested(before, after, changes) == (both if is_changed else ())

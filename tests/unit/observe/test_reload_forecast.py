@@ -145,3 +145,8 @@ def test_a_restart_on_a_device_that_does_not_exist_yet() -> None:
     expected = "it starts again as BACKUP, so its addresses leave until a master is elected"
     assert effects(instance(), instance("use_vmac")) == {"a": expected}
     assert effects(instance(), instance("use_vmac\npriority 255")) == {"a": "it starts again as MASTER"}
+
+
+def test_a_script_with_another_default_user_is_not_tested_yet() -> None:
+    text = script("good") + instance(tracks("good"))
+    assert "not tested yet" in effects(text, "global_defs {\nscript_user nobody\n}\n" + text)["a"]
