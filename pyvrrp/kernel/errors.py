@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from typing import Final
 
@@ -33,18 +33,31 @@ _ROOTLESS: Final = (
 _ALL_USERS: Final = [b"0", b"0", b"4294967295"]
 
 
-def kernel_error(number: int, operation: str, detail: str = "") -> KernelError:
+def kernel_error(number: int, operation: str, detail: str = "", *, needs: Sequence[str] = ()) -> KernelError:
     """Create the error for a failed `operation`. `number` is the positive errno, `detail` an additional text of the
-    kernel."""
+    kernel. `needs` has the capabilities for the operation, if they are not those for the network."""
     fault = _FAULTS.get(number, KernelFault.OTHER)
     text = os.strerror(number)
     if detail:
         text = f"{text} ({detail})"
-    if number == errno.EPERM:
+    if number == errno.EPERM and needs:
+        text = f"{text}: this needs {' and '.join(needs)} ({_granting_options(needs)})"
+    elif number == errno.EPERM:
         text = f"{text}: {_ROOTLESS if in_user_namespace() else _CAPABILITIES}"
     if fault is KernelFault.DENIED:
         text += denial_hint()
     return KernelError(number, operation, fault, text)
+
+
+def how_to_grant(*capabilities: str) -> str:
+    """Return the advice for missing capabilities, such as CAP_KILL."""
+    return f"grant {' and '.join(capabilities)} ({_granting_options(capabilities)})"
+
+
+def _granting_options(capabilities: Sequence[str]) -> str:
+    docker = " ".join(f"--cap-add {name.removeprefix('CAP_')}" for name in capabilities)
+    systemd = "AmbientCapabilities" if os.getuid() else "CapabilityBoundingSet"
+    return f"Docker: {docker}; Kubernetes: capabilities.add; systemd: {systemd}="
 
 
 def sending_error(error: OSError, operation: str) -> KernelError:
@@ -66,11 +79,11 @@ def in_user_namespace() -> bool:
 
 
 @contextmanager
-def translated(operation: str) -> Iterator[None]:
+def translated(operation: str, *, needs: Sequence[str] = ()) -> Iterator[None]:
     """Convert an OSError of the body to a KernelError."""
     try:
         yield
     except OSError as error:
         if error.errno is None:  # raised by Python itself, for example in socket.if_nametoindex
             raise KernelError(0, operation, KernelFault.OTHER, str(error)) from error
-        raise kernel_error(error.errno, operation) from error
+        raise kernel_error(error.errno, operation, needs=needs) from error

@@ -69,7 +69,7 @@ def restore_nice() -> None:
 
 
 def _run_in_real_time(priority: int) -> None:
-    with translated(f"run with real-time priority {priority}"):
+    with translated(f"run with real-time priority {priority}", needs=["CAP_SYS_NICE"]):
         # Scripts that this process starts get ordinary scheduling.
         set_scheduler(os.SCHED_RR | os.SCHED_RESET_ON_FORK, priority)
 
@@ -82,15 +82,15 @@ def _schedule(wanted: ProcessSettings, before: ProcessSettings) -> None:
     if _scheduling(wanted) == _scheduling(before):
         return
     if wanted.longest_run:
-        with translated(f"limit real-time runs to {wanted.longest_run} us"):
+        with translated(f"limit real-time runs to {wanted.longest_run} us", needs=["CAP_SYS_RESOURCE"]):
             resource.setrlimit(resource.RLIMIT_RTTIME, (wanted.longest_run, wanted.longest_run))
     if wanted.real_time:
         _run_in_real_time(wanted.real_time)
     else:
-        with translated("run with ordinary priority"):
+        with translated("run with ordinary priority", needs=["CAP_SYS_NICE"]):
             set_scheduler(os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, 0)
     nice = wanted.nice or _NICE
-    with translated(f"run with nice value {nice}"):
+    with translated(f"run with nice value {nice}", needs=["CAP_SYS_NICE"]):
         os.setpriority(os.PRIO_PROCESS, 0, nice)
 
 
@@ -108,7 +108,7 @@ def _lock_memory(wanted: ProcessSettings, before: ProcessSettings) -> None:
     current_and_future = 0x6000 if os.uname().machine.startswith(("ppc", "sparc", "alpha")) else 3  # MCL_*
     done = libc.mlockall(current_and_future) if wanted.no_swap else libc.munlockall()
     if done:
-        raise kernel_error(ctypes.get_errno(), "lock the process in memory")
+        raise kernel_error(ctypes.get_errno(), "lock the process in memory", needs=["CAP_IPC_LOCK"])
 
 
 def _rename(wanted: ProcessSettings, before: ProcessSettings) -> None:

@@ -43,6 +43,7 @@ from pyvrrp.daemon.processes.spawn import WORKER_FD
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import garbage
 from pyvrrp.kernel.child import Program, give_up, start_program
+from pyvrrp.kernel.errors import how_to_grant
 from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
 from pyvrrp.kernel.system import NOBODY
 
@@ -127,12 +128,12 @@ def _end_if_failed(task: asyncio.Task[None]) -> None:
 def become_nobody(*capabilities: str) -> None:
     """Drop all privileges except these capabilities. What the kernel refuses is logged."""
     if capabilities:
-        with suppress(KernelError):  # then `use_only` fails, too
+        with suppress(KernelError):  # the first call that needs a capability then reports it
             keep_for_other_user()
     try:
         change_to_nobody()
     except OSError as error:
-        fix = "add the capabilities CAP_SETUID and CAP_SETGID to the service or the container"
+        fix = how_to_grant("CAP_SETUID", "CAP_SETGID")
         if error.errno == errno.EINVAL:
             fix = f"the container needs a user with the number {NOBODY}"
         log(Level.WARNING, f"{_EXPOSED} runs as root, because it cannot become nobody ({error.strerror}): {fix}")
