@@ -48,9 +48,11 @@ KILL = "kill"
 PING = "ping"
 """Request without values. The reply has the same kind, and the process id of the starter."""
 STARTED = "started"
-"""Reply: the process id."""
+"""Reply: the process id. It is 0 while an earlier run cannot be killed; another reply follows at the real start."""
 ENDED = "ended"
 """Reply: the exit status or negative signal, the error number if it could not start, the end of standard error."""
+REFUSED = "refused"
+"""Reply without values: the script has timed out, and the kernel refuses signals to it. Older clients ignore this."""
 FAILED = "failed"
 """Reply: the error with which the starter ends."""
 
@@ -111,6 +113,8 @@ class _Script:
         self.output = b""
         self.was_signaled = False
         self.kills_group = False
+        self.command = (tuple(words), user and user[0])
+        """What all runs of one check have in common."""
 
 
 class _Forker:
@@ -241,6 +245,8 @@ class _Server:
         self._sockets: dict[int, _Client] = {}
         self._running: dict[int, _Script] = {}
         """By process id."""
+        self._unkillable: dict[object, list[_Script]] = {}
+        """By the command of a script that could not be killed: the later runs, which wait for its end."""
         self._pipes: dict[int, _Script] = {}
         self._epoll = select.epoll()
         self._woken, wake = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
@@ -343,11 +349,27 @@ class _Server:
 
     def _signal(self, client: _Client, script: _Script, number: int, kills_group: bool) -> None:
         script.was_signaled, script.kills_group = True, kills_group
-        if script.pid:
-            _signal_group(script.pid, number)
-        else:
-            (client.checks if script.mortal else client.notifications).remove(script)
+        if not script.pid:
+            for queue in (client.checks, self._unkillable.get(script.command, []), client.notifications):
+                if script in queue:
+                    queue.remove(script)
+                    break
             self._finish(script, -number)
+        elif not _signal_group(script.pid, number) and kills_group:
+            self._abandon(client, script, -number)
+
+    def _abandon(self, client: _Client, script: _Script, status: int) -> None:
+        """Report the end of a script that has timed out and cannot be killed, so that its timeout counts."""
+        self._reply(client, REFUSED, script.number)
+        self._reply(client, ENDED, script.number, status, 0, script.output)
+        del client.scripts[script.number]
+        script.client = None
+        self._unkillable.setdefault(script.command, [])
+
+    def _start_waiting_runs(self, abandoned: _Script) -> None:
+        for script in self._unkillable.pop(abandoned.command, ()):
+            if script.client is not None and script.client.connection is not None:
+                script.client.checks.append(script)
 
     # Scripts
 
@@ -366,6 +388,11 @@ class _Server:
         return 0 if has_started else _POLL_SECONDS
 
     def _start(self, script: _Script) -> None:
+        if script.mortal and script.client is not None and script.command in self._unkillable:
+            # Such scripts must not pile up. This run waits, and its timeout begins.
+            self._unkillable[script.command].append(script)
+            self._reply(script.client, STARTED, script.number, 0)
+            return
         stderr = None
         try:
             if script.listen:
@@ -404,6 +431,8 @@ class _Server:
         if script.client is not None:
             del script.client.scripts[script.number]
             self._reply(script.client, ENDED, script.number, status, script.error, script.output)
+        else:
+            self._start_waiting_runs(script)
         self._discard_stderr(script)
         if (pipe := script.stdin) is not None:  # if cat has failed, the starter reads the pipe as long as it runs
             script.stdin = None
@@ -446,11 +475,43 @@ class _Server:
             self._start(cat)
 
 
-def _signal_group(pid: int, number: int) -> None:
+def _signal_group(pid: int, number: int) -> bool:
+    """Send a signal to a process group. Returns False if that is not permitted.
+
+    Without CAP_KILL, root sends it as the user of the script, like `child.signal_child`. Nothing helps if the daemon is
+    not root and the program is set-user-ID, or if a security policy forbids the signal.
+    """
     try:
-        os.killpg(pid, number)
-    except OSError:  # it has ended, or the daemon is not root and the program is set-user-ID
-        return
+        try:
+            os.killpg(pid, number)
+        except PermissionError:
+            _signal_as_user(pid, number)
+    except ProcessLookupError:  # it has ended
+        return True
+    except OSError:
+        return False
+    return True
+
+
+def _signal_as_user(group: int, number: int) -> None:
+    own_user = os.geteuid()
+    os.seteuid(_user_of_group(group))
+    try:
+        os.killpg(group, number)
+    finally:
+        os.seteuid(own_user)
+
+
+def _user_of_group(group: int) -> int:
+    """Return the user of a process in this group, whose leader may have ended. Without one, return our own."""
+    others = (int(name) for name in os.listdir("/proc") if name.isdecimal())
+    for pid in (group, *others):
+        try:
+            if os.getpgid(pid) == group:
+                return os.stat(f"/proc/{pid}").st_uid
+        except OSError:  # it has ended
+            continue
+    return os.geteuid()
 
 
 def main() -> None:

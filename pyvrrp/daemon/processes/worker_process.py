@@ -35,6 +35,7 @@ from pyvrrp.daemon.processes.process_settings import Privileges, needed
 from pyvrrp.daemon.processes.spawn import StartedWorker
 from pyvrrp.daemon.processes.stall import POLL_INTERVAL, Stall
 from pyvrrp.daemon.processes.traits import traits_of
+from pyvrrp.kernel.child import signal_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.units import HANDOVER_LIMIT, SECOND, Micros, format_seconds
@@ -272,7 +273,7 @@ class WorkerProcess:
 
     def signal(self, number: int) -> None:
         if not self._has_ended:  # otherwise its id may be that of another process
-            os.kill(self.pid, number)
+            signal_child(self.pid, number)
 
     # Requests
 
