@@ -89,11 +89,15 @@ def change_to_nobody() -> None:
 
 
 def use_only(names: Collection[str]) -> None:
-    """Use exactly these of the permitted capabilities, and drop all other privileges. Raises KernelError."""
+    """Use those of these capabilities that are permitted, and drop all other privileges. Raises KernelError."""
+    header = (ctypes.c_uint32 * 2)(_VERSION_3, 0)
+    words = (ctypes.c_uint32 * _WORDS)()
+    _call("capget", header, words)
+    _, lower_permitted, _, _, upper_permitted, _ = words
     wanted = sum(1 << NUMBERS[name] for name in names)
-    lower, upper = wanted & 0xFFFFFFFF, wanted >> 32
-    header, words = (ctypes.c_uint32 * 2)(_VERSION_3, 0), (ctypes.c_uint32 * _WORDS)(lower, lower, 0, upper, upper, 0)
-    _call("capset", header, words)
+    lower = wanted & lower_permitted
+    upper = (wanted >> 32) & upper_permitted
+    _call("capset", header, (ctypes.c_uint32 * _WORDS)(lower, lower, 0, upper, upper, 0))
     _seal()
 
 

@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.kernel.child import fork, give_up
-from pyvrrp.kernel.rights import change_to_nobody, give_up_all, keep_for_other_user, use_only
+from pyvrrp.kernel.rights import change_to_nobody, keep_for_other_user, use_only
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 
 _T = TypeVar("_T")
@@ -28,10 +28,7 @@ def drop_privileges(*capabilities: str) -> None:
     keep_for_other_user()
     with suppress(OSError):  # the service or the container does not allow it
         change_to_nobody()
-    try:
-        use_only(capabilities)
-    except KernelError:  # the daemon does not have them either
-        give_up_all()
+    use_only(capabilities)
 
 
 async def in_unprivileged_child(function: Callable[[], _T], result: type[_T], limit: float) -> _T:

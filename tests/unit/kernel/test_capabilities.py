@@ -55,3 +55,16 @@ print('Dumpable:', ctypes.CDLL(None).prctl(3))
     assert rows["Uid"].split() == ["65534"] * 4
     assert int(rows["CapPrm"], 16) == (1 << 13 if kept else 0)
     assert (int(rows["NoNewPrivs"]), int(rows["Dumpable"])) == (1, 0)
+
+
+@pytest.mark.root
+def test_a_missing_capability_does_not_cost_the_others() -> None:
+    code = """
+from pyvrrp.kernel.rights import change_to_nobody, keep_for_other_user, use_only
+keep_for_other_user()
+change_to_nobody()
+use_only(["CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE"])
+print(open("/proc/self/status").read())
+"""
+    command = ["setpriv", "--bounding-set=-net_bind_service", sys.executable, "-c", code]
+    assert "CapPrm:\t0000000000001000\nCapEff:\t0000000000001000\n" in subprocess.check_output(command, text=True)

@@ -366,6 +366,41 @@ async def test_more_connections_than_the_limit_are_not_copied(monkeypatch: pytes
     await role.stop(taken_over=False)
 
 
+async def test_a_master_that_may_not_read_conntrack_says_so_in_its_status() -> None:
+    denied = kernel_error(errno.EPERM, "list the connections")
+    table, supervisor = Mock(read_in_parts=Mock(side_effect=[denied, [], []])), Supervisor()
+    role = master.Master(PLACE, table, cast(Any, supervisor))
+    role._directors[Mock()] = Mock(withheld=False)
+    await role._forwarded()
+    assert role._check_problems() == [str(denied)]
+    assert supervisor.events == [str(denied)]
+    await role._forwarded()
+    assert role._check_problems() == []
+    role._directors.clear()
+    await role.stop(taken_over=False)
+
+
+async def test_a_master_learns_that_the_kernel_of_its_backup_refuses_copies() -> None:
+    here, there, link = Messages(), Messages(), Mock(peer="192.0.2.2")
+    here.join(link)
+    there.join(Mock(is_master=False, publish=lambda texts: [here.receive(link, *text) for text in texts.items()]))
+    sender = master.Master(PLACE, cast(Any, Kernel(0)), cast(Any, Supervisor()), here)
+    sender._directors[link] = Mock(withheld=False)
+    refusal = (0, kernel_error(errno.EPERM, "add a connection to the firewall"))
+    table = Mock(add=Mock(return_value=[refusal]), replace=Mock(return_value=[]), keep=Mock(return_value=[0]))
+    receiver = backup.Backup(replace(PLACE, is_master=False), table, {}, cast(Any, Supervisor()), there)
+    receiver._add([encode(connection(1))])
+    receiver._report_refusals()
+    assert sender._check_problems() == ["the kernel of 192.0.2.2 refuses copies, and the log there says why"]
+    table.add.return_value = []
+    receiver._renew()
+    receiver._report_refusals()
+    assert sender._check_problems() == []
+    sender._directors.clear()
+    await sender.stop(taken_over=False)
+    await receiver.stop(taken_over=False)
+
+
 def test_unicast_peers_can_be_in_a_vrf(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(link_sockets, "PORT", 0)
     with listen(PLACE) as listener:
