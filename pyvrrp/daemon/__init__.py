@@ -11,6 +11,7 @@
 | the phases of a stop | `shutdown` |
 | **Work of the supervisor** | |
 | reading the configuration; the names of its VMAC devices on this machine | `configuration`, `device_names` |
+| the rights that the configuration needs, and that a container or service withholds | `missing_rights` |
 | reloads and other changes of the running configuration | `reload` |
 | starting, replacing and stopping workers and helpers (it has an index of its own) | `processes` |
 | the control socket; its commands; the status for pyvrrp show | `control`, `commands`, `status` |

@@ -10,6 +10,7 @@
 | sizes of receive buffers | `socket_buffers` |
 | network namespaces | `netns` |
 | sysctls; their original values, for the cleanup after a crash | `sysctl`, `saved_settings` |
+| sysctls of devices by netlink, for a read-only /proc/sys | `device_sysctls` |
 | **Devices, addresses and routes** | |
 | changes of devices and addresses; the link state from the driver | `links`, `link_state` |
 | VIPs; the addresses of `announce` and DHCP, which always expire | `addresses`, `expiring_addresses` |
@@ -40,6 +41,7 @@
 | scheduling of this process; its name in ps | `process_settings`, `process_title` |
 | limiting the CPU time of repeated work; garbage collection | `throttle`, `garbage` |
 | dropping privileges; missing capabilities, open files and memory | `rights`, `system` |
+| what a container or a service allows a process | `confinement` |
 | the mode of SELinux, and the types of programs | `selinux` |
 | **Files and names** | |
 | reading configuration files; watching files | `config_files`, `inotify` |

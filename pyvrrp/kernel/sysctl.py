@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import socket
 from pathlib import Path
 from typing import Final
 
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import translated
 
 _ROOT: Final = Path("/proc/sys")
+_READ_ONLY: Final = "/proc/sys is read-only, as in a container without --privileged: set it with sysctl on the host"
 
 
 class LinuxSysctls:
@@ -23,8 +26,26 @@ class LinuxSysctls:
             return None
 
     def write(self, path: str, value: str) -> None:
-        with translated(f"set {path} to {value}"):
-            (_ROOT / path).write_text(value)
+        """Change a setting. If /proc/sys is read-only, try netlink. Raises KernelError."""
+        operation = f"set {path} to {value}"
+        try:
+            with translated(operation):
+                (_ROOT / path).write_text(value)
+        except KernelError as error:
+            if error.errno != errno.EROFS:
+                raise
+            from pyvrrp.kernel import device_sysctls
+
+            if not device_sysctls.can_set(path):
+                raise KernelError(error.errno, operation, error.fault, _READ_ONLY) from None
+            device_sysctls.set_by_netlink(path, int(value))
+
+    def is_read_only(self) -> bool:
+        """Return whether the network settings are mounted read-only, as in most containers."""
+        try:
+            return bool(os.statvfs(_ROOT / "net").f_flag & os.ST_RDONLY)
+        except OSError:
+            return False
 
     def devices(self) -> list[str]:
         """Devices with their own IPv4 settings, including ``default``."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
-from pyvrrp.daemon.configuration import Reread, log_lines, needs_restart, reload_refusal
+from pyvrrp.daemon.configuration import Reread, log_lines, missing_right_lines, needs_restart, reload_refusal
 from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.daemon.drain_timeout.flags import DrainFlags
 from pyvrrp.daemon.events.history import History
@@ -265,6 +265,8 @@ class RunningConfig:
         new, reason = (self._loaded, self._unanswered) if self._unanswered else self.read_new()
         if new is not self._loaded:
             for level, text in log_lines(summarize(new.problems)):
+                self.log(level, text)
+            for level, text in missing_right_lines(new.config):
                 self.log(level, text)
         if reason is not None:
             self._reload_done(Result(False, (reason,)))
