@@ -31,6 +31,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | **Examinations of the machine, for doctor** | |
 | interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
+| capabilities and sysctls that a container or service withholds | `rights` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
 | tracked processes in other containers | `tracked_containers` |

@@ -50,6 +50,7 @@ CHECKS: Final = {
         "module": "The kernel lacks a module for VMAC or ipvlan devices.",
         "networkd": "systemd-networkd would remove what the daemon adds, or has an outdated setting.",
         "network-manager": "NetworkManager would remove the VIPs after a link failure.",
+        "rights": "The daemon lacks a capability, or cannot set a sysctl.",
         "selinux": "SELinux would confine the daemon, so that it cannot open its sockets.",
         "clock": "The clock is not synchronized.",
         "sequence-number": "A sequence number of `anti_replay monotonic` is ahead of its director's clock.",

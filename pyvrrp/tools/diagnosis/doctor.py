@@ -72,6 +72,7 @@ from pyvrrp.tools.diagnosis.pool_traffic import UPDATE_SECONDS
 from pyvrrp.tools.diagnosis.prefix_lengths import hidden_own_addresses, other_prefixes
 from pyvrrp.tools.diagnosis.programs import automation, clock, confinement, network_services, others, service, units
 from pyvrrp.tools.diagnosis.real_server import arp, real_server
+from pyvrrp.tools.diagnosis.rights import for_the_host, rights
 from pyvrrp.tools.diagnosis.routes import routes
 from pyvrrp.tools.diagnosis.running import DAEMON, successor, unexplained
 from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
@@ -183,6 +184,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
         not_tested += tuple(network.untested(neighborhood))
     not_tested += tuple(gateway.untested(deliveries))
     not_tested += (*pool_nat.untested(case), *pool_traffic.untested_clients(case))
+    found = for_the_host(case, found)
     return found, replace(seen, not_tested=not_tested, gateway_note=gateway.describe_success(deliveries))
 
 
@@ -459,6 +461,7 @@ def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool)
 
 MACHINE: Final[tuple[Examination, ...]] = (
     service,
+    rights,
     others,
     automation,
     missing_interfaces,

@@ -15,6 +15,7 @@ from pyvrrp.units import Micros
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey
     from pyvrrp.core.vrrp.receiver import Reason
+    from pyvrrp.kernel.confinement import Confinement
     from pyvrrp.kernel.ipvs_clients import ClientTable
     from pyvrrp.kernel.listeners import Listener, Process
     from pyvrrp.model.real_server import Forwarding
@@ -276,6 +277,8 @@ class Host:
     is_in_other_container: Callable[[int], bool] = lambda pid: False
     sees_only_own_container: bool = False
     """pyvrrp runs in a container, and `programs` lacks the processes outside it."""
+    confinement: Callable[[int | None], Confinement | None] = lambda pid: None
+    """Returns what the daemon with this process ID may do; without an ID, what this command may do."""
     own_addresses: frozenset[Address] = field(init=False)
 
     def __post_init__(self) -> None:

@@ -20,6 +20,7 @@ from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.kernel import nftables, selinux
+from pyvrrp.kernel.confinement import read_confinement
 from pyvrrp.kernel.ipvs_clients import read_client_table
 from pyvrrp.kernel.listeners import Listener, Process, read_listeners, read_programs, service_of
 from pyvrrp.kernel.obstacles import is_script
@@ -151,6 +152,7 @@ def gather() -> Host:
         boot_units=frozenset(path.name for kind in ("wants", "requires") for path in _unit_files(f"*.{kind}/*")),
         has_dbus=find_spec("dbus_fast") is not None,
         listeners=listeners,
+        confinement=read_confinement,
         networkd=() if managers is None else managers.networkd(),
         foreign_routes_managed=managers is not None and managers.foreign_routes_managed(),
         network_manager=frozenset() if managers is None else managers.network_manager(),

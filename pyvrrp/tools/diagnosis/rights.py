@@ -1,0 +1,56 @@
+"""Examines the capabilities and sysctls that a container or a service withholds from the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from pyvrrp.daemon.missing_rights import ACCEPT_RA, MissingRight, missing_rights
+from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.kernel.confinement import Confinement
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
+
+_HOST: Final = "the host of this container"
+
+
+def rights(case: Case) -> Iterator[ConfigProblem]:
+    """Reports the rights that the daemon also names in its log."""
+    confinement = _confinement_of_daemon(case)
+    if confinement is None:
+        return
+    for right in missing_rights(case.config, confinement, case.host.sysctls.get, case.host.devices):
+        command = set_sysctls(*right.sysctls) if right.sysctls else ""
+        severity = Severity.NOTICE if right.is_minor else Severity.WARNING
+        hint = right.cure
+        if _has_learned_route(case, right):
+            severity = Severity.WARNING
+            hint += ", and then restart the container"
+        yield finding("rights", right.problem, right.effect, command, severity, hint)
+
+
+def _confinement_of_daemon(case: Case) -> Confinement | None:
+    """Before the start, root in a container has the rights that the daemon will have."""
+    if case.status is not None:
+        return case.host.confinement(case.status.daemon.pid)
+    return case.host.confinement(None) if case.host.is_root else None
+
+
+def _has_learned_route(case: Case, right: MissingRight) -> bool:
+    """Return whether the right is about router advertisements, and a VMAC device has got a route from one."""
+    vmacs = {vmac.name for instance in case.instances for vmac in instance.vmacs}
+    is_about_routers = any(path.endswith(ACCEPT_RA) for path, _ in right.sysctls)
+    return is_about_routers and not vmacs.isdisjoint(case.host.advertised_defaults)
+
+
+def for_the_host(case: Case, findings: list[ConfigProblem]) -> list[ConfigProblem]:
+    """In a container, mark the commands that only its host can run."""
+    own = case.host.confinement(None)
+    if own is None or not own.has_read_only_sysctls:
+        return findings
+    marked = []
+    for found in findings:
+        needs_host = not found.machine and (found.command or "").startswith(("sysctl -w ", "modprobe "))
+        marked.append(replace(found, machine=_HOST) if needs_host else found)
+    return marked
