@@ -7,6 +7,7 @@
 | Where does the default gateway send the packets for a VIP? | `gateway`; verdicts, without I/O, in `deliveries` |
 | Which other machines have our VIPs (split brain)? | `neighborhood`, `places`, `quiet_network` |
 | Who answers for the router and for a VIP (`track_gateway`)? | `holders` |
+| How does a gateway that ignores gratuitous ARP learn the master? | `claims` |
 | Has a request of another program stayed on this machine? | `local` |
 | When may a question be sent, if the configuration limits ARP? | `pacing`; with asyncio, `turns` |
 

@@ -23,7 +23,7 @@ from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import ARP_LIMIT, Vip
-from pyvrrp.reachability.deliveries import PINGS_FROM_VIP, Evidence, GatewayAnswer, Ping, parse_mac
+from pyvrrp.reachability.deliveries import PING_TTL, PINGS_FROM_VIP, Evidence, GatewayAnswer, Hop, Ping, parse_mac
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import Turns
 from pyvrrp.reachability.vips import TIMEOUT_SECONDS, Machine, Way
@@ -37,8 +37,6 @@ _WAITS_SECONDS: Final = (0.1, 0.3, 0.8)
 """How long each attempt waits for the answers."""
 _GAP_SECONDS: Final = 0.02
 """The time between the pings for two VIPs."""
-_TTL: Final = 8
-"""An EVPN fabric routes a packet twice on its way to a neighbor."""
 _BUFFER_BYTES: Final = 1 << 20
 
 
@@ -213,19 +211,21 @@ class _Probe:
     def send(self, *, is_first: bool) -> None:
         own, vip = self._own_address, self._vip.address.ip
         gateway = ip_address(self._gateway.gateway)
-        self._send(Ping.THROUGH, own, vip, _TTL)
+        self._send(Ping.THROUGH, own, vip, PING_TTL)
         if self._vip.is_here:
-            self._send(Ping.FROM_VIP, vip, gateway, _TTL)
+            self._send(Ping.FROM_VIP, vip, gateway, PING_TTL)
             self._send(Ping.FROM_VIP_EXPIRING, vip, own, 1)
-            self._send(Ping.FROM_OWN, own, gateway, _TTL)
+            self._send(Ping.FROM_OWN, own, gateway, PING_TTL)
             self._send(Ping.FROM_OWN_EXPIRING, own, vip, 1)
+            if detour := self.evidence.detour:
+                self._send(Ping.TO_DETOUR, own, gateway, 1, to=detour)
         elif self._master_mac and not is_first:
             # This ping arrives earlier. If the master limits pings, it may be the only one that is answered.
-            self._send(Ping.DIRECT, own, vip, _TTL)
+            self._send(Ping.DIRECT, own, vip, PING_TTL, to=self._master_mac)
 
-    def _send(self, ping: Ping, source: Address, target: Address, ttl: int) -> None:
+    def _send(self, ping: Ping, source: Address, target: Address, ttl: int, *, to: bytes = b"") -> None:
         device = self._vip.device if ping in PINGS_FROM_VIP else self._device
-        target_mac = self._master_mac if ping is Ping.DIRECT else self._gateway_mac
+        target_mac = to or self._gateway_mac
         if (source_mac := self._line.macs.get(device)) is not None:
             path = Path(source_mac, target_mac, source, target)
             self._line.send(device, probes.echo_frame(path, self._numbers[ping], ttl))
@@ -274,7 +274,7 @@ class _Line:
             if (echo := probes.decode_echo(frame.data)) is not None:
                 if echo.number in self._pings:
                     evidence, ping = self._pings[echo.number]
-                    evidence.note_ping(ping, echo, target_mac, source_mac)
+                    evidence.note_ping(ping, echo, target_mac, Hop(source_mac, probes.ttl_of(frame.data)))
                 continue
             seen = probes.decode(frame.data)
             if isinstance(seen, Segment) and seen.flags & (SYN | ACK) == SYN and seen.target in self._watched:

@@ -167,6 +167,12 @@ def decode_echo(frame: bytes) -> Echo | None:
     return Echo(EchoKind.EXPIRED, original.number, source)
 
 
+def ttl_of(frame: bytes) -> int:
+    """The TTL or the hop limit in a frame that `decode` or `decode_echo` has accepted."""
+    packet = frame[_ETHERNET.size :]
+    return packet[8] if packet[0] >> 4 == 4 else packet[7]
+
+
 def _echo(protocol: int, source: Address, _target: Address, message: bytes) -> Echo | None:
     if protocol not in (ICMP, neighbors.IPPROTO_ICMPV6) or len(message) < _ECHO.size:
         return None

@@ -2,10 +2,14 @@
 
 A healthy gateway may drop any kind of ping. So only evidence fails a test: a packet for a VIP that goes to the wrong
 director, or a ping that reaches one director and not the other.
+
+A gateway that ignores gratuitous ARP can still learn the other director by chance, and would then stay there. So this
+director claims the VIPs at the end, unless the gateway has come back by itself.
 """
 
 from __future__ import annotations
 
+import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
@@ -19,11 +23,17 @@ from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Report
 from pyvrrp.reachability.answers import Vip
+from pyvrrp.reachability.claims import claim
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer, describe, name_gateways, name_vips
 from pyvrrp.reachability.gateway import Question, ask_gateways
+from pyvrrp.sentences import listing
 from pyvrrp.units import seconds
 
 _TIMEOUT_SECONDS: Final = 60.0
+_RETRY_SECONDS: Final = 0.5
+_SILENCE_SECONDS: Final = 10.0
+"""A gateway that limits pings may answer none for this time."""
+_REPAIR_ATTEMPTS: Final = 2
 
 
 @dataclass(slots=True)
@@ -36,6 +46,10 @@ class History:
     """While the other director was master."""
     back: GatewayAnswer | None = None
     """After the way back."""
+    other_director_mac: str = ""
+    """It has answered for the VIP while the other director was master."""
+    needed_claim: bool = False
+    """The gateway did not come back by itself."""
 
     @property
     def stayed_here(self) -> bool:
@@ -60,12 +74,42 @@ class History:
         return self.back.delivery is Delivery.ELSEWHERE or self.before.delivery.is_here or self.reached_other_director
 
     @property
+    def has_detour(self) -> bool:
+        """After the way back, the packets arrive only because another machine forwards them."""
+        if self.back is None or self.back.last_hop in ("", self.back.gateway_mac):
+            return False
+        is_other_director = self.back.last_hop == self.other_director_mac
+        is_new = self.back.last_hop != self.before.last_hop
+        if self.back.delivery is Delivery.DETOUR:
+            return is_other_director or is_new  # otherwise it can be a router
+        return is_other_director and is_new  # the TTL has not shown it
+
+    @property
+    def is_astray(self) -> bool:
+        return self.misses_this_director or self.has_detour
+
+    @property
+    def is_silent(self) -> bool:
+        return self.back is not None and self.back.delivery is Delivery.UNKNOWN
+
+    @property
+    def is_as_before(self) -> bool:
+        """Whether the packets certainly come straight from the gateway again."""
+        if self.back is None or self.back.delivery not in (Delivery.HERE, Delivery.ONE_WAY):
+            return False
+        return self.back.last_hop in (self.back.gateway_mac, self.before.last_hop)
+
+    @property
     def has_followed(self) -> bool:
-        return self.reached_other_director and self.back is not None and self.back.delivery is Delivery.HERE
+        if self.back is None or self.needed_claim:
+            return False
+        return self.reached_other_director and self.back.delivery is Delivery.HERE
 
     @property
     def doubtful(self) -> GatewayAnswer:
         """The answer that says best why it is not known whether the gateway has followed."""
+        if self.back is not None and self.back.delivery is Delivery.DETOUR:
+            return replace(self.back, doubt=f"their packets pass another machine ({self.back.other_mac})")
         answers = (answer for answer in (self.back, self.there, self.before) if answer is not None and answer.doubt)
         return next(answers, replace(self.before, doubt="the test ended early"))
 
@@ -86,6 +130,11 @@ def failure_back(histories: Collection[History]) -> str:
     """The same after the way back."""
     if lost := [history.before for history in histories if history.misses_this_director]:
         return f"the packets of {name_gateways(lost)} for {name_vips(lost)} do not reach it"
+    if detours := [history.before for history in histories if history.has_detour]:
+        return f"{name_gateways(detours)} still sends the packets for {name_vips(detours)} through the other director"
+    if repaired := [history.before for history in histories if history.needed_claim]:
+        failure = f"{name_gateways(repaired)} did not follow {name_vips(repaired)} back"
+        return f"{failure}. The test has repaired the gateway's entry, which a real failover does not do"
     return ""
 
 
@@ -146,19 +195,74 @@ class GatewayTest:
         ]
         for history, answer in zip(self.histories, await self._ask(questions), strict=True):
             history.there = answer
+            history.other_director_mac = master_macs.get(ip_address(history.before.vip), "")
         return failure_there(self.histories)
 
-    async def ask_back(self) -> str:
-        """Ask when this director is master again. Returns `failure_back`."""
-        waiting = [
-            (vip, history)
-            for vip, history in zip(self._vips, self.histories, strict=False)  # `ask_before` may not have run
-            if history.back is None or history.misses_this_director
-        ]
+    async def bring_back(self, patience: float) -> str:
+        """Ask when this director is master again, and repair what stays wrong. Returns `failure_back`.
+
+        `patience`: the seconds in which the gateway must come back by itself. Its clients may be cut off meanwhile.
+        """
+        await self._wait_for_gateway(patience + self.extra_seconds)
+        for _ in range(_REPAIR_ATTEMPTS):
+            astray = [(vip, history) for vip, history in self._pairs() if history.is_astray]
+            if not astray:
+                break
+            for _, history in astray:
+                history.needed_claim = True
+            await self._claim([vip for vip, _ in astray], is_urgent=True)
+            await self._ask_back()
+        return failure_back(self.histories)
+
+    async def _wait_for_gateway(self, patience: float) -> None:
+        """A gateway that limits pings answers for a few more VIPs in each round, so progress extends the time."""
+        loop = asyncio.get_running_loop()
+        since = loop.time()
+        astray = await self._ask_back()
+        while astray:
+            count = len(astray)
+            await asyncio.sleep(_RETRY_SECONDS)
+            astray = await self._ask_back()
+            is_silent = any(history.is_silent for history in astray)
+            limit = max(patience, _SILENCE_SECONDS) if is_silent else patience
+            if len(astray) < count:
+                since = loop.time()
+            elif loop.time() - since >= limit:
+                return
+
+    async def _ask_back(self) -> list[History]:
+        """Return the VIPs whose packets do not come straight to this director."""
+        waiting = [(vip, history) for vip, history in self._pairs() if history.back is None or history.is_astray]
         answers = await self._ask([Question(vip, history.before) for vip, history in waiting])
         for (_, history), answer in zip(waiting, answers, strict=True):
             history.back = answer
-        return failure_back(self.histories)
+        return [history for history in self.histories if history.is_astray]
+
+    async def claim_untested(self, *, is_urgent: bool) -> str:
+        """Claim the VIPs of which no ping shows where their packets go. Returns a warning, or an empty text."""
+        proven = {(vip.device, vip.address.version) for vip, history in self._pairs() if history.has_followed}
+        if failure_there(self.histories) or failure_back(self.histories):
+            proven.clear()
+        untested = []
+        for vip, history in self._pairs():
+            is_settled = history.is_as_before or history.needed_claim or (vip.device, vip.address.version) in proven
+            if not is_settled and vip.address.ip not in self._in_cloud:
+                untested.append(vip)
+        if untested and (left_out := await self._claim(untested, is_urgent=is_urgent)):
+            vips = listing(left_out, short=True)
+            return f"if the gateway ignores gratuitous ARP, it may still send {vips} to the other director"
+        return ""
+
+    async def _claim(self, vips: Sequence[Vip], *, is_urgent: bool) -> Sequence[str]:
+        """Return the VIPs that were left out."""
+        send = partial(_claim_without_privileges, vips, self._virtual, is_urgent=is_urgent)
+        try:
+            return (await in_unprivileged_child(send, _LeftOut, _TIMEOUT_SECONDS)).vips
+        except OSError:
+            return [str(vip.address.ip) for vip in vips]
+
+    def _pairs(self) -> list[tuple[Vip, History]]:
+        return list(zip(self._vips, self.histories, strict=True))
 
     async def _ask(self, questions: Sequence[Question]) -> Sequence[GatewayAnswer]:
         earlier = [question.earlier for question in questions if question.earlier and not question.earlier.gateway]
@@ -182,3 +286,14 @@ class _Answers:
 def _ask_without_privileges(questions: Sequence[Question], virtual: Collection[Address]) -> _Answers:
     drop_privileges("CAP_NET_RAW")
     return _Answers(tuple(ask_gateways(questions, virtual=virtual)))
+
+
+@dataclass(frozen=True, slots=True)
+class _LeftOut:
+    vips: tuple[str, ...]
+
+
+def _claim_without_privileges(vips: Sequence[Vip], virtual: Collection[Address], *, is_urgent: bool) -> _LeftOut:
+    drop_privileges("CAP_NET_RAW")
+    left_out = claim(vips, virtual=virtual, is_urgent=is_urgent)
+    return _LeftOut(tuple(str(vip.address.ip) for vip in left_out))

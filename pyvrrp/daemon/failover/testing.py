@@ -174,6 +174,8 @@ class FailoverTest:
         """The value for `VrrpInstance.takes_back`."""
         self._survey: Survey | None = None
         self._gateway = GatewayTest(self._running.config, ())
+        self._gateway_seconds = _STAY_SECONDS
+        """How long the gateway may take to come back. It gets longer if it was slow to follow the other director."""
         self._report = Report(ending=Ending.INTERRUPTED, reason="")
         self._loop = asyncio.get_running_loop()
         self._examination = self._loop.create_task(self._examine())
@@ -335,7 +337,7 @@ class FailoverTest:
         outcome = None
         gateway_failure = ""
         if not any(row.verdict.is_failure for row in self._report.rows):
-            gateway_failure = await self._test_gateway(survey, max(deadline, began + _STAY_SECONDS))
+            gateway_failure = await self._test_gateway(survey, began, max(deadline, began + _STAY_SECONDS))
             if self.check is not None and not gateway_failure:
                 outcome = await self._check_master(survey, deadline)
         if await self._was_master_again():
@@ -384,13 +386,17 @@ class FailoverTest:
                 only_failed = False
                 await asyncio.sleep(settled_at - self._loop.time())
 
-    async def _test_gateway(self, survey: Survey, deadline: float) -> str:
+    async def _test_gateway(self, survey: Survey, began: float, deadline: float) -> str:
         """Ask until the gateway has followed, or until the deadline. Returns the failure; empty if there is none."""
+        was_late = False
         while failure := await self._gateway.ask_there(survey.master_macs):
             if self._loop.time() >= deadline + self._gateway.extra_seconds or await self._was_master_again():
-                break
+                return failure
+            was_late = True
             await asyncio.sleep(_RETRY_SECONDS)
-        return failure
+        if was_late or survey.may_start_late:  # a notify script may tell the gateway after it has started a service
+            self._gateway_seconds = self._loop.time() - began + _SHORT_WAIT_SECONDS
+        return ""
 
     async def _check_master(self, survey: Survey, deadline: float) -> CheckOutcome:
         """Run the check until it succeeds, or until the deadline."""
@@ -424,13 +430,27 @@ class FailoverTest:
         self._is_handed_over = False
         await self._running.reapply()
         if self._report.is_back:
+            await self._bring_gateway_back()
             await self._examine_again()
-        elif not problem:
+            await self._claim_untested()  # not earlier: it would hide a failure from the operator's check
+            return
+        if not problem:
             self._fail_also("this director could not take the addresses back")
         elif self._report.master is not None and all(map(_stays_backup, await self._states())):
             self._fail_also(f"{problem}, so the addresses stay on {self._report.master}")
         else:
             self._fail_also(f"{problem}, so the usual election decides which director is master")
+        if all(state.state == "MASTER" for state in await self._states()):
+            await self._claim_untested()
+
+    async def _bring_gateway_back(self) -> None:
+        if failure := await self._gateway.bring_back(self._gateway_seconds):
+            self._fail_also(f"this director is master again, but {failure}")
+
+    async def _claim_untested(self) -> None:
+        is_urgent = self._report.ending in (Ending.FAILED, Ending.INTERRUPTED)
+        if warning := await self._gateway.claim_untested(is_urgent=is_urgent):
+            self._report = replace(self._report, reason=f"{self._report.reason}; {warning}")
 
     async def _wait_for_recovery(self) -> str:
         """Return the problem that remains. A notify script may have restarted a tracked service."""
@@ -504,11 +524,6 @@ class FailoverTest:
                     self._fail_also(f"this director is master again, but no longer serves {names}")
                     return
                 await asyncio.sleep(_RETRY_SECONDS)
-        while failure := await self._gateway.ask_back():
-            if self._loop.time() >= end + self._gateway.extra_seconds:
-                self._fail_also(f"this director is master again, but {failure}")
-                return
-            await asyncio.sleep(_RETRY_SECONDS)
         try:
             while failure := await self._run_check(Stage.BACK):
                 if self._loop.time() >= end:

@@ -55,6 +55,12 @@ def wrong_deliveries(answers: Sequence[GatewayAnswer]) -> Iterator[ConfigProblem
         message = f"{name_gateways(elsewhere)} sends the packets for {name_vips(elsewhere)} to another machine"
         message += f" ({elsewhere[0].other_mac})"
         yield finding(GATEWAY, message, effect, hint=_CAUSES)
+    if detours := [answer for answer in answers if answer.delivery is Delivery.DETOUR]:
+        message = f"{name_gateways(detours)} sends the packets for {name_vips(detours)} to another machine"
+        message += f" ({detours[0].other_mac}), which forwards them to this director"
+        hint = "if that is the backup, delete the VIP from the gateway's ARP table or neighbor cache."
+        hint += f" The gateway may ignore gratuitous ARP or unsolicited neighbor advertisements: {MANUAL}"
+        yield finding(GATEWAY, message, "clients behind the gateway are cut off when that machine stops", hint=hint)
     if here := [answer for answer in answers if not answer.is_master and _is_wrong(answer)]:
         message = f"{name_gateways(here)} sends the packets for {name_vips(here)} to this director"
         yield finding(GATEWAY, f"{message}, which is not the master", effect, hint=_CAUSES)

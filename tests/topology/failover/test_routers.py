@@ -9,14 +9,19 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, nullcontext
 from dataclasses import dataclass
+from ipaddress import ip_address
+from itertools import product
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from pyvrrp.cli.failover import try_failover
+from pyvrrp.observe.failover_report import Ending
+from pyvrrp.tools.failover_client import end_test, run_test
 from pyvrrp.units import SECOND
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
@@ -33,6 +38,7 @@ FOLLOWED = "The gateway {router} has followed {vip} to the other director and ba
 NOT_TESTED = "behind a router were not tested: "
 STAYED = "but the gateway {router} still sent the packets for {vip} to this director"
 NOT_BACK = "this director is master again, but the packets of the gateway {router} for {vip} do not reach it"
+REPAIRED = "the gateway {router} did not follow {vip} back. The test has repaired the gateway's entry"
 DELIVERS = "The gateway {router} sends the packets for {vip} to the master."
 NETWORK_CHECKS = ("gateway", "two-masters", "address-in-use", "duplicate-address", "vip-unreachable", "port-refused")
 """The checks of doctor that a network can cause. Others depend on the machine that runs the tests."""
@@ -115,6 +121,16 @@ def forward_on_directors(network: RoutedNetwork, _: str) -> None:
         host.run_ip(*(f"neighbor replace {router} lladdr {ROUTER_MAC} dev eth0" for router in (ROUTER, ROUTER_6)))
 
 
+def let_d2_ask_for_router(network: RoutedNetwork, _: str) -> None:
+    network.lab.hosts["d2"].run_ip("neighbor flush all nud permanent")
+
+
+def answer_from_two_macs(network: RoutedNetwork, _: str) -> None:
+    """The frames for the VIP come from the other switch of an MLAG pair."""
+    rules = (f"{match} ether saddr set 02:00:00:00:00:fd" for match in (f"ip daddr {VIP}", f"ip6 daddr {VIP_6}"))
+    network.filter_on_switch(*(f"iifname {network.port('router')} {rule}" for rule in rules))
+
+
 def lose_announcements_of_d1(network: RoutedNetwork, _: str) -> None:
     ports = f"iifname {network.port('d1')} oifname {network.port('router')}"
     network.filter_on_switch(f"{ports} arp daddr ip {VIP} drop", f"{ports} ip6 daddr ff02::1 drop")
@@ -168,7 +184,7 @@ class Network:
     learns_from_data: bool = False
     masters: tuple[str, ...] = ("d1",)
     is_served: bool = True
-    """Whether the client is served by each director in turn, and there is no split brain."""
+    """Whether the client is served by each director in turn without a repair, and there is no split brain."""
     test_says: str = FOLLOWED
     doctor_says: str = DELIVERS
     """On d1, before the test."""
@@ -208,6 +224,9 @@ HEALTHY = [
     Network("router neither answers nor forwards pings", (drop_all_pings,), test_says=NOT_TESTED, doctor_says=NO_PING),
     Network("directors drop pings", (drop_pings_on_directors,), test_says=f"{NOT_TESTED}the other director answers no"),
     Network("router is a VRRP pair", (be_a_vrrp_pair,)),
+    Network("router answers from two MAC addresses", (answer_from_two_macs,)),
+    Network("directors forward", (forward_on_directors,)),
+    Network("router is a VRRP pair, and directors forward", (be_a_vrrp_pair, forward_on_directors)),
     Network("router answers all ARP requests", (answer_all_arp,), (4,)),
     Network("router is a VRRP pair, and answers all ARP requests", (be_a_vrrp_pair, answer_all_arp), (4,)),
     Network(
@@ -272,7 +291,13 @@ BROKEN = [
         test_says=STAYED,
         after_power_loss=ELSEWHERE,
     ),
-    Network("router misses the way back", (lose_announcements_of_d1,), is_served=False, test_says=NOT_BACK),
+    Network("router misses the way back", (lose_announcements_of_d1,), is_served=False, test_says=REPAIRED),
+    Network(
+        "router ignores announcements, directors forward, and the backup asks for the router",
+        (ignore_announcements, forward_on_directors, let_d2_ask_for_router),
+        is_served=False,
+        test_says=REPAIRED,
+    ),
     Network(
         "router does not reach the backup",
         (separate_router_from_d2,),
@@ -416,6 +441,10 @@ def test_the_commands_agree_with_the_client(
     if row.learns_from_data:
         assert learned == [lab.mac("d1"), lab.mac("d2"), lab.mac("d1")]
 
+    if row.test_says == REPAIRED:
+        assert was_served
+        assert network.entry(vip) == lab.mac("d1")
+        return
     if row.after_power_loss:
         network.power_off("d1")
         lab.until_logged("d2", "Entering MASTER STATE")
@@ -440,6 +469,74 @@ def test_a_limit_for_arp_does_not_leave_the_router_with_the_backup(network: Rout
     try_failover(None, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock")
     assert lab.holders() == ["d1"]
     assert network.is_served(VIP, 10)
+
+
+LIMIT = "vrrp_garp_interval 1\n vrrp_gna_interval 1"
+INTERRUPTED = "the command was interrupted"
+ENDINGS = [
+    Network("directors forward", (forward_on_directors,), in_ci=6, test_says=REPAIRED),
+    Network("directors do not forward", test_says=REPAIRED),
+    Network("limit for ARP", settings=LIMIT, test_says=REPAIRED),
+    Network("limit for ARP, and an untested VIP", settings=LIMIT, more_vips=3, in_ci=4, test_says=""),
+    Network("router drops all pings", (drop_all_pings,), test_says=""),
+]
+
+
+def endings() -> Iterator[Any]:
+    for row, version, ending in product(ENDINGS, (4, 6), ("complete", "interrupted")):
+        marks = [] if version == row.in_ci and ending == "interrupted" else [pytest.mark.release]
+        yield pytest.param(row, version, ending, id=f"{row.name}-IPv{version}-{ending}", marks=marks)
+    yield pytest.param(ENDINGS[0], 4, "dead port", id="dead port", marks=pytest.mark.release)
+
+
+@pytest.mark.parametrize(("row", "version", "ending"), list(endings()))
+def test_the_router_ends_with_the_master(network: RoutedNetwork, row: Network, version: int, ending: str) -> None:
+    """The router ignores announcements, but learns the last VIP from d2 during the test."""
+    lab = network.lab
+    vip, router = (VIP, ROUTER) if version == 4 else (VIP_6, ROUTER_6)
+    last_vip = str(ip_address(vip) + row.more_vips)
+    for step in (ignore_announcements, *row.steps, let_d2_ask_for_router):
+        step(network, vip)
+    lab.hosts["d1"].run_ip(f"neighbor replace {router} lladdr {ROUTER_MAC} dev eth0")  # so its kernel repairs nothing
+    start(network, row, vip)
+    assert network.is_served(vip, 10)
+    path = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
+    # A dead port keeps the VIPs on d2 until the timeout.
+    ports = [f"[{vip}]:80" if version == 6 else f"{vip}:80"] if ending == "complete" else ["81"]
+    timeout = 60 * SECOND if ending == "interrupted" else 5 * SECOND
+
+    def router_learns_d2() -> bool:
+        network.send_from_vip("d2", last_vip)
+        return network.entry(last_vip) == lab.mac("d2")
+
+    with ThreadPoolExecutor() as threads:
+        running = threads.submit(run_test, path, "VI_1", ports=ports, timeout=timeout)
+        lab.until(lambda: lab.holders(last_vip) == ["d2"], within=60, what="d2 takes over")
+        lab.until(router_learns_d2, what="the router learns d2")
+        if ending == "interrupted":
+            end_test(path)
+        result = running.result()
+    assert lab.holders(vip) == ["d1"]
+    assert network.entry(last_vip) == lab.mac("d1"), result
+    assert (INTERRUPTED in result.reason) == (ending == "interrupted")
+    if row.test_says:
+        assert result.ending is Ending.FAILED
+        assert row.test_says.format(router=router, vip=vip) in result.reason
+    network.power_off("d2")
+    assert network.is_served(vip, 10)
+
+
+@pytest.mark.parametrize("vip", [VIP, pytest.param(VIP_6, marks=pytest.mark.release)])
+def test_doctor_notices_a_detour_through_the_backup(network: RoutedNetwork, vip: str) -> None:
+    lab = network.lab
+    network.ignore_announcements()
+    forward_on_directors(network, vip)
+    start(network, Network("detour"), vip)
+    network.router.run_ip(f"neighbor replace {vip} lladdr {lab.mac('d2')} dev eth0 nud reachable")
+    assert network.is_served(vip, 10)
+    (found,) = of(doctor(lab.hosts["d1"], str(lab.daemons["d1"].conf), "--listen", "1"), "gateway")
+    assert found["severity"] == "problem"
+    assert f"({lab.mac('d2')}), which forwards them to this director" in found["message"]
 
 
 @pytest.mark.release

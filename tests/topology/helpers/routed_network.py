@@ -80,6 +80,20 @@ class RoutedNetwork:
                 f"net.{family}.neigh.eth0.delay_first_probe_time={_FOUR_HOURS}",
             )
 
+    def entry(self, vip: str) -> str:
+        """The MAC address that the router has for the VIP; empty if it has none."""
+        words = self.router.run("ip", "neighbor", "show", vip).split()
+        return words[words.index("lladdr") + 1] if "lladdr" in words else ""
+
+    def send_from_vip(self, name: str, vip: str) -> None:
+        """A program of this director sends from the VIP. Its kernel asks for the router, which learns from that."""
+        host = self.lab.hosts[name]
+        host.run_ip("neighbor flush all")
+        with _tcp_socket(host, vip) as line:
+            line.settimeout(0.1)
+            line.bind((vip, 0))
+            line.connect_ex((ROUTER_6 if ":" in vip else ROUTER, 9))
+
     def filter_on_router(self, hook: str, *rules: str) -> None:
         """Add rules of nftables at a hook, such as `input` or `forward`."""
         _add_rules(self.router, "inet", hook, rules)

@@ -35,6 +35,10 @@ class Site:
         self.gateway_forwards = True
         self.switch_floods = False
         self.other_answers = False
+        self.other_forwards = False
+        self.other_is_stateful = False
+        self.other_is_gateway = False
+        self.mac_towards_vip = GATEWAY_MAC
         self.sources: set[Address] = set()
         """Those of the pings of this director."""
 
@@ -64,12 +68,19 @@ class Site:
                 yield from self._carry(self._from_gateway(self.gateway, path.source), number, 64, is_reply=True)
             elif path.target != self.gateway and self.gateway_forwards and ttl > 1:
                 yield from self._carry(self._from_gateway(path.source, path.target), number, ttl - 1, is_reply=False)
-        elif path.target_mac == OTHER_MAC and self.other_answers and not is_reply:
-            yield from self._carry(probes.Path(OTHER_MAC, OWN_MAC, self.vip, self.own), number, 64, is_reply=True)
+        elif path.target_mac == OTHER_MAC:
+            owns_target = self.other_answers if path.target == self.vip else self.other_is_gateway
+            is_dropped = ttl == 1 or (is_reply and self.other_is_stateful)
+            if owns_target and not is_reply:
+                answer = probes.Path(OTHER_MAC, OWN_MAC, path.target, self.own)
+                yield from self._carry(answer, number, 64, is_reply=True)
+            elif self.other_forwards and not is_dropped:
+                forwarded = probes.Path(OTHER_MAC, OWN_MAC, path.source, path.target)
+                yield from self._carry(forwarded, number, ttl - 1, is_reply=is_reply)
 
     def _from_gateway(self, source: Address, target: Address) -> probes.Path:
         if target == self.vip:
-            return probes.Path(GATEWAY_MAC, self.entry, source, target)
+            return probes.Path(self.mac_towards_vip, self.entry, source, target)
         return probes.Path(GATEWAY_MAC, OWN_MAC, source, target)
 
 
@@ -134,3 +145,25 @@ def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(site: Site, forwar
     assert site.ask(is_master=False).delivery is delivery
     has_pinged_directly = any(frame.data[:6] == OTHER_MAC for frame in site.network.sent)
     assert has_pinged_directly == (not forwards)
+
+
+@pytest.mark.parametrize("is_stateful", [False, True])
+def test_a_backup_that_forwards_is_a_detour(site: Site, is_stateful: bool) -> None:
+    site.entry = OTHER_MAC
+    site.other_forwards = True
+    site.other_is_stateful = is_stateful
+    answer = site.ask(is_master=True)
+    assert answer.delivery is Delivery.DETOUR
+    assert answer.other_mac == OTHER_MAC.hex(":")
+
+
+def test_a_second_mac_address_of_the_gateway_is_no_detour(site: Site) -> None:
+    site.mac_towards_vip = bytes.fromhex("0200000000fd")
+    assert site.ask(is_master=True).delivery is Delivery.HERE
+
+
+def test_a_second_router_with_the_address_of_the_gateway_is_no_detour(site: Site) -> None:
+    site.entry = OTHER_MAC
+    site.other_forwards = True
+    site.other_is_gateway = True
+    assert site.ask(is_master=True).delivery is Delivery.HERE

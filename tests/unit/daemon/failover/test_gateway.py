@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import partial
 from ipaddress import ip_interface
+from unittest.mock import AsyncMock
 
 import pytest
 
 from pyvrrp.cli.failover_report import print_report
+from pyvrrp.daemon.failover import gateway
 from pyvrrp.daemon.failover.gateway import GatewayTest, History, add_result, failure_back, failure_there
 from pyvrrp.model.arp_limits import ArpLimits
+from pyvrrp.model.config import Config
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
@@ -24,6 +27,8 @@ ONE_WAY = replace(UNKNOWN, delivery=Delivery.ONE_WAY, has_returned=True)
 ANSWERED = replace(UNKNOWN, delivery=Delivery.HERE, doubt="")
 RETURNED = replace(ANSWERED, has_returned=True)
 ELSEWHERE = replace(ANSWERED, delivery=Delivery.ELSEWHERE)
+OTHER_MAC = "02:00:00:00:00:02"
+DETOUR = replace(RETURNED, delivery=Delivery.DETOUR, last_hop=OTHER_MAC, other_mac=OTHER_MAC)
 NOT_ASKED = GatewayAnswer(vip=VIP, doubt="there is none")
 PASSED = Report(ending=Ending.PASSED, reason="192.0.2.2 took over", master="192.0.2.2", is_back=True)
 
@@ -40,6 +45,8 @@ PASSED = Report(ending=Ending.PASSED, reason="192.0.2.2 took over", master="192.
         (UNKNOWN, ELSEWHERE, UNKNOWN, False, "do not reach it"),
         (ANSWERED, LOST, LOST, False, "do not reach it"),
         (UNKNOWN, UNKNOWN, ELSEWHERE, False, "do not reach it"),
+        (RETURNED, ELSEWHERE, DETOUR, False, "through the other director"),
+        (DETOUR, ELSEWHERE, DETOUR, None, ""),
         (ANSWERED, LOST, ANSWERED, None, ""),
         (RETURNED, UNKNOWN, RETURNED, None, ""),
         (replace(RETURNED, is_translated=True), LOST, RETURNED, None, ""),
@@ -81,6 +88,69 @@ def test_clients_do_not_wait_for_the_announcements_of_untested_vips(tested: int,
     test = GatewayTest(config, [vip(address=ip_interface(address)) for address in addresses])
     test.histories = [History(replace(RETURNED, vip=addresses[tested])), History(replace(NOT_ASKED, vip=addresses[19]))]
     assert test.extra_seconds == expected
+
+
+@pytest.mark.parametrize(("before", "back"), [(DETOUR, DETOUR), (RETURNED, replace(RETURNED, last_hop=OTHER_MAC))])
+def test_the_mac_address_of_the_other_director_shows_a_detour(before: GatewayAnswer, back: GatewayAnswer) -> None:
+    assert not History(before, ELSEWHERE, back).has_detour
+    assert History(before, ELSEWHERE, back, other_director_mac=OTHER_MAC).has_detour
+
+
+def scripted(histories: list[History], rounds: list[list[GatewayAnswer]]) -> GatewayTest:
+    """A test with one VIP for each history. The gateway answers with these rounds."""
+    addresses = (ip_interface(f"192.0.2.{100 + number}") for number in range(len(histories)))
+    vips = [Vip(address=address, device="eth0", interface="eth0", is_here=True) for address in addresses]
+    test = GatewayTest(Config(), vips)
+    test.histories = histories
+    test._ask = AsyncMock(side_effect=rounds)
+    test._claim = AsyncMock(return_value=[])
+    return test
+
+
+@pytest.mark.parametrize(
+    ("rounds", "claims", "failure"),
+    [
+        ([[RETURNED]], 0, ""),
+        ([[LOST], [RETURNED]], 0, ""),
+        ([[UNKNOWN], [UNKNOWN], [UNKNOWN], [RETURNED]], 0, ""),
+        ([[LOST, LOST], [RETURNED, LOST], [RETURNED]], 0, ""),
+        ([[LOST], [LOST], [RETURNED]], 1, "has repaired"),
+        ([[DETOUR], [DETOUR], [DETOUR], [RETURNED]], 2, "has repaired"),
+        ([[LOST]] * 4, 2, "do not reach it"),
+        ([[DETOUR]] * 4, 2, "through the other director"),
+    ],
+)
+async def test_a_repair_is_a_failure(
+    rounds: list[list[GatewayAnswer]], claims: int, failure: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(gateway, "_RETRY_SECONDS", 0)
+    test = scripted([History(RETURNED, ELSEWHERE) for _ in rounds[0]], rounds)
+    said = await test.bring_back(0)
+    assert test._claim.await_count == claims
+    assert failure in said
+    assert add_result(PASSED, test.histories).has_gateway_followed == (not failure)
+
+
+@pytest.mark.parametrize(
+    ("first", "claimed"),
+    [
+        (History(RETURNED, ELSEWHERE, RETURNED), []),
+        (History(RETURNED, RETURNED, RETURNED), ["192.0.2.101"]),
+        (History(RETURNED, None, RETURNED), ["192.0.2.101"]),
+        (History(RETURNED, ELSEWHERE, RETURNED, needed_claim=True), ["192.0.2.101"]),
+        (History(UNKNOWN, UNKNOWN, UNKNOWN), [VIP, "192.0.2.101"]),
+    ],
+)
+async def test_untested_vips_are_claimed_unless_the_gateway_has_followed(first: History, claimed: list[str]) -> None:
+    test = scripted([first, History(NOT_ASKED, NOT_ASKED, NOT_ASKED)], [])
+    assert await test.claim_untested(is_urgent=False) == ""
+    assert [str(vip.address.ip) for call in test._claim.await_args_list for vip in call.args[0]] == claimed
+
+
+async def test_a_vip_without_a_claim_is_named() -> None:
+    test = scripted([History(UNKNOWN)], [])
+    test._claim.return_value = [VIP]
+    assert f"may still send {VIP} to the other director" in await test.claim_untested(is_urgent=False)
 
 
 def test_one_sentence_has_all_vips(capsys: pytest.CaptureFixture[str]) -> None:

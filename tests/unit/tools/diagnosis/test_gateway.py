@@ -40,6 +40,16 @@ def test_silence_is_no_problem(is_master: bool, delivery: Delivery, first_line: 
     assert bool(gateway.describe_success(answers)) == works
 
 
+def test_a_detour_is_a_problem() -> None:
+    mac = "02:00:00:00:00:02"
+    answer = GatewayAnswer(vip="192.0.2.10", gateway="192.0.2.254", is_master=True)
+    answers = [replace(answer, delivery=Delivery.DETOUR, other_mac=mac)]
+    text = render(list(gateway.wrong_deliveries(answers)), "192.0.2.10")
+    assert text.splitlines()[0] == PROBLEM
+    assert mac in text
+    assert not gateway.describe_success(answers)
+
+
 @pytest.mark.parametrize(
     ("text", "sysctls", "is_found"),
     [
