@@ -25,14 +25,14 @@ class Clients:
         """Whether this director has instances, and is master of none."""
         self._is_here = {vip.ip: instance.is_master for instance in whole.instances for vip in instance.addresses}
 
-    def arrive_at(self, service: VirtualServerSnapshot) -> bool:
+    def arrive_at(self, virtual_server: str) -> bool:
         """A firewall mark, or an address that no instance has, counts unless this director is only a backup."""
-        address = service.address.rpartition(":")[0].strip("[]")
+        address = virtual_server.rpartition(":")[0].strip("[]")
         return self._is_here.get(address, not self.is_backup)
 
     def style(self, broken: Iterable[VirtualServerSnapshot]) -> Style:
         """The style for virtual servers that this director cannot serve."""
-        return outage_style(has_clients=any(self.arrive_at(service) for service in broken))
+        return outage_style(has_clients=any(self.arrive_at(service.address) for service in broken))
 
 
 def _names(services: Iterable[VirtualServerSnapshot], hidden: int = 0) -> str:

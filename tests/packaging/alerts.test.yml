@@ -41,4 +41,4 @@ tests:
           - exp_labels: {severity: warning, instance: a, worker: vrrp}
             exp_annotations:
               summary: "Advertisements of a were more than 0.5 s late"
-              description: "The machine is overloaded, or was suspended. Another director may take over."
+              description: "The machine is overloaded, or was suspended. Another director may take over. Run `top` there."

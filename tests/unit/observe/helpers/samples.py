@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from pyvrrp.core.notes import Histogram
-from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker, VrrpSnapshot
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.status import ConflictSnapshot, Status
@@ -22,10 +22,19 @@ def complete_text() -> str:
     assert WORST.vrrp is not None
     workers = tuple(replace(worker, lateness=histogram.snapshot()) for worker in WORST.daemon.workers)
     lvs = replace(WORST.lvs, check_durations=(("TCP_CHECK", histogram.snapshot()),), announcements=(ANNOUNCED,))
+    first, *others = lvs.virtual_servers
+    lvs = replace(
+        lvs,
+        virtual_servers=(replace(first, silent_servers=("10.0.0.1:80",)), *others),
+        suspended=(first.name,),
+        disabled_forwarding=("net.ipv4.ip_forward",),
+    )
     instances = tuple(
         replace(instance, transition_counts=(("MASTER", "startup", 1),)) for instance in WORST.vrrp.instances
     )
-    daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),))
+    tracker = InstanceTracker(kind="track_script", name="web")
+    instances += (replace(ALONE, **HEARD, master_lacks=("192.0.2.10",), trackers=(tracker,)),)
+    daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),), dropped=("192.0.2.11",))
     status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
     return metrics_text(status, openmetrics=False).decode()
