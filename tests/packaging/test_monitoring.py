@@ -8,6 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+import yaml
 
 from tests.packaging.helpers.checkout import CONF, run
 from tests.unit.observe.helpers.samples import complete_text
@@ -25,6 +26,29 @@ def dashboard_expressions() -> Iterator[str]:
 def test_the_alerts_fire_when_they_should() -> None:
     run("promtool", "check", "rules", ALERTS)
     run("promtool", "test", "rules", Path(__file__).with_name("alerts.test.yml"))
+
+
+def test_each_alert_names_a_place_and_a_command() -> None:
+    (group,) = yaml.safe_load(ALERTS.read_text())["groups"]
+    for texts in (rule["annotations"] for rule in group["rules"] if "alert" in rule):
+        assert re.search(r"\$labels\.(instance|master|vip|ip_address|virtual_server)\b", texts["summary"])
+        assert re.search(r"`(pyvrrp|systemctl|journalctl|top)\b", texts["description"])
+
+
+def test_all_recorded_series_exist() -> None:
+    rules = ALERTS.read_text()
+    used = re.findall(r"pyvrrp:[\w:]+", rules + DASHBOARD.read_text())
+    assert set(used) == set(re.findall(r"record: (\S+)", rules))
+
+
+def test_each_state_of_a_timeline_has_its_own_color() -> None:
+    """With the color mode `thresholds`, Grafana would ignore the mappings."""
+    timelines = [panel for panel in json.loads(DASHBOARD.read_text())["panels"] if panel["type"] == "state-timeline"]
+    assert timelines
+    for settings in (panel["fieldConfig"]["defaults"] for panel in timelines):
+        colors = [state["color"] for state in settings["mappings"][0]["options"].values()]
+        assert settings["color"]["mode"] == "fixed"
+        assert len(set(colors)) == len(colors)
 
 
 def test_the_dashboard_has_valid_expressions(tmp_path: Path) -> None:

@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from pyvrrp.core.notes import Histogram
-from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import GatewaySnapshot, InstanceSnapshot, InstanceTracker, VrrpSnapshot
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.status import ConflictSnapshot, Status
@@ -33,7 +33,10 @@ def complete_text() -> str:
         replace(instance, transition_counts=(("MASTER", "startup", 1),)) for instance in WORST.vrrp.instances
     )
     tracker = InstanceTracker(kind="track_script", name="web")
-    instances += (replace(ALONE, **HEARD, master_lacks=("192.0.2.10",), trackers=(tracker,)),)
+    gateway = GatewaySnapshot(
+        interface="eth0", router="192.0.2.254", router_answers=False, is_cut_off=True, is_armed=True
+    )
+    instances += (replace(ALONE, **HEARD, master_lacks=("192.0.2.10",), trackers=(tracker,), track_gateway=gateway),)
     daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),), dropped=("192.0.2.11",))
     status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
