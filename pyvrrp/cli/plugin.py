@@ -55,15 +55,16 @@ def check(
     except _DeadlineError:
         return _report(Verdict.UNKNOWN, f"pyvrrpd did not answer within {timeout:g} s.")
     except NoDaemonError as error:
-        return _report(Verdict.CRITICAL, str(error))
+        return _report(Verdict.CRITICAL, f"{error}. Run: systemctl status pyvrrp")
     except NotAllowedError as error:
         return _report(Verdict.UNKNOWN, f"{error}. Add this user to the group {GROUP}, and restart its agent.")
     except (ControlError, UnknownNameError) as error:
         return _report(Verdict.UNKNOWN, str(error))
-    if not sentences:
-        return _report(Verdict.UNKNOWN, f"There is no verdict for {name or 'this daemon'}. Run: pyvrrp show")
+    has_sessions = shown.bfd is not None and bool(shown.bfd.sessions)
+    if name is not None and not sentences and not has_sessions:
+        return _report(Verdict.UNKNOWN, f"The name {name} selects no instance, server or BFD session.")
     text = " ".join(f"{sentence.text.removesuffix('.')}." for sentence in worst_first(sentences))
-    return _report(worst_verdict(sentences), text, " ".join(_performance_data(shown)))
+    return _report(worst_verdict(sentences), text or "pyvrrpd reports no fault.", " ".join(_performance_data(shown)))
 
 
 def run_guarded(command: Callable[[], object]) -> int:
@@ -99,11 +100,11 @@ def _deadline(seconds: float) -> Iterator[None]:
         raise _DeadlineError
 
     previous = signal.signal(signal.SIGALRM, expire)
-    signal.setitimer(signal.ITIMER_REAL, seconds)
+    previous_timer = signal.setitimer(signal.ITIMER_REAL, seconds)
     try:
         yield
     finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        signal.setitimer(signal.ITIMER_REAL, *previous_timer)
         signal.signal(signal.SIGALRM, previous)
 
 

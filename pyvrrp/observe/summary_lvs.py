@@ -8,13 +8,21 @@ from dataclasses import replace
 from shlex import quote
 from typing import Final
 
-from pyvrrp.core.lvs.snapshot import DRAINED_DIRECTOR, AnnouncementSnapshot, LvsSnapshot, VirtualServerSnapshot
+from pyvrrp.core.lvs.snapshot import (
+    DRAINED_DIRECTOR,
+    AnnouncementSnapshot,
+    LvsSnapshot,
+    RealServerSnapshot,
+    VirtualServerSnapshot,
+)
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.verdicts import Sentence, caution, outage_style, worst_first
 from pyvrrp.sentences import listing
 
 SEE_DOCTOR: Final = " To find the cause, run: pyvrrp doctor"
+_SHOW: Final = "pyvrrp show"
+"""Planned work is OK, but with this command `pyvrrp doctor` still does not call the director ready."""
 
 
 class Clients:
@@ -58,7 +66,7 @@ def _about_announcement(announcement: AnnouncementSnapshot) -> Sentence:
     if announcement.announced:
         return Sentence("This machine announces {}.", Style.GOOD)
     if announcement.reason == DRAINED_DIRECTOR:
-        return Sentence("This machine does not announce {}, because it is drained.", Style.CALM)
+        return Sentence("This machine does not announce {}, because it is drained.", Style.CALM, command=_SHOW)
     return Sentence("This machine does not announce {}.", Style.WARN)  # other directors may announce it
 
 
@@ -66,6 +74,10 @@ def unanswered(status: Status, clients: Clients) -> Iterator[Sentence]:
     """Nothing else matters if the clients get nothing. A former master remembers that for two minutes."""
     if silent := [service for service in status.virtual_servers if service.unanswered is not None]:
         yield Sentence(f"Clients of {_names(silent)} get no answer.{SEE_DOCTOR}", clients.style(silent))
+    partly = [service for service in status.virtual_servers if service.silent_servers and service.unanswered is None]
+    if partly:
+        servers = listing((server for service in partly for server in service.silent_servers), short=True)
+        yield Sentence(f"Clients of {_names(partly)} get no answer from {servers}.{SEE_DOCTOR}", clients.style(partly))
 
 
 def full_pools(status: Status, clients: Clients) -> Iterator[Sentence]:
@@ -104,10 +116,8 @@ def _is_empty_in_kernel(service: VirtualServerSnapshot) -> bool:
 
 def slow_starts(status: Status) -> Iterator[Sentence]:
     servers = (server for service in status.virtual_servers if service.slow_start for server in service.real_servers)
-    if names := dict.fromkeys(server.address for server in servers if server.slow_start_percent is not None):
-        yield Sentence(
-            f"{listing(names, short=True)} {'is' if len(names) == 1 else 'are'} in a slow start.", Style.CALM
-        )
+    if names := [server.address for server in servers if server.slow_start_percent is not None]:
+        yield Sentence(f"{_with_verb(names)} in a slow start.", Style.CALM)
 
 
 def disabled_forwarding(status: Status) -> tuple[str, ...]:
@@ -118,7 +128,7 @@ def forwarding(status: Status, clients: Clients) -> Iterator[Sentence]:
     """`pyvrrp doctor` examines this itself."""
     if names := disabled_forwarding(status):
         effect = "After a takeover, clients would get" if clients.is_backup else "Clients get"
-        cause = f"{listing(names, short=True)} {'is' if len(names) == 1 else 'are'} 0"
+        cause = f"{_with_verb(names)} 0"
         text = f"{effect} no answer from real servers behind NAT: {cause}. To see the fix, run: pyvrrp doctor"
         yield Sentence(text, outage_style(has_clients=not clients.is_backup))
 
@@ -187,8 +197,19 @@ def _real_servers(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot]) ->
         yield Sentence(f"{which} {'is' if missing == 1 else 'are'} down: {names}.", Style.WARN)
     elif every and every == totals.real_servers_up and not balancing_problem(lvs) and not missing_in_ipvs(lvs):
         yield Sentence(f"All {every} real servers are up." if every > 1 else "The real server is up.", Style.GOOD)
-    if drained := dict.fromkeys(server.address for server in servers if server.drained):
-        yield Sentence(f"{listing(drained, short=True)} {'is' if len(drained) == 1 else 'are'} drained.", Style.CALM)
+    yield from _drained([server for server in servers if server.drained])
+
+
+def _drained(servers: Sequence[RealServerSnapshot]) -> Iterator[Sentence]:
+    if running := [server.address for server in servers if server.alive]:
+        yield Sentence(f"{_with_verb(running)} drained.", Style.CALM)
+    if stopped := [server.address for server in servers if not server.alive]:
+        yield Sentence(f"{_with_verb(stopped)} drained and down.", Style.CALM, command=_SHOW)
+
+
+def _with_verb(names: Sequence[str]) -> str:
+    """``a is``, or ``a and b are``."""
+    return f"{listing(names, short=True)} {'is' if len(set(names)) == 1 else 'are'}"
 
 
 def _sorry_servers(without_quorum: Iterable[VirtualServerSnapshot]) -> Iterator[Sentence]:

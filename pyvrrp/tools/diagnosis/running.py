@@ -115,7 +115,7 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
         return
     roles = role_checks(case)
     for sentence in summarize(case.status):
-        if sentence.command:
+        if sentence.command and sentence.check != "status":
             is_replica = bool(sentence.backup_checks) and roles.issuperset(sentence.backup_checks)
             severity = Severity.NOTICE if sentence.can_be_meant or is_replica else Severity.WARNING
             hint = "this is right on a replica: the address follows the primary" if is_replica else sentence.hint
@@ -133,7 +133,8 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
 def unexplained(status: Status) -> Iterator[ConfigProblem]:
     """Yields the problems in the first lines of `pyvrrp show` whose cause no examination knows."""
     for sentence in summarize(status):
-        if sentence.verdict is not Verdict.OK and not sentence.command and not sentence.can_be_meant:
+        is_fault = sentence.verdict is not Verdict.OK and not sentence.can_be_meant
+        if sentence.check == "status" and (is_fault or sentence.command):
             message = sentence.text.removesuffix(SEE_DOCTOR).removesuffix(".")
             yield finding(sentence.check, message, "", "pyvrrp show", hint="this has the details")
 

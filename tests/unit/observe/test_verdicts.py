@@ -8,7 +8,14 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.lvs.snapshot import DRAINED_DIRECTOR, Difference, LvsSnapshot
-from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot, InstanceTracker, Transition
+from pyvrrp.core.vrrp.snapshot import (
+    Cause,
+    InstanceSnapshot,
+    InstanceTracker,
+    RoutingSnapshot,
+    Transition,
+    VrrpSnapshot,
+)
 from pyvrrp.observe.others import obstacle
 from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, Status, UnitSnapshot
@@ -69,6 +76,8 @@ INCIDENTS: dict[str, tuple[dict[str, Any], Verdict, Verdict]] = {
     ),
     "fail_open": ({"lvs": pool(real_servers=(DEAD,), quorum_up=False, failing_open=True)}, WARNING, WARNING),
     "no answers": ({"lvs": pool(unanswered=NOW)}, CRITICAL, WARNING),
+    "one server without a route": ({"lvs": pool(silent_servers=(SERVER.address,))}, CRITICAL, WARNING),
+    "typo and SIGHUP": (daemon(dropped=("192.0.2.11",)), CRITICAL, WARNING),
     "uthreshold": ({"lvs": pool(at_uthreshold=True)}, CRITICAL, WARNING),
     "service not in IPVS": ({"lvs": pool(drift=(MISSING,), in_kernel=False)}, CRITICAL, WARNING),
     "one server not in IPVS": ({"lvs": pool(drift=(replace(MISSING, destination="10.0.0.2:80"),))}, WARNING, WARNING),
@@ -104,6 +113,7 @@ STATES = {
     "fault without a master": (FAULT, CRITICAL),
     "fault beside a master": (replace(FAULT, master_expires=NOW + SECOND), WARNING),
     "fault in an earlier release": (replace(FAULT, master_expires=None), WARNING),
+    "cut off": (replace(FAULT, faults=(f"{Cause.CUT_OFF}: the router does not answer",), trackers=()), WARNING),
     "fault without a link": (replace(FAULT, faults=(*FAULT.faults, "interface down: eth0")), WARNING),
 }
 
@@ -142,6 +152,8 @@ def test_suspended_checks_prove_nothing() -> None:
 
 def test_a_director_without_instances() -> None:
     assert verdict(of()) is CRITICAL
+    static = RoutingSnapshot(text="address 192.0.2.7/24 dev eth0", present=True)
+    assert verdict(replace(of(), vrrp=VrrpSnapshot(static=(static,)))) is OK
     assert verdict(replace(of(), lvs=pool())) is OK
     assert verdict(replace(of(), lvs=EMPTY)) is CRITICAL
 
@@ -168,8 +180,8 @@ def test_flapping(count: int, minutes: int, cause: Cause, expected: Verdict) -> 
 
 @pytest.mark.parametrize(
     ("incident", "is_problem"),
-    [("one server down", True), ("no IPVS", True), ("drained and stopped", False), ("refused reload", False)],
+    [("one server down", True), ("no IPVS", True), ("drained and stopped", True), ("refused reload", False)],
 )
-def test_doctor_also_reports_faults_that_are_only_warnings(incident: str, is_problem: bool) -> None:
+def test_doctor_also_reports_faults_that_are_not_critical(incident: str, is_problem: bool) -> None:
     status = replace(of(BACKUP), **INCIDENTS[incident][0])
     assert bool(list(unexplained(status))) is is_problem
