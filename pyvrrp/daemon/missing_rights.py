@@ -6,6 +6,7 @@ daemon can do without it, such as CAP_KILL, or a sysctl that netlink can set.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Collection, Iterator
 from shlex import join
 from typing import Final, NamedTuple, TypeAlias
@@ -22,6 +23,7 @@ ReadSysctl: TypeAlias = Callable[[str], int | None]
 """Returns a sysctl by its path below /proc/sys, or None if it does not exist."""
 
 ACCEPT_RA: Final = "accept_ra"
+_PROCESS_SEARCHES: Final = r"\b(killall|pidof|pgrep|pkill) "
 _ON_THE_HOST: Final = "only a container with --privileged can change sysctls, so change them on the host"
 _USER_NAMESPACE: Final = "a user namespace cannot have this right: raise the limit (LXC: lxc.prlimit; Docker: --ulimit)"
 
@@ -57,13 +59,30 @@ def describe_own(config: Config) -> list[tuple[Level, str]]:
         text = sysctls.read(path)
         return None if text is None else int(text)
 
+    rights = list(missing_rights(config, read_confinement() or Confinement(), read, sysctls.devices()))
+    rights += _hidden_processes(config)
     lines = []
-    for right in missing_rights(config, read_confinement() or Confinement(), read, sysctls.devices()):
+    for right in rights:
         text = f"{right.problem}: {right.effect}; {right.cure}"
         if right.sysctls:
             text += f": sysctl -w {join(f'{path}={value}' for path, value in right.sysctls)}"
         lines.append((Level.NOTICE if right.is_minor else Level.WARNING, text))
     return lines
+
+
+def _hidden_processes(config: Config) -> Iterator[MissingRight]:
+    """This is only for the log. `pyvrrp doctor` has a check of its own, which also reads the scripts."""
+    trackers = [f"vrrp_track_process {tracked.name}" for tracked in config.track_processes]
+    searching = (tracked for tracked in config.vrrp_scripts if re.search(_PROCESS_SEARCHES, str(tracked.script)))
+    trackers += [f"vrrp_script {tracked.name}" for tracked in searching]
+    if not trackers:
+        return
+    from pyvrrp.kernel.process_namespaces import sees_only_own_container
+
+    if sees_only_own_container():
+        effect = f"{trackers[0]} cannot find a process of the host"
+        cure = "start the container with --pid host (Kubernetes: hostPID), or track a request instead"
+        yield MissingRight("the daemon sees only the processes of its container", effect, cure)
 
 
 # Capabilities

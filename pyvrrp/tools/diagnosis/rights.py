@@ -32,9 +32,12 @@ def rights(case: Case) -> Iterator[ConfigProblem]:
 
 def _confinement_of_daemon(case: Case) -> Confinement | None:
     """Before the start, root in a container has the rights that the daemon will have."""
-    if case.status is not None:
-        return case.host.confinement(case.status.daemon.pid)
-    return case.host.confinement(None) if case.host.is_root else None
+    if case.status is None:
+        return case.host.confinement(None) if case.host.is_root else None
+    found = case.host.confinement(case.status.daemon.pid)
+    if found is not None and "CAP_NET_ADMIN" in found.lacking:
+        return None  # this is another process, because the daemon has its ID in another PID namespace
+    return found
 
 
 def _has_learned_route(case: Case, right: MissingRight) -> bool:
