@@ -30,6 +30,7 @@
 | the program of each worker; the interface of its role | `worker`, `role` |
 | the three roles | `vrrp`, `checkers`, `bfd` |
 | a worker's notify scripts, FIFOs and mail; its nftables tables | `notifications`, `nft_tables` |
+| restarting lvs_sync_daemon on a device that was created again | `sync_device` |
 | **Optional parts, which run if the configuration needs them** | |
 | the list of these parts; their interface | `services`, `part` |
 | the base of helpers that follow the states of instances | `state_follower` |

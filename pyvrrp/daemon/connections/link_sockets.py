@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import socket
 from contextlib import suppress
-from errno import EACCES, EADDRINUSE
+from errno import EACCES, EADDRINUSE, ENODEV
 from random import sample
 from typing import Final
 
@@ -17,6 +17,8 @@ _ROOT_PORTS: Final = range(600, FIRST_FREE_PORT)
 _ATTEMPTS: Final = 20
 _MAX_SEGMENT: Final = 1200
 """Bytes. Segments of this size also pass a tunnel or switch that silently drops large frames."""
+_MAX_NAME_BYTES: Final = 16
+"""Of a device (IFNAMSIZ)."""
 _HOPS: Final = {
     socket.AF_INET: (socket.IPPROTO_IP, socket.IP_TTL, 21),
     socket.AF_INET6: (socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, 73),
@@ -69,13 +71,26 @@ def listen(place: DirectorPlace) -> socket.socket:
     return sock
 
 
+def has_lost_device(sock: socket.socket) -> bool:
+    """Whether the device of a socket has been deleted. The socket gets nothing from a new one with the same name."""
+    try:
+        sock.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, _MAX_NAME_BYTES)
+    except OSError as error:
+        return error.errno == ENODEV
+    return False
+
+
 def _socket(place: DirectorPlace, address: str) -> socket.socket:
     sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
     sock.setblocking(False)
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * PEER_TIMEOUT_SECONDS))
     sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, _MAX_SEGMENT)
-    with suppress(PermissionError):  # kernels before 5.7
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
+    try:
+        with suppress(PermissionError):  # kernels before 5.7
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
+    except OSError:  # the device has been deleted
+        sock.close()
+        raise
     if not place.peers:  # then all directors are in the network of the interface
         level, hops, _ = _HOPS[sock.family]
         sock.setsockopt(level, hops, 255)

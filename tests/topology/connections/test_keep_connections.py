@@ -280,3 +280,22 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
         lab.set_cable(name, 1, up=True)
     lab.until(lambda: "BACKUP" in (seen("d1"), seen("d2")), what="they are connected again")
     assert "Nobody would take over: 192" not in lab.daemons["d1"].log() + lab.daemons["d2"].log()
+
+
+def test_a_master_listens_again_after_its_interface_was_made_again(lab: Lab) -> None:
+    """The helper does not see the short FAULT, as on a busy machine."""
+    host = lab.hosts["d1"]
+    create = "link add mv0 link eth1 up type macvlan mode bridge", "address add 10.9.0.1/24 dev mv0"
+    host.run_ip(*create)
+    lab.start("d1", OURS, instance(vips=("10.9.0.100/24",), more="keep_connections").replace("eth0", "mv0"))
+
+    def listens() -> bool:
+        return "%mv0:3780" in host.run("ss", "-ltn")
+
+    lab.until(listens, what="the master listens")
+    os.kill(lab.daemons["d1"].pid, signal.SIGSTOP)
+    try:
+        host.run_ip("link del mv0", *create)
+        lab.until(listens, what="the master listens on the new device")
+    finally:
+        os.kill(lab.daemons["d1"].pid, signal.SIGCONT)
