@@ -7,21 +7,20 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import suppress
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.capture import Capture
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.net import Address
 from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
+from pyvrrp.reachability.places import MAX_PROBES, Place
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual_mac
 
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
-_MAX_PROBES: Final = 250
-"""Maximum number of addresses that are probed, unless all must be."""
 _BURST: Final = 100
 """If all must be probed, this many questions are sent at once. Their answers must fit into the socket's buffer."""
 _BURST_SECONDS: Final = 0.2
@@ -29,15 +28,14 @@ _BURST_SECONDS: Final = 0.2
 ANSWER_SECONDS: Final = 0.5
 """Time for an answer, also over Wi-Fi."""
 
-Place: TypeAlias = tuple[str, Address]
-"""A network device, and a VIP that its network knows."""
-
 
 class _Question(NamedTuple):
     device: str
     address: Address
     source: Address | None = None
     """None for a probe, which changes no cache."""
+    receiver: bytes | None = None
+    """The only MAC address that gets it. None: all get it."""
 
 
 class Neighborhood:
@@ -81,7 +79,7 @@ class Neighborhood:
     @property
     def unasked(self) -> list[Place]:
         """The addresses for which a limit has left no time yet."""
-        return [(device, address) for queue in self._waiting.values() for device, address, _ in queue]
+        return [(each.device, each.address) for queue in self._waiting.values() for each in queue]
 
     def ask(self, places: Collection[Place]) -> None:
         """Ask who has these addresses. `adverts` collects the answers.
@@ -106,10 +104,25 @@ class Neighborhood:
         self._ordinary_answers = {}
         return found
 
+    def ask_one(self, place: Place, receiver: bytes) -> bool:
+        """Whether a question that only this MAC address gets is answered. False if a limit has left no time for it."""
+        question = _Question(*place, receiver=receiver)
+        earlier = self.all_answers.pop(place, set())
+        self._places.add(place)
+        self._ask([question])
+        list(self.adverts(ANSWER_SECONDS))
+        is_answered = place in self.all_answers
+        self.all_answers.setdefault(place, set()).update(earlier)
+        for queue in self._waiting.values():
+            if question in queue:
+                queue.remove(question)
+                return False
+        return is_answered
+
     def _ask(self, questions: list[_Question]) -> None:
         limited: list[tuple[LimitKey, _Question]] = []
         if not self._must_ask_all:
-            questions = questions[:_MAX_PROBES]
+            questions = questions[:MAX_PROBES]
         for number, question in enumerate(questions):
             key = self._pace.limits.key(question.device, question.address.version)
             if self._pace.limits.interval(key) or (self._must_ask_all and number >= _BURST):
@@ -123,14 +136,17 @@ class Neighborhood:
     def _send(self, question: _Question) -> None:
         with suppress(KernelError):  # the device is down
             if (mac := self._capture.mac(question.device)) is not None:
-                self._capture.send(question.device, neighbors.question(mac, question.address, question.source))
+                frame = neighbors.question(mac, question.address, question.source)
+                if question.receiver is not None:
+                    frame = question.receiver + frame[len(question.receiver) :]
+                self._capture.send(question.device, frame)
 
     def _send_waiting(self) -> float:
         """Send the questions whose turns have come. Returns the seconds until the next attempt; 0 if none is left."""
         delays = []
         for queue in self._waiting.values():
             for _ in range(min(len(queue), _BURST)):
-                device, address, _ = queue[0]
+                device, address, *_ = queue[0]
                 if delay := self._pace.take_turn(device, address.version):
                     delays.append(delay)
                     break

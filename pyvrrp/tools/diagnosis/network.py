@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing
+from functools import cache, partial
 from itertools import islice, zip_longest
 from shlex import join, quote
 from typing import TYPE_CHECKING, Final
@@ -20,7 +21,8 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.summary import refused_signature
 from pyvrrp.reachability.answers import ARP_LIMIT
-from pyvrrp.reachability.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood, Place
+from pyvrrp.reachability.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood
+from pyvrrp.reachability.places import Place
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
@@ -44,6 +46,8 @@ _TURN_TIMEOUT_SECONDS: Final = 30.0
 """Before a start: how long a question waits for its turn, besides the two intervals that each one needs."""
 _PROXY_SECONDS: Final = 1.0
 """Linux delays the answers of proxy ARP by up to 0.8 s."""
+_UNUSED_MAC: Final = bytes.fromhex("00005e0053ff")
+"""It is reserved for documentation (RFC 7042 §2.1.2)."""
 _REPLAYS: Final = (Reason.HMAC_REPLAY, Reason.AH_REPLAY)
 _BOTH: Final = "clients reach one or the other"
 _ROLE: Final = r"(?i)primary|leader|in_recovery|read.?only|writ(e?able|er)|(is|chk|check|/)[-_]?master\b"
@@ -181,6 +185,7 @@ def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> Non
     answers for the master's own address.
     """
     answers, doubtful = neighborhood.all_answers, {}
+    masters: dict[Place, Place] = {}
     for instance in case.instances:
         senders = heard.senders.get(instance.name, {})
         if not senders:
@@ -189,15 +194,28 @@ def _find_strangers(case: Case, heard: Heard, neighborhood: Neighborhood) -> Non
         for place in _places(instance):
             if macs := {mac for mac in answers.get(place, ()) if mac not in known and not is_virtual_mac(mac)}:
                 doubtful[place] = macs, [(place[0], source) for source in senders if source.version == 4]
+                if place[0] == instance.interface:
+                    masters[place] = instance.interface, next(iter(senders))
     if questions := {own for _, places in doubtful.values() for own in places}:
         neighborhood.ask(questions)
         list(neighborhood.adverts(ANSWER_SECONDS))
+    is_port = cache(partial(_is_port_of, neighborhood))
     for place, (macs, places) in doubtful.items():
         strangers = macs.difference(*(answers.get(own, ()) for own in places))
+        while strangers and place in masters and is_port(masters[place], min(strangers)):
+            strangers.remove(min(strangers))
         if strangers and set(places).isdisjoint(neighborhood.unasked):
             neighborhood.answers[place] = min(strangers)
         else:
             del neighborhood.answers[place]
+
+
+def _is_port_of(neighborhood: Neighborhood, master: Place, mac: bytes) -> bool:
+    """Whether frames for a MAC address reach the master. A bond in the mode balance-alb answers from each port in turn.
+
+    The second question exposes a switch that answers from its cache, whatever the receiver is.
+    """
+    return neighborhood.ask_one(master, mac) and not neighborhood.ask_one(master, _UNUSED_MAC)
 
 
 def _ask_from_own_addresses(case: Case, heard: Heard, neighborhood: Neighborhood) -> None:
@@ -381,6 +399,7 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     unheard = {} if case.status is None else case.status.unheard_masters
     subnets, cloned = case.subnets, {device for device, _ in _duplicates(case)}
     refusals = _refused_signatures(case)
+    mastered = case.mastered
     for instance in case.instances:
         if refusals.get((instance.name, unheard.get(instance.name))):
             continue  # its advertisements arrive
@@ -404,7 +423,10 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
         for (device, address), mac in in_use.items():
             message = f"another machine has {address}, an address of {name}: its MAC address is {mac_text(mac)}"
             hint = f"it is a director: {advice}"
-            if not is_virtual_mac(mac):
+            if is_virtual_mac(mac) and name in mastered:
+                hint += ". If no other director is master, the switch port sends this machine's packets back to it:"
+                hint += " look for hairpin or proxy_arp_wifi there"
+            elif not is_virtual_mac(mac):
                 hint = f"if it is the other director: {advice}"
                 if _has_direct_servers(case, address):
                     hint += f". If it is a real server, run pyvrrp doctor --real-server {address} there"
