@@ -82,7 +82,7 @@ class Probe:
 
 def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
     """Real servers with NAT whose default gateway is not the master."""
-    if case.before_start:
+    if case.before_start or _is_gateway_disputed(case):
         return
     yield from _lost_as_master(case)
     found = list(probes(case))
@@ -111,6 +111,17 @@ def judge_return_path(case: Case) -> Iterator[ConfigProblem]:
         hint = f"its default gateway must be {gateway or 'a VIP'}, unless both directors use source NAT."
         hint += " Clients in its own network need DR or source NAT"
         yield finding("return-path", message, "clients drop them", command, hint=hint, machine=where)
+
+
+def _is_gateway_disputed(case: Case) -> bool:
+    """Whether the daemon knows of a second master, or is cut off. Answers then get lost despite the right route."""
+    if case.status is None:
+        return False
+    if case.status.conflicts or case.status.unheard_masters:
+        return True
+    if any(instance.second_master for instance in case.snapshots):
+        return True
+    return any(instance.track_gateway and instance.track_gateway.is_cut_off for instance in case.snapshots)
 
 
 def _lost_as_master(case: Case) -> Iterator[ConfigProblem]:

@@ -19,6 +19,8 @@ _CAUSES_HERE: Final = {
 }
 """For the check of a symptom on this machine, those that explain it."""
 _CAUSES_THERE: Final = dict.fromkeys((REFUSED, SILENT), ("tracker", "lost-pool"))
+_CAUSES_IN_NETWORK: Final = {"return-path": ("two-masters", "address-in-use")}
+"""Real servers with the right route send their answers to whichever machine has their gateway."""
 
 
 def with_causes(shown: Iterable[ConfigProblem], stopped: Iterable[ConfigProblem]) -> list[ConfigProblem]:
@@ -37,6 +39,8 @@ def without_symptoms(symptoms: Iterable[ConfigProblem], found: Collection[Config
     """Yields the symptoms that no problem in `found` explains. The report's first lines still name each failed port."""
     problems = {(problem.check, problem.machine) for problem in found if problem.severity is not Severity.NOTICE}
     for symptom in symptoms:
+        if any((cause, "") in problems for cause in _CAUSES_IN_NETWORK.get(symptom.check, ())):
+            continue
         causes = (_CAUSES_THERE if symptom.machine else _CAUSES_HERE).get(symptom.check, ())
         if not any((cause, symptom.machine) in problems for cause in causes):
             yield symptom

@@ -2,11 +2,14 @@
 
 from dataclasses import replace
 from ipaddress import ip_address, ip_interface
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.tools.diagnosis.answers import judge_return_path
+from pyvrrp.tools.diagnosis.causes import without_symptoms
 from pyvrrp.tools.diagnosis.facts import Device, Route
+from pyvrrp.tools.diagnosis.finding import finding
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, MASTER, SERVICE
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, pool, web
@@ -35,3 +38,11 @@ def test_answers_that_bypassed_this_machine(
         lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,), disabled_forwarding=()),
     )
     assert [found.command for found in judge_return_path(case)] == commands
+
+    # Servers with the right route answer to whichever machine has their gateway.
+    for check in ("address-in-use", "two-masters"):
+        assert not list(without_symptoms(judge_return_path(case), [finding(check, "")]))
+    assert not list(judge_return_path(replace(case, status=replace(case.status, conflicts=(Mock(),)))))
+    cut_off = replace(backup, state="FAULT", track_gateway=Mock(is_cut_off=True))
+    case.status = replace(case.status, vrrp=replace(case.status.vrrp, instances=(cut_off,)))
+    assert not list(judge_return_path(case))
