@@ -30,6 +30,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | expire_nodest_conn and expire_quiescent_template (partly only for doctor) | `expiry_sysctls` |
 | **Examinations of the machine, for doctor** | |
 | interfaces and their addresses; the prefix lengths of VIPs | `director`, `prefix_lengths` |
+| bonds and bridges below them | `cables` |
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
 | capabilities and sysctls that a container or service withholds | `rights` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |

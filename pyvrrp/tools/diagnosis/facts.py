@@ -51,6 +51,12 @@ class Device:
     """With their prefix lengths."""
     tunnel_protocol: int = 0
     """What an IP-in-IP tunnel carries: 4 for IPv4, 41 for IPv6, 0 for both."""
+    parent: str = ""
+    """The device below a VLAN, macvlan or ipvlan device, if it is in this network namespace."""
+    bond_mode: int | None = None
+    """The number of a bond's mode, such as 1 for active-backup. None for other devices."""
+    monitors_ports: bool = True
+    """False for a bond with neither `miimon` nor `arp_interval`."""
 
     @property
     def is_asked(self) -> bool:

@@ -26,6 +26,11 @@ from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 _SINGLE_LOOKUPS: Final = 200
 """Up to this number of lookups, listing the routes saves no time."""
 _IFLA_IPTUN_PROTO: Final = 9
+_IFLA_LINK: Final = 5
+_IFLA_LINK_NETNSID: Final = 37
+_IFLA_BOND_MODE: Final = 1
+_IFLA_BOND_MIIMON: Final = 3
+_IFLA_BOND_ARP_INTERVAL: Final = 7
 K = TypeVar("K")
 V = TypeVar("V")
 
@@ -105,6 +110,9 @@ def read_network() -> Host:
             mac=link.mac.hex(":"),
             addresses=tuple(held.get(link.index, ())),
             tunnel_protocol=_tunnel_protocol(*rt.link_info(more)),
+            parent=names.get(_parent_index(more), ""),
+            bond_mode=_bond_mode(*rt.link_info(more)),
+            monitors_ports=_monitors_ports(*rt.link_info(more)),
         )
         for link, more in links
     }
@@ -117,6 +125,25 @@ def read_network() -> Host:
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
+
+
+def _parent_index(link: Mapping[int, bytes]) -> int:
+    kind, _ = rt.link_info(link)
+    if kind not in ("vlan", "macvlan", "ipvlan") or _IFLA_LINK_NETNSID in link:
+        return 0
+    return int.from_bytes(link.get(_IFLA_LINK, b""), sys.byteorder)
+
+
+def _bond_mode(kind: str, settings: bytes) -> int | None:
+    mode = attributes(settings).get(_IFLA_BOND_MODE) if kind == "bond" else None
+    return mode[0] if mode else None
+
+
+def _monitors_ports(kind: str, settings: bytes) -> bool:
+    if kind != "bond":
+        return True
+    found = attributes(settings)
+    return any(found.get(interval) != bytes(4) for interval in (_IFLA_BOND_MIIMON, _IFLA_BOND_ARP_INTERVAL))
 
 
 def _tunnel_protocol(kind: str, settings: bytes) -> int:
