@@ -103,6 +103,13 @@ class ClientTable:
             pairs.setdefault((group.virtual, group.real.address), []).append(group)
         return {pair: count for pair, groups in pairs.items() if (count := self._waiting(groups))}
 
+    def unanswered_clients(self, real: Address) -> Iterator[tuple[Address, Endpoint]]:
+        """Yield each client that waits for a real server, with the virtual server. Other clients may be served."""
+        for group in self._by_real.get(real, ()):
+            waiting = {client for client, expires in group.half_open if self._idle(HALF_OPEN, expires) > _IN_FLIGHT}
+            for client in sorted(waiting - self._own):
+                yield parse_endpoint(client, "0").address, group.virtual
+
     def waiting_at(self, virtual: Endpoint) -> int:
         """Count the clients that wait for a virtual server."""
         return self._waiting(self._by_virtual.get(virtual, ()))

@@ -12,7 +12,7 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Network
 from pyvrrp.reachability.vips import TIMEOUT_SECONDS
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis import firewall, openings
@@ -35,7 +35,7 @@ from pyvrrp.tools.diagnosis.pool_packets import (
     remote_client,
     server_paths,
 )
-from pyvrrp.tools.diagnosis.pool_traffic import answer_counts, served_by, waiting_servers
+from pyvrrp.tools.diagnosis.pool_traffic import answer_counts, client_table, served_by, waiting_servers
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
 
 _IS_OFF: Final = "net.ipv4.vs.conntrack is 0"
@@ -207,6 +207,47 @@ def _translated_direct_routing(case: Case) -> Iterator[ConfigProblem]:
         effect = "with DR, the real servers then answer this machine instead of the clients"
         hint = None if all(commands) else "exempt these requests from source NAT in the configuration of your firewall"
         yield finding("source-nat", message, effect, joined(commands), hint=hint)
+
+
+def clients_beside_servers(case: Case) -> Iterator[ConfigProblem]:
+    """Finds clients that the real servers answer directly. It is a guess, because a port scan looks the same."""
+    if case.before_start:
+        return
+    for (vip, network), clients in _waiting_neighbors(case).items():
+        names = listing(sorted(clients, key=int), short=True)
+        message = f"requests from {names} to {vip} get no answer"
+        effect = f"the real servers answer clients in their own network {network} directly, from the wrong address"
+        gateway = min((each for each in case.config.vips if each in network), key=int, default=None)
+        target = "MASQUERADE" if gateway is None else f"SNAT --to-source {gateway}"
+        program = "iptables" if vip.version == 4 else "ip6tables"
+        steps = [f"{program} -t nat -A POSTROUTING -s {network} -m ipvs --vaddr {vip} -j {target}"]
+        if not is_tracked(case):
+            steps.append(_enable(case))
+        hint = "if they should be served, run this on both directors: it adds source NAT for this network only"
+        yield finding("nat-neighbor", message, effect, joined(steps), hint=hint, is_guess=True)
+
+
+def _waiting_neighbors(case: Case) -> dict[tuple[Address, Network], set[Address]]:
+    """Returns the waiting clients without source NAT, by VIP and by the network that they share with their server."""
+    own = case.host.own_addresses
+    by_server: dict[Address, dict[Address, list[ServerPath]]] = {}
+    for path in nat_paths(case):
+        if path.frontend.address in own and path.frontend.protocol is Protocol.TCP:
+            paths = by_server.setdefault(path.server.endpoint.address, {})
+            paths.setdefault(path.frontend.address, []).append(path)
+    if not by_server:
+        return {}
+    table = client_table(case)
+    found: dict[tuple[Address, Network], set[Address]] = {}
+    for server, paths in by_server.items():
+        network = network_of(case, server)
+        for client, virtual in table.unanswered_clients(server):
+            used = next((path for path in paths.get(virtual.address, ()) if virtual.port in path.frontend.ports), None)
+            if used is None or network is None or client not in network:
+                continue
+            if not (is_tracked(case, used) and _translations(case, used, {"saddr": client})):
+                found.setdefault((virtual.address, network), set()).add(client)
+    return found
 
 
 # ---- Ports.
