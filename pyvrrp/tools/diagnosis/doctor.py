@@ -40,6 +40,7 @@ from pyvrrp.terminal import enable_colors, protect, unprotect
 from pyvrrp.tools.diagnosis import gateway, ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
+from pyvrrp.tools.diagnosis.cables import hidden_cables
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
 from pyvrrp.tools.diagnosis.client_routes import CLIENT_ROUTE, neighbor_routes
@@ -171,7 +172,8 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
             seen = ask_vips(case, ports)
             deliveries = gateway.ask(case, seen.answers)
     failed = diagnose(case, [partial(failures, seen=seen)])
-    found = [*diagnose(case, NETWORK), *without_symptoms((*failed, *found), found)]
+    in_network = list(diagnose(case, NETWORK))
+    found = [*in_network, *without_symptoms((*failed, *found), [*in_network, *found])]
     found += list(without_symptoms(gateway.wrong_deliveries(deliveries), found))
     found += unchecked(unread, f"pyvrrp doctor {quote(case.file)}")
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
@@ -466,6 +468,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     automation,
     missing_interfaces,
     interfaces,
+    hidden_cables,
     addresses,
     left_behind,
     own_devices,
@@ -485,6 +488,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     missing_marks,
     pool_nat.conntrack,
     pool_nat.source_nat,
+    pool_nat.clients_beside_servers,
     pool_nat.untranslated_ports,
     pool_ftp.ftp_module,
     pool_ftp.ftp_persistence,
