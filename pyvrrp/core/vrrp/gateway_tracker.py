@@ -120,6 +120,7 @@ class GatewayTracker:
         self._judge(self._find_rival(elsewhere) if is_silent else None, situation)
         if announced and any(place in announced for place in self.sides.others):
             self._owes_announcement = True
+            self._holder_misses = 0  # the rival may have taken over just after the question
         must_announce = self._take_announcement(situation, has_asked=bool(elsewhere))
         self.is_urgent = from_router is not None and self._is_decision_near(situation)
         return must_announce

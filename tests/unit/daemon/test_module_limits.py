@@ -42,6 +42,7 @@ NOT_FOR_A_PLAIN_FILE = (
     "pyvrrp.core.bfd",
     "pyvrrp.core.drain",
     "pyvrrp.core.lvs",
+    "pyvrrp.core.vrrp.gateway_tracker",
     "pyvrrp.core.vrrp.pool_tracker",
     "pyvrrp.daemon.connections",
     "pyvrrp.daemon.real_servers",
