@@ -45,6 +45,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon; weights that are too small | `running`, `weights` |
 | other masters, and other machines that have our addresses | `network` |
+| a `track_gateway` that is missing, or cannot act | `tracked_gateway` |
 | where the default gateway sends the VIPs; `arp_announce` for `use_vmac` | `gateway` |
 | other clusters that use our virtual router ID | `other_clusters` |
 | where advertisements were last seen; unicast addresses of another interface (also for check) | `lost_adverts` |

@@ -80,6 +80,7 @@ from pyvrrp.tools.diagnosis.saved_settings import forwarding_at_boot
 from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.tools.diagnosis.stop_order import stop_order
 from pyvrrp.tools.diagnosis.tracked_containers import tracked_containers
+from pyvrrp.tools.diagnosis.tracked_gateway import missing_keywords, missing_routers
 from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
@@ -479,6 +480,8 @@ MACHINE: Final[tuple[Examination, ...]] = (
     other_prefixes,
     hidden_own_addresses,
     gateway.revealed_macs,
+    missing_routers,
+    missing_keywords,
     return_paths,
     unlisted_directors,
     load_balancing.forwarding,

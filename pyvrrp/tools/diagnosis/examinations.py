@@ -62,6 +62,13 @@ def _virtual_servers(case: Case) -> Iterator[ConfigProblem]:
         yield from master_pools.master_pools(case)
 
 
+def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
+    if any(instance.track_gateway for instance in case.instances):
+        from pyvrrp.tools.diagnosis.tracked_gateway import useless_keywords
+
+        yield from useless_keywords(case)
+
+
 def _scripts(case: Case) -> Iterator[ConfigProblem]:
     if case.loaded.scripts:
         from pyvrrp.tools.diagnosis import scripts
@@ -103,6 +110,7 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     failover.cloud_settings,
     impossible_drains,
     _virtual_servers,
+    _tracked_gateways,
     _scripts,
     master_only,
 )

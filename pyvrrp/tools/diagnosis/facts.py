@@ -285,6 +285,8 @@ class Host:
     """pyvrrp runs in a container, and `programs` lacks the processes outside it."""
     confinement: Callable[[int | None], Confinement | None] = lambda pid: None
     """Returns what the daemon with this process ID may do; without an ID, what this command may do."""
+    default_gateways: Callable[[str], Collection[Address]] = lambda device: ()
+    """Returns the default gateways on a device."""
     own_addresses: frozenset[Address] = field(init=False)
 
     def __post_init__(self) -> None:

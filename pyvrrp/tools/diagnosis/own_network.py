@@ -10,9 +10,9 @@ import re
 import sys
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import closing
-from functools import cached_property
+from functools import cache, cached_property
 from ipaddress import ip_interface
-from socket import if_indextoname
+from socket import if_indextoname, if_nametoindex
 from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError
@@ -122,6 +122,7 @@ def read_network() -> Host:
         routes=_Routes(),
         route_from=lambda source, address: find_route(address, source),
         route_precedence=_route_precedence,
+        default_gateways=cache(lambda name: _default_gateways(devices[name])),
         added_addresses=lambda: _added_addresses(devices),
         read_key=Files().read_key if os.geteuid() == 0 else None,
     )
@@ -144,6 +145,15 @@ def _monitors_ports(kind: str, settings: bytes) -> bool:
         return True
     found = attributes(settings)
     return any(found.get(interval) != bytes(4) for interval in (_IFLA_BOND_MIIMON, _IFLA_BOND_ARP_INTERVAL))
+
+
+def _default_gateways(device: Device) -> tuple[Address, ...]:
+    from pyvrrp.kernel.route_lookups import default_gateways_on
+
+    try:
+        return default_gateways_on(if_nametoindex(device.name), [address.ip for address in device.addresses])
+    except OSError:  # the device has gone
+        return ()
 
 
 def _tunnel_protocol(kind: str, settings: bytes) -> int:

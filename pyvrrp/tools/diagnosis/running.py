@@ -18,6 +18,7 @@ from pyvrrp.tools.diagnosis.down_timer import short_gaps
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
+from pyvrrp.tools.diagnosis.tracked_gateway import silent_routers
 from pyvrrp.tools.diagnosis.weights import small_weights
 from pyvrrp.units import SECOND
 
@@ -159,5 +160,6 @@ DAEMON: Final[tuple[Examination, ...]] = (
     short_gaps,
     small_weights,
     shell_errors,
+    silent_routers,
 )
 """The examinations that need the status of the daemon."""

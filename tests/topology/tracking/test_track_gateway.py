@@ -1,0 +1,208 @@
+"""`track_gateway` with real directors, whose switch ports stop forwarding while their links stay up."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+from contextlib import ExitStack, suppress
+from itertools import pairwise
+
+import pytest
+
+from tests.topology.helpers.commands import events, restart, until_reloaded
+from tests.topology.helpers.daemons import BIN, OURS, crash, pyvrrp, show
+from tests.topology.helpers.drains import Pair, ended
+from tests.topology.helpers.echo import works
+from tests.topology.helpers.findings import doctor, of
+from tests.topology.helpers.lab import VIP, Lab, instance, sync_group
+from tests.topology.helpers.net import inside
+from tests.topology.helpers.tap import SO_TIMESTAMPNS, receive_with_time
+
+pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
+
+ROUTER = "192.0.2.254"
+GATEWAY = "198.51.100.254"
+GATEWAY_6 = "2001:db8:1::254"
+TIMERS = "nopreempt\ndown_timer_adverts 15"
+INSIDE = f"virtual_ipaddress_excluded {{\n{GATEWAY}/24 dev eth1\n}}"
+CAUSE = f"the router {ROUTER} does not answer on eth0, and another machine has {GATEWAY} on eth1"
+VMACS = "use_vmac\nuse_vmac_addr"
+
+
+def nat(more: str = "", gateway: str = GATEWAY) -> str:
+    vips = ("fe80::100/64", f"{gateway}/64 dev eth1") if ":" in gateway else (f"{VIP}/24", f"{gateway}/24 dev eth1")
+    return instance(interval=0.2, vips=vips, more=f"{TIMERS}\ntrack_gateway\n{more}")
+
+
+class Site:
+    def __init__(self, lab: Lab) -> None:
+        self.lab = lab
+        self.router = lab.net.add_host("router")
+        lab.net.connect(self.router, "eth0", "br0", f"{ROUTER}/24", "192.0.2.253/24")
+        self.router.run_ip("address add fe80::254/64 dev eth0 nodad")
+        for host in lab.hosts.values():
+            host.run_ip(f"route add default via {ROUTER} metric 100", "route add default via fe80::254 dev eth0")
+
+    def start(self, conf: str, gateway: str = GATEWAY) -> None:
+        self.lab.start("d1", OURS, conf)
+        self.lab.until_master("d1", gateway)
+        self.lab.start("d2", OURS, conf)
+        self.until_tracker("d2", router_answers=True)
+
+    def set_port(self, name: str, *, forwards: bool) -> None:
+        port = self.lab.net.port(self.lab.hosts.get(name, self.router), "eth0")
+        self.lab.net.switch.run_ip(f"link set {port} {'master br0' if forwards else 'nomaster'}")
+
+    def until_tracker(self, name: str, **wanted: object) -> None:
+        def is_so() -> bool:
+            return wanted.items() <= self.lab.daemons[name].instance("VI_1")["track_gateway"].items()
+
+        self.lab.until(is_so, what=f"track_gateway on {name} has {wanted}")
+
+    def until_state(self, name: str, state: str, lasting: float = 0) -> None:
+        daemon = self.lab.daemons[name]
+        self.lab.until(lambda: set(daemon.states().values()) == {state}, lasting=lasting, what=f"{name} is {state}")
+
+    def has_entered(self, name: str, state: str) -> bool:
+        return f"Entering {state}" in self.lab.daemons[name].log()
+
+
+@pytest.fixture
+def site(lab: Lab) -> Site:
+    return Site(lab)
+
+
+GROUP = (
+    instance(interval=0.2, more=f"{TIMERS}\ntrack_gateway")
+    + instance("VI_2", vrid=52, interval=0.2, vips=(f"{GATEWAY}/24 dev eth1",), more=TIMERS)
+    + sync_group("G", "VI_1", "VI_2")
+)
+
+
+@pytest.mark.parametrize(
+    ("conf", "gateway"),
+    [
+        pytest.param(nat(VMACS), GATEWAY, id="vmac"),
+        pytest.param(nat("", GATEWAY_6), GATEWAY_6, id="ipv6"),
+        pytest.param(nat(VMACS, GATEWAY_6), GATEWAY_6, id="ipv6-vmac", marks=pytest.mark.release),
+        pytest.param(GROUP, GATEWAY, id="group", marks=pytest.mark.release),
+    ],
+)
+def test_each_director_is_cut_off_in_turn(lab: Lab, site: Site, conf: str, gateway: str) -> None:
+    site.start(conf, gateway)
+    site.set_port("d2", forwards=False)
+    site.until_state("d2", "FAULT")
+    site.set_port("d2", forwards=True)
+    site.until_state("d2", "BACKUP")
+    assert not site.has_entered("d2", "MASTER")
+
+    site.set_port("d1", forwards=False)
+    site.until_state("d1", "FAULT")
+    site.set_port("router", forwards=False)
+    site.set_port("d1", forwards=True)  # the answer of the new master is enough
+    site.until_state("d1", "BACKUP")
+    assert lab.holders(gateway) == ["d2"]
+
+
+def test_the_fault_is_explained_and_outlasts_reload_restart_and_crash(lab: Lab, site: Site, tmp_path) -> None:
+    site.start(nat())
+    backup, tape = lab.daemons["d2"], str(tmp_path / "tape")
+    lab.hosts["d2"].run(f"{BIN}/pyvrrp", "record", "start", tape)
+    site.set_port("d2", forwards=False)
+    lab.until_logged("d2", CAUSE)
+    lab.reload("d2", nat("garp_master_repeat 2"))
+    until_reloaded(lab, "d2")
+    lab.hosts["d2"].run(f"{BIN}/pyvrrp", "record", "stop")
+    assert "all decisions as in the recording" in pyvrrp("replay", "--verify", tape).stdout
+    assert f"nobody answered for {ROUTER} on eth0" in pyvrrp("replay", tape).stdout
+    assert CAUSE in " ".join(show("--socket", backup.socket).stdout.split())
+    assert CAUSE in str(events(backup))
+    assert CAUSE in str(doctor(lab.hosts["d2"]))
+
+    restart(lab, name="d2")
+    faults = backup.log().count("Entering FAULT")
+    crash(backup.worker_pids()["vrrp"])
+    lab.until(lambda: backup.log().count("Entering FAULT") > faults, what="the new worker has the fault")
+    site.until_state("d2", "FAULT", lasting=2)
+    assert backup.log().count("Entering BACKUP") == 1
+    site.set_port("d2", forwards=True)
+    site.until_state("d2", "BACKUP")
+
+
+def test_a_pause_and_a_dead_router_cause_no_fault(lab: Lab, site: Site) -> None:
+    site.start(nat("down_timer_adverts 30"))
+    for daemon in lab.daemons.values():
+        worker = daemon.worker_pids()["vrrp"]
+        os.kill(worker, signal.SIGSTOP)
+        lab.holds_for(lambda: lab.holders(GATEWAY) == ["d1"], seconds=2, what="d1 is master")
+        with suppress(ProcessLookupError):  # the supervisor may have replaced it
+            os.kill(worker, signal.SIGCONT)
+    site.set_port("router", forwards=False)
+    site.until_tracker("d2", router_answers=False, is_armed=False)
+    silence = f"the router {ROUTER} does not answer on eth0"
+    assert f"no effect: {silence}" in " ".join(show("--socket", lab.daemons["d2"].socket).stdout.split())
+    assert silence in str(of(doctor(lab.hosts["d2"]), "track-gateway"))
+    lab.stop("d1")
+    lab.until_master("d2", GATEWAY)
+    assert not site.has_entered("d1", "FAULT")
+    assert not site.has_entered("d2", "FAULT")
+
+
+def test_a_reload_adds_the_keyword_and_devices_and_routes_change(lab: Lab, site: Site) -> None:
+    host = lab.hosts["d2"]
+    lab.hosts["d1"].add_address("eth1", f"{GATEWAY}/24")
+    host.run_ip("route add default via 198.51.100.1 metric 1")  # a better route on another interface
+    conf = nat("down_timer_adverts 100\nadvert_int 1")
+    lab.start("d2", OURS, conf.replace("track_gateway", ""))
+    lab.reload("d2", conf)
+    until_reloaded(lab, "d2")
+    site.until_tracker("d2", router=ROUTER, router_answers=True)
+    for segment in (0, 1):
+        host.run_ip(f"link delete eth{segment}")
+        lab.net.connect(host, f"eth{segment}", f"br{segment}", f"{lab.address('d2', segment)}/24")
+    host.run_ip("route add default via 192.0.2.253")
+    site.until_tracker("d2", router="192.0.2.253", router_answers=True)
+    site.set_port("d2", forwards=False)
+    site.until_tracker("d2", is_cut_off=True)
+    lab.reload("d2", conf.replace("track_gateway", ""))
+    site.until_state("d2", "BACKUP")
+
+
+def test_the_questions_keep_a_limit_for_arp(lab: Lab, site: Site) -> None:
+    site.start("global_defs {\nvrrp_garp_interval 0.05\n}\n" + nat("down_timer_adverts 20"))
+    with inside(lab.net.switch.namespace):
+        port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK)
+        port.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+        port.bind((lab.net.port(lab.hosts["d2"], "eth0"), 0x0806))
+    times = []
+    with port, suppress(BlockingIOError):
+        site.set_port("d2", forwards=False)
+        site.until_state("d2", "FAULT")
+        while True:
+            times.append(receive_with_time(port, 100)[1])
+    assert len(times) >= 4
+    assert min(later - earlier for earlier, later in pairwise(times)) >= 0.05
+    assert not site.has_entered("d2", "MASTER")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("limit", [0, 0.1])
+def test_a_failover_test_and_a_drain_cause_no_fault(lab: Lab, site: Site, limit: float) -> None:
+    with ExitStack() as stack:
+        pair = Pair(lab, stack)
+        limits = f"global_defs {{\nvrrp_garp_interval {limit}\n}}\n"
+        echo = pair.start(f"nopreempt\ntrack_gateway\n{INSIDE}", other=limits)
+        lab.hosts["d1"].run(f"{BIN}/pyvrrp", "failover", "--test")
+        pair.until_connected("d1", "d2")
+        connection = echo.connect("d1")
+        drain = pair.drain()
+        site.set_port("router", forwards=False)  # the VIPs on lo of d1 must not count as a rival
+        for name in lab.hosts:
+            lab.until_logged(name, "does not answer on eth0")
+        site.until_state("d2", "MASTER", lasting=2)
+        assert works(connection)
+        connection.close()
+        assert ended(drain)[0] == 0
+    assert not site.has_entered("d1", "FAULT")
+    assert not site.has_entered("d2", "FAULT")
