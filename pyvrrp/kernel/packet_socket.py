@@ -85,6 +85,10 @@ class PacketSocket:
         for _ in self.receive():
             pass  # these frames have arrived before the filter was set
 
+    def replace_filter(self, program: Sequence[bpf.Instruction]) -> None:
+        """The frames that wait stay. Raises KernelError. Unlike this, `close` takes the kernel 10 to 30 ms."""
+        bpf.attach(self._socket, program)
+
     def close(self) -> None:
         self._socket.close()
 

@@ -38,7 +38,7 @@ class ArpLimits:
             intervals=intervals,
             group_intervals=[[group.garp_interval, group.gna_interval] for group in config.garp_groups],
             groups={name: number for number, group in enumerate(config.garp_groups) for name in group.interfaces},
-            parents={vmac.name: vmac.parent for instance in config.vrrp_instances for vmac in instance.vmacs},
+            parents=config.vmac_parents,
             vips={str(vip.address): instance.name for instance in config.vrrp_instances for vip in instance.addresses},
         )
 

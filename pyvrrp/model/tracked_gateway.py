@@ -42,7 +42,7 @@ def find_sides(config: Config) -> Iterator[tuple[VrrpInstance, Sides]]:
     single = {instance.name: instance for instance in config.vrrp_instances}
     groups = [[single.pop(name) for name in group.members if name in single] for group in config.vrrp_sync_groups]
     groups += [[instance] for instance in single.values()]
-    parents = vmac_parents(config)
+    parents = config.vmac_parents
     for members in filter(None, groups):
         places = _first_vips(members, parents)
         takeover_time = max(member.longest_takeover for member in members)
@@ -51,11 +51,6 @@ def find_sides(config: Config) -> Iterator[tuple[VrrpInstance, Sides]]:
             elsewhere = (place for interface, place in places.items() if interface != member.interface)
             others = tuple(islice(elsewhere, _MAX_OTHER_INTERFACES))
             yield member, Sides(places.get(member.interface), others, takeover_time, advertises_elsewhere)
-
-
-def vmac_parents(config: Config) -> dict[str, str]:
-    """Return the interface below each VMAC device."""
-    return {vmac.name: vmac.parent for instance in config.vrrp_instances for vmac in instance.vmacs}
 
 
 def _first_vips(members: Iterable[VrrpInstance], parents: dict[str, str]) -> dict[str, Place]:

@@ -72,18 +72,18 @@ class Holders:
         self._addresses: dict[bytes, Address] = {}
 
     def listen_for(self, addresses: Iterable[Address]) -> None:
-        """Receive the claims of these addresses too. Call `read` first. Raises OSError or KernelError."""
+        """Receive the claims of these addresses too. Raises OSError or KernelError."""
         new = {address.packed: address for address in addresses if address.packed not in self._addresses}
         if not new:
             return
         wanted = self._addresses | new
         for version in {address.version for address in new.values()}:
             program = _filter(version, [address for address in wanted.values() if address.version == version])
-            opened = PacketSocket(program, protocol=_PROTOCOLS[version])
-            opened.set_buffer(_BUFFER_BYTES)
             if version in self._sockets:
-                self._sockets[version].close()
-            self._sockets[version] = opened
+                self._sockets[version].replace_filter(program)
+            else:
+                self._sockets[version] = PacketSocket(program, protocol=_PROTOCOLS[version])
+                self._sockets[version].set_buffer(_BUFFER_BYTES)
         self._addresses = wanted
 
     def ask(self, device: str, mac: bytes, address: Address, source: Address | None) -> bool:

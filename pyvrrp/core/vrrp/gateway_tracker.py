@@ -36,6 +36,8 @@ _MARGIN: Final[Micros] = 3 * SECOND
 """The silence of the router counts for the takeover time and this margin."""
 _DEAD_ROUTER_ROUNDS: Final = 2
 """The router is dead if the master has answered without it so often. One such round can be the moment of a cut."""
+_OLDER_MASTER_ROUNDS: Final = ROUNDS + 5
+"""After so many misses, a rival has decided too, even if its first miss was a whole `CALM_INTERVAL` later."""
 _NEW_RIVAL_ROUNDS: Final = 10
 """For so many rounds, a master expects that a rival leaves soon."""
 
@@ -120,7 +122,8 @@ class GatewayTracker:
         self._judge(self._find_rival(elsewhere) if is_silent else None, situation)
         if announced and any(place in announced for place in self.sides.others):
             self._owes_announcement = True
-            self._holder_misses = 0  # the rival may have taken over just after the question
+            if self._router_misses:
+                self._holder_misses = 0  # the rival may have replaced this master just after the question
         must_announce = self._take_announcement(situation, has_asked=bool(elsewhere))
         self.is_urgent = from_router is not None and self._is_decision_near(situation)
         return must_announce
@@ -194,7 +197,8 @@ class GatewayTracker:
     def _lets_rival_leave_first(self, situation: Situation) -> bool:
         """If the switch in front is dead, two masters are cut off. The older one waits, so that not both leave."""
         is_older_master = situation.is_master and self._was_master
-        return is_older_master and not situation.hears_second_master and self._rival_answers < ROUNDS
+        rival_had_time = self._rival_answers >= ROUNDS and self._front_misses >= _OLDER_MASTER_ROUNDS
+        return is_older_master and not situation.hears_second_master and not rival_had_time
 
     def _take_announcement(self, situation: Situation, *, has_asked: bool) -> bool:
         if not situation.is_master:

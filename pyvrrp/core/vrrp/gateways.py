@@ -105,10 +105,11 @@ class Gateways:
 
 
 def _situation(machine: Machine, tracker: GatewayTracker, began: Micros) -> Situation:
+    second = machine.master.second_master
     return Situation(
         is_master=machine.state is State.MASTER and machine.instance.since <= began,
         is_waiting=machine.state in (State.INIT, State.FAULT) and not tracker.fault,
-        hears_second_master=machine.master.second_master.source is not None,
+        hears_second_master=second.source is not None and not second.has_stopped(began, machine.config.advert_int),
     )
 
 

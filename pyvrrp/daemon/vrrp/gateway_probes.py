@@ -1,6 +1,7 @@
 """Sends the questions of `track_gateway`, and reports the answers. `core.vrrp.gateways` plans them and decides.
 
 Answers wait in the socket until their round ends. So they do not wake the worker, and a stalled worker misses none.
+The steps are callbacks of the event loop, so an unexpected error ends the worker, and the next one asks again.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.route_lookups import default_gateways_on
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
-from pyvrrp.model.tracked_gateway import KEYWORD, Place, vmac_parents
+from pyvrrp.model.tracked_gateway import KEYWORD, Place
 from pyvrrp.net import Address
 from pyvrrp.reachability.holders import Claim, Holders
 from pyvrrp.reachability.pacing import ArpPace
@@ -84,7 +85,7 @@ class GatewayProbes:
             self.stop()
             return
         self._vips = config.vips
-        self._parents = vmac_parents(config)
+        self._parents = config.vmac_parents
         self._set_limits(ArpLimits.of(config))
         for interface in self._rounds.keys() - gateways.interfaces:
             self._remove(interface)

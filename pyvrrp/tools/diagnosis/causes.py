@@ -13,7 +13,7 @@ _NOT_LISTENING: Final = ("service-address", "service-bind", "service-down")
 _CAUSES_HERE: Final = {
     REFUSED: _NOT_LISTENING,
     SILENT: ("service-stuck",),
-    NO_MASTER: ("service-bind", "service-down", "tracker", "tracker-container"),
+    NO_MASTER: ("cut-off", "service-bind", "service-down", "tracker", "tracker-container"),
     "gateway": ("two-masters", "address-in-use"),
     "ports": _NOT_LISTENING,
 }

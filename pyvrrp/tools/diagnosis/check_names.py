@@ -20,6 +20,7 @@ CHECKS: Final = {
         "tracker": "A tracked script, process, unit or interface fails, here or on the other director.",
         "tracker-container": "A tracked process is in another container.",
         "tracker-weight": "The weight of a tracker is too small to cause a failover.",
+        "cut-off": "`track_gateway` keeps this director in FAULT.",
         "track-gateway": "`track_gateway` is missing, or cannot act.",
         "script-error": "A tracked script succeeds, although its shell prints an error.",
         "notify": "A notify script has failed.",

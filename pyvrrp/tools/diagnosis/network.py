@@ -32,6 +32,7 @@ from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.lost_adverts import advice_if_heard, advice_if_silent, wrong_unicast_interface
 from pyvrrp.tools.diagnosis.openings import blocked_director, is_reported
 from pyvrrp.tools.diagnosis.other_clusters import is_stranger, other_clusters
+from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_instances
 from pyvrrp.tools.sniff.output import mac_text
 from pyvrrp.tools.sniff.validation import Validator, Verdict, describe_refusal
 from pyvrrp.units import SECOND
@@ -400,7 +401,10 @@ def silent_machines(case: Case) -> Iterator[ConfigProblem]:
     subnets, cloned = case.subnets, {device for device, _ in _duplicates(case)}
     refusals = _refused_signatures(case)
     mastered = case.mastered
+    cut_off = cut_off_instances(case)
     for instance in case.instances:
+        if instance.name in cut_off:
+            continue  # it cannot hear its master
         if refusals.get((instance.name, unheard.get(instance.name))):
             continue  # its advertisements arrive
         if instance.interface in dict(misplaced_addresses(case, instance, subnets).values()):

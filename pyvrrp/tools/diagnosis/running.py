@@ -18,7 +18,7 @@ from pyvrrp.tools.diagnosis.down_timer import short_gaps
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
-from pyvrrp.tools.diagnosis.tracked_gateway import silent_routers
+from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers
 from pyvrrp.tools.diagnosis.weights import small_weights
 from pyvrrp.units import SECOND
 
@@ -152,6 +152,7 @@ def successor(status: Status | None) -> Successor | None:
 DAEMON: Final[tuple[Examination, ...]] = (
     not_loaded,
     replaced_files,
+    cut_off_interfaces,
     shown,
     given_up,
     numbers_ahead,

@@ -1,16 +1,17 @@
-"""Finds where `track_gateway` cannot act, and the files that need it.
+"""Finds a director that is cut off, the places where `track_gateway` cannot act, and the files that need it.
 
-A director whose keyword cannot act works as one without it. So these findings are notices for `pyvrrp doctor`.
+A director whose keyword cannot act works as one without it. So that is only a notice for `pyvrrp doctor`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from shlex import quote
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.arp_limits import ArpLimits
-from pyvrrp.model.tracked_gateway import KEYWORD, Sides, find_sides, vmac_parents
+from pyvrrp.model.tracked_gateway import KEYWORD, Sides, find_sides
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
@@ -61,7 +62,7 @@ def _weaknesses(instance: VrrpInstance, sides: Sides, limits: ArpLimits) -> Iter
 
 def missing_routers(case: Case) -> Iterator[ConfigProblem]:
     """Finds the obstacles on this machine."""
-    vips, parents = case.config.vips, vmac_parents(case.config)
+    vips, parents = case.config.vips, case.config.vmac_parents
     for instance, sides in find_sides(case.config):
         device = case.host.devices.get(instance.interface)
         if not instance.track_gateway or not sides.places or device is None or not device.up:
@@ -106,8 +107,30 @@ def _is_in_other_network(case: Case, instance: VrrpInstance, parents: dict[str, 
     return route is not None and (route.gateway not in (None, router) or route.device != instance.interface)
 
 
+def cut_off_interfaces(case: Case) -> Iterator[ConfigProblem]:
+    """Reports each interface on which the daemon is cut off."""
+    trackers = filter(None, (instance.track_gateway for instance in reversed(case.snapshots)))
+    details = {tracker.interface: tracker.detail for tracker in trackers if tracker.is_cut_off}
+    for interface, detail in details.items():
+        effect = "it stays in FAULT, and cannot take over"
+        hint = f"check the switch port of {interface} (VLAN, LACP, spanning tree), and the cables of a bond or bridge"
+        command = f"ip -details -statistics link show dev {quote(interface)}"
+        yield finding("cut-off", f"this director is cut off: {detail}", effect, command, hint=hint)
+
+
+def cut_off_instances(case: Case) -> set[str]:
+    """Return the names of the instances that are cut off, with the other members of their sync groups."""
+    names = {each.name for each in case.snapshots if each.track_gateway and each.track_gateway.is_cut_off}
+    return _with_sync_groups(case, names)
+
+
+def _with_sync_groups(case: Case, names: set[str]) -> set[str]:
+    groups = (group for group in case.config.vrrp_sync_groups if not names.isdisjoint(group.members))
+    return names.union(*(group.members for group in groups))
+
+
 def silent_routers(case: Case) -> Iterator[ConfigProblem]:
-    """Finds the routers that do not answer the daemon. The first lines of `pyvrrp show` name a cut-off director."""
+    """Finds the routers that do not answer the daemon."""
     trackers = filter(None, (instance.track_gateway for instance in case.snapshots))
     silent = (tracker for tracker in trackers if tracker.router_answers is False and not tracker.is_cut_off)
     for router, interface in dict.fromkeys((tracker.router, tracker.interface) for tracker in silent):
@@ -122,10 +145,7 @@ def missing_keywords(case: Case) -> Iterator[ConfigProblem]:
 
     A sync group that advertises on two interfaces does not: its other member still hears the master.
     """
-    protected = {instance.name for instance in case.instances if instance.track_gateway}
-    for group in case.config.vrrp_sync_groups:
-        if not protected.isdisjoint(group.members):
-            protected.update(group.members)
+    protected = _with_sync_groups(case, {instance.name for instance in case.instances if instance.track_gateway})
     exposed = [
         (instance, sides)
         for instance, sides in find_sides(case.config)

@@ -118,7 +118,9 @@ def test_the_fault_is_explained_and_outlasts_reload_restart_and_crash(lab: Lab, 
     assert f"nobody answered for {ROUTER} on eth0" in pyvrrp("replay", tape).stdout
     assert CAUSE in " ".join(show("--socket", backup.socket).stdout.split())
     assert CAUSE in str(events(backup))
-    assert CAUSE in str(doctor(lab.hosts["d2"]))
+    findings = doctor(lab.hosts["d2"])
+    assert CAUSE in str(of(findings, "cut-off"))
+    assert of(findings, "address-in-use", "no-master", "vip-unreachable", "track-gateway") == []
 
     restart(lab, name="d2")
     faults = backup.log().count("Entering FAULT")

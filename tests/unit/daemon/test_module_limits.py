@@ -74,6 +74,13 @@ def test_a_process_imports_no_more_modules_than_its_limit(process, tmp_path) -> 
 
 
 @pytest.mark.slow
+def test_a_reload_that_adds_track_gateway_needs_no_module_from_the_disk(tmp_path) -> None:
+    late = "import pyvrrp.core.vrrp.gateways, pyvrrp.daemon.vrrp.gateway_probes"
+    code = f"{WORKER.format('vrrp')}\nbefore = set(sys.modules)\n{late}"
+    assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()
+
+
+@pytest.mark.slow
 def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
     """The supervisor imports it late. It has our modules in memory, but must not wait for those of Python."""
     code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.observe.disabled_ipv6"

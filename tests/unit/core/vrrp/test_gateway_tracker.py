@@ -12,6 +12,8 @@ from tests.conformance.helpers.play import vip
 from tests.unit.core.vrrp.helpers.nat_site import INSIDE, ROUTER, NatSite, nat_config, nat_instance
 from tests.unit.record.helpers.restored import check
 
+pytestmark = pytest.mark.slow
+
 TAKEOVER = 3.2
 CAUSE = "cut off: the router 192.0.2.254 does not answer on eth0, and another machine has 10.0.0.254 on eth1"
 
@@ -121,6 +123,16 @@ def test_the_master_restarts_while_the_backup_is_cut_off(site) -> None:
     assert site.holders == "a"
 
 
+def test_a_cut_off_backup_loses_the_servers_too_for_a_while(site) -> None:
+    site.cut("b0")
+    site.run(10)
+    site.cut("b1")
+    assert site.run(20) == 0
+    site.join("b1")
+    assert site.run(2) == 0
+    assert site.holders == "a"
+
+
 def test_three_directors() -> None:
     site = NatSite().start("abc")
     site.cut("b0")
@@ -152,7 +164,31 @@ def test_both_switches_return_and_the_inner_one_is_first(site, seconds) -> None:
     assert site.holders == "a"
 
 
+@pytest.mark.parametrize("delay", [0, 0.3, 0.6, 0.9])
+def test_only_the_newer_master_leaves_if_the_switch_in_front_dies(delay) -> None:
+    site = NatSite(down_timer_adverts=3).start("a")
+    site.run(delay)
+    site.start("b")
+    site.drops_vrrp = True  # an earlier split brain must not count
+    site.run(2)
+    site.drops_vrrp = False
+    site.run(10 - delay)
+    site.cut("a0", "b0", "r0")
+    site.run(10)
+    assert site.a.states == []
+    assert site.holders == "a"
+
+
 # Dead routers.
+
+
+def test_a_router_that_rarely_answers_moves_nothing(site) -> None:
+    for seconds in (1, 2, 3, 8):
+        site.cut("r0")
+        assert site.run(seconds) == 0
+        site.join("r0")
+        assert site.run(0.5) == 0
+    assert site.a.states + site.b.states == []
 
 
 @pytest.mark.parametrize("seconds", [0, 1, 3, 20])
@@ -312,7 +348,6 @@ def test_a_new_worker_knows_the_stranger_and_the_dead_router(site, seconds, hand
     assert "FAULT" not in site.a.states
 
 
-@pytest.mark.slow
 def test_a_recording_can_begin_at_any_moment() -> None:
     site = NatSite().start()
     site.cut("a0")

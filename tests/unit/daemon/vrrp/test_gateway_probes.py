@@ -1,6 +1,7 @@
 """Which frames count as answers for `track_gateway`, and which questions count as sent."""
 
 import errno
+import socket
 from dataclasses import replace
 from ipaddress import ip_address
 
@@ -10,6 +11,7 @@ from pyvrrp.core.vrrp.gateway_tracker import MAX_MACS
 from pyvrrp.core.vrrp.messages import InterfaceFacts, NeighborsProbed
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.daemon.vrrp import gateway_probes
+from pyvrrp.kernel.route_lookups import default_gateways_on
 from pyvrrp.reachability import holders
 from pyvrrp.wire import neighbors
 from tests.fakes.packet_socket import FakeNetwork, FakePacketSocket
@@ -45,7 +47,7 @@ async def first_round(devices=DEVICES, worker=None) -> NeighborsProbed:
 
     probes = gateway_probes.GatewayProbes(worker or FakeWorker(), devices, handle)
     probes.configure(router.config, router.gateways)
-    await eventually(lambda: rounds, "a round ends")
+    await eventually(lambda: rounds)
     probes.stop()
     return rounds[0]
 
@@ -98,6 +100,14 @@ async def test_a_frame_that_the_device_drops_is_a_miss(network, monkeypatch, num
 
     monkeypatch.setattr(FakePacketSocket, "send", refuse)
     assert (FRONT in (await first_round()).answers) is is_miss
+
+
+def test_a_route_lookup_without_file_descriptors_finds_nothing(monkeypatch) -> None:
+    def refuse(*_) -> None:
+        raise OSError(errno.EMFILE, "Too many open files")
+
+    monkeypatch.setattr(socket, "socket", refuse)
+    assert default_gateways_on(1, ()) == ()
 
 
 async def test_without_a_socket_nothing_counts(network, monkeypatch) -> None:
