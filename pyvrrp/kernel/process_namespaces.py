@@ -28,6 +28,11 @@ def sees_only_own_container() -> bool:
     return any(os.path.basename(word) in _OWN_PROGRAMS for word in words[:3])
 
 
+def runs_in_image() -> bool:
+    """Whether pyvrrp has a container of its own, also one with `--pid host`. Our Dockerfile sets the variable."""
+    return "PYVRRP_IMAGE" in os.environ or sees_only_own_container()
+
+
 def _has_nested_pid(pid: int) -> bool:
     """A process has one ID for each PID namespace, from the namespace of /proc down to its own."""
     for line in Path(f"/proc/{pid}/status").read_bytes().split(b"\n"):

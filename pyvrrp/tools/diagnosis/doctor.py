@@ -26,6 +26,7 @@ from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.netns import namespace_path, visit
+from pyvrrp.kernel.process_namespaces import runs_in_image
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.control import DAEMON as DAEMON_PART
@@ -136,8 +137,8 @@ def check_director(
     status, plan = (None, None) if before_start else _running(path, place)
 
     def examine() -> tuple[list[ConfigProblem], Seen]:
-        # The files with sysctls are for the namespace in which the machine boots.
-        host = replace(gather(), saved_sysctls=None if place else Managers().saved_sysctls)
+        # The files with sysctls are for the namespace in which the machine boots. An image does not have them.
+        host = replace(gather(), saved_sysctls=None if place or runs_in_image() else Managers().saved_sysctls)
         case = replace(read_case(path, source, loaded, entered=True), host=host, status=status, plan=plan)
         case.before_start = before_start
         return _examine_director(case, listen, ports)

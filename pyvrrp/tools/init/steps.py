@@ -11,7 +11,7 @@ from typing import Final
 from pyvrrp.core.lvs.failed_servers import GONE
 from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.daemon.options import Options as DaemonOptions
-from pyvrrp.kernel.process_namespaces import sees_only_own_container
+from pyvrrp.kernel.process_namespaces import runs_in_image
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
@@ -51,7 +51,7 @@ def _paragraph(text: str, *commands: str) -> str:
 def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     """The text of each step from the files to a running service."""
     is_pair = len(paths) > 1
-    is_in_image = "PYVRRP_IMAGE" in os.environ or sees_only_own_container()
+    is_in_image = runs_in_image()
     if not is_in_image:  # the next container may not have these paths
         files = "files" if is_pair else "file"
         yield _paragraph(f"Try the {files} without a network:", f"pyvrrp simulate {join(paths)}")
