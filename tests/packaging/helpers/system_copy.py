@@ -91,6 +91,8 @@ def run_in_copy(script: str, directory: Path, *, system: Path = Path("/"), files
 class BootedCopy:
     """A copy of a system with systemd as process 1, in a control group of its own. See `run_in_copy`."""
 
+    script_timeout_seconds = 100
+
     def __init__(self, directory: Path, *, system: Path = Path("/"), files: Path | None = None) -> None:
         directory.mkdir(exist_ok=True)
         self._group = _new_control_group()
@@ -130,7 +132,7 @@ class BootedCopy:
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
-            timeout=stretched(100),
+            timeout=stretched(self.script_timeout_seconds),
         )
         assert status in (None, done.returncode), f"{script}\n{done.stdout}\n{self.journal()}"
         assert not find_tracebacks(done.stdout), done.stdout
