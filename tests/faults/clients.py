@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import itertools
 import socket
+import struct
 import threading
 import time
 
@@ -15,6 +16,13 @@ OPEN = 10
 TIMEOUT = 20
 """Seconds for which a client waits. After a gap of 10 s, TCP repeats a segment at about 13 s."""
 _BETWEEN_REQUESTS = 0.5
+_TOTAL_RETRANS = struct.Struct("=100xI")
+"""The field tcpi_total_retrans of struct tcp_info."""
+
+
+def _has_retransmitted(connection: socket.socket) -> bool:
+    (count,) = _TOTAL_RETRANS.unpack(connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, _TOTAL_RETRANS.size))
+    return count > 0
 
 
 class Clients:
@@ -23,6 +31,10 @@ class Clients:
     def __init__(self, host: Host, target: tuple[str, int], rate: int) -> None:
         self.broken = 0
         """Number of connections that were refused or reset, or have timed out."""
+        self.attempts: dict[float, bool] = {}
+        """For the start time of each connection: whether it has got an answer without a second SYN.
+
+        Unlike a short timeout, this notices a lost packet, but not a busy machine."""
         self._host, self._target, self._rate = host, target, rate
         self._first_answers: list[float] = []
         self._ended_at = float("inf")
@@ -45,11 +57,15 @@ class Clients:
             await asyncio.sleep(_BETWEEN_REQUESTS)
 
     async def _connect(self, *, stays: bool) -> None:
+        began = time.monotonic()
+        self.attempts[began] = False
         with socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
             try:
                 async with asyncio.timeout(TIMEOUT):
                     await asyncio.get_running_loop().sock_connect(connection, self._target)
+                is_first_attempt = not _has_retransmitted(connection)
                 await self._ask(connection)
+                self.attempts[began] = is_first_attempt
                 self._first_answers.append(time.monotonic())
                 while True:
                     await asyncio.sleep(_BETWEEN_REQUESTS)
@@ -68,6 +84,10 @@ class Clients:
     def served(self, since: float = 0) -> int:
         """The number of connections that got their first answer."""
         return sum(at > since for at in self._first_answers)
+
+    def lost(self, since: float, until: float) -> list[float]:
+        """After `close`: the start times of the connections that have failed, or have needed a second SYN."""
+        return [began for began, is_served in self.attempts.items() if since <= began < until and not is_served]
 
     def silence(self, since: float) -> float:
         """After `close`: the longest time in which no new connection got an answer."""

@@ -158,18 +158,22 @@ def run_pair(kind: str, names: Sequence[str], results: Path) -> None:
             print(f"{name}, {kind}: {outcome}", file=sys.stderr, flush=True)
 
 
+def guest_command(results: Path, *, fast: bool) -> list[str]:
+    """The words before a command that runs in a guest kernel. `fast`: prefer FAST_KERNEL to the installed one."""
+    guest = [str(ROOT / "tests/uml/run"), "--timeout=3600", f"--rw={results}", "--"]
+    if fast and (FAST_KERNEL / "usr/bin/linux.uml").exists():
+        return ["env", f"PATH={FAST_KERNEL}/usr/bin:{os.environ['PATH']}", f"PYVRRP_UNPACKED={FAST_KERNEL}", *guest]
+    return guest
+
+
 def commands(kinds: Sequence[str], names: Sequence[str], results: Path) -> Iterator[list[str]]:
     """One command for each pair that has faults without a result."""
-    guest = [str(ROOT / "tests/uml/run"), "--timeout=3600", f"--rw={results}", "--"]
-    fast = ["env", f"PATH={FAST_KERNEL}/usr/bin:{os.environ['PATH']}", f"PYVRRP_UNPACKED={FAST_KERNEL}"]
     for in_guest in (False, True):
         for kind in kinds:
             wanted = (name for name in names if FAULTS[name].in_guest == in_guest)
             missing = (name for name in wanted if not (results / f"{name}.{kind}.json").exists())
             if faults := [name for name in missing if FAULTS[name].applies_to(KINDS[kind])]:
-                kernel = guest if in_guest or KINDS[kind].has_ipvs else []
-                if kernel and not in_guest and (FAST_KERNEL / "usr/bin/linux.uml").exists():
-                    kernel = [*fast, *kernel]
+                kernel = guest_command(results, fast=not in_guest) if in_guest or KINDS[kind].has_ipvs else []
                 yield [*kernel, sys.executable, "-m", __spec__.name, f"--pair={kind}", f"--results={results}", *faults]
 
 

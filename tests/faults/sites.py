@@ -23,6 +23,8 @@ from tests.topology.helpers.net import Host, inside
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples/lvs-nat"
 GATEWAY = "10.71.12.1"
+ROUTER = "192.0.2.126"
+"""The default gateway of directors with NAT. The client does not need it."""
 SERVERS = {"NAT": ("10.71.12.69", "10.71.12.76"), "DR": ("192.0.2.21", "192.0.2.22"), "uplink": (provider.ROUTER,)}
 NGINX = """daemon off;
 master_process off;
@@ -31,7 +33,7 @@ events {{ worker_connections 1000; }}
 http {{ access_log off; server {{ listen {port}; return 204; }} }}
 """
 CONNTRACK_MAX = 512
-OUR_KEYWORDS = re.compile(r"^ *(keep_connections|share_drains|track_virtual_servers)\b.*\n", re.MULTILINE)
+OUR_KEYWORDS = re.compile(r"^ *(keep_connections|share_drains|track_virtual_servers|track_gateway)\b.*\n", re.MULTILINE)
 """The lines of `pyvrrp init --password --server` that keepalived does not know."""
 
 
@@ -110,11 +112,15 @@ class FaultSite(Stage):
         host.run_ip(f"link set {self._interface} up", f"address add {self.address(name)}/25 dev {self._interface}")
         if self.kind.forwarding == "NAT":
             host.run_ip("link set eth1 up", f"address add 10.71.12.1{number}/24 dev eth1")
+            host.run_ip(f"route add default via {ROUTER}")
 
     def unplug(self, name: str) -> None:
         self.hosts[name].run_ip(*(f"link del {device}" for device in dict.fromkeys((self._interface, *self._bridges))))
 
     def _add_services(self) -> None:
+        if self.kind.forwarding == "NAT":
+            self.router = self.net.add_host("router")
+            self.net.connect(self.router, "eth0", "br0", f"{ROUTER}/25")
         for number, address in enumerate(SERVERS.get(self.kind.forwarding, ())):
             self._add_server(self.net.add_host(f"s{number}"), address)
         for host in self.hosts.values() if self.kind.forwarding else ():
@@ -183,8 +189,8 @@ class FaultSite(Stage):
 
     # States
 
-    def owners(self) -> list[str]:
-        return [name for name, host in self.hosts.items() if host.holds(VIP)]
+    def owners(self, address: str = VIP) -> list[str]:
+        return [name for name, host in self.hosts.items() if host.holds(address)]
 
     def states(self, name: str) -> list[str]:
         return re.findall(r"Entering (\w+) STATE", self.log(name)) if name in self.daemons else []
@@ -256,8 +262,10 @@ class FaultSite(Stage):
     @contextlib.contextmanager
     def unplugged(self, name: str, device: str = "") -> Iterator[None]:
         self.cable(name, up=False, device=device)
-        yield
-        self.cable(name, up=True, device=device)
+        try:
+            yield
+        finally:
+            self.cable(name, up=True, device=device)
 
     @contextlib.contextmanager
     def blocked(self, name: str, only_bridge: str = "") -> Iterator[None]:
@@ -273,6 +281,21 @@ class FaultSite(Stage):
         yield
         for port, bridge in bridge_of_port.items():
             switch.netlink.link("set", index=port, master=switch.index(bridge))
+
+    @contextlib.contextmanager
+    def dropping(self, host: Host, device: str, *, sent: bool, received: bool) -> Iterator[None]:
+        """The switch drops the frames that a device sends, or those that it would receive. Its link stays up."""
+        port = self.net.port(host, device)
+        commands = ["add table bridge fault", "add chain bridge fault drops { type filter hook forward priority 0; }"]
+        if sent:
+            commands.append(f'add rule bridge fault drops iifname "{port}" drop')
+        if received:
+            commands.append(f'add rule bridge fault drops oifname "{port}" drop')
+        self.net.switch.run("nft", "; ".join(commands))
+        try:
+            yield
+        finally:
+            self.net.switch.run("nft", "delete table bridge fault")
 
     def gap(self, name: str, seconds: float) -> None:
         with _real_time(), self.blocked(name):
