@@ -24,6 +24,7 @@ _ANY_PAIR = (
     Act("pool", "the pools fill", "fill", vital=True),
     Act("traffic", "a client uses 192.0.2.10:15000", "balance", vital=True),
     Act("test", "pyvrrp failover --test", "try_failover"),
+    Act("cut-off", "the backup is cut off", "cut_off"),
     Act("kill", "the master is killed: kill -9", "kill"),
     Act("return", "it comes back (nopreempt)", "back"),
     Act("server-down", "a real server dies", "server_down"),

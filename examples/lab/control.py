@@ -41,6 +41,8 @@ INTERVAL = 0.05
 TICK = 0.25
 """Seconds between two "state" events."""
 _ENTERING = re.compile(r"\(NC-MAIN-API-PUB\) Entering (\w+) STATE")
+_OUR_KEYWORDS = f"keep_connections\ntrack_virtual_servers\ntrack_gateway {topology.CLIENT}\n"
+"""The lab has no router, so the client takes its place."""
 _FAST = {"delay_loop 6": "delay_loop 2", "delay_before_retry 3": "delay_before_retry 1"}
 
 
@@ -214,7 +216,7 @@ class LabControl:
         """The configuration of a director: the file of examples/lvs-nat, and what keepalived does not know."""
         text = (CONFIGURATIONS / host / "keepalived.conf").read_text()
         if self.runs_pyvrrpd():
-            text = text.replace("nopreempt\n", "nopreempt\nkeep_connections\ntrack_virtual_servers\n")
+            text = text.replace("nopreempt\n", f"nopreempt\n{_OUR_KEYWORDS}")
         for slow, quick in _FAST.items() if self.fast else ():
             text = text.replace(slow, quick)
         configuration = Path(RUN, f"{host}.conf")
@@ -288,6 +290,10 @@ class LabControl:
         await topology.build_director(host)
         await director.probe.open()
         director.powered = True
+
+    async def connect_clients(self, host: str, *, connected: bool) -> None:
+        """Cut a director off from the public network, or connect it again. Its links stay up."""
+        await topology.connect_clients(host, connected=connected)
 
     async def start_download(self, backup: str) -> Download:
         """Start a download, and wait until the backup knows its connection, if it ever does."""

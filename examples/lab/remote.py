@@ -25,6 +25,12 @@ from pyvrrp.observe.control import REQUEST
 AGENT = (Path(__file__).parent / "agent.py").read_text()
 TRAFFIC = "/usr/local/lib/pyvrrp-lab/traffic.py"
 CABLES = "for m in $(cat /sys/class/net/bond1/bonding/slaves); do ip link set $m {}; done"
+DROP_FRAMES = """set -e
+tc qdisc add dev bond1 clsact
+tc filter add dev bond1 ingress matchall action drop
+tc filter add dev bond1 egress matchall action drop
+"""
+PASS_FRAMES = "tc qdisc del dev bond1 clsact\n"
 FRESH = 3.0
 """Seconds for which a report of a machine is valid."""
 SILENT = 0.5
@@ -276,6 +282,12 @@ class RemoteControl(LabControl):
         await self._listen(host)
         self.directors[host].powered = True
 
+    async def connect_clients(self, host: str, *, connected: bool) -> None:
+        """The lab does not control the switch, so the machine drops the frames itself."""
+        status, output = await self.script(host, PASS_FRAMES if connected else DROP_FRAMES)
+        if status:
+            raise RuntimeError(f"tc failed on {host}: {output.strip()}")
+
     async def pull_cables(self, host: str) -> float:
         return await self._order(host, CABLES.format("down"))
 
@@ -311,6 +323,10 @@ class RemoteScenario(Scenario):
     async def power_off(self) -> Result:
         """Without a download: one of the directors can be keepalived."""
         return await self.takeover(self.lab.power_off, takeover_time)
+
+    async def cut_off(self) -> Result:
+        """These files need no `track_gateway` for this: their sync group also hears the master on the other network."""
+        return await self.disconnect_backup()
 
     async def unplug(self) -> Result:
         lab = self.lab

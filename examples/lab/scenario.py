@@ -237,6 +237,33 @@ class Scenario:
         text = f"{other(master)} takes over after {seconds(took)} and answers; {master} has the VIP again; {lost} lost"
         return Result(ok=between(took, due), text=text, took=took, expected=due, gap=gap, lost=lost)
 
+    async def cut_off(self) -> Result:
+        """Without `track_gateway`, the backup would take the servers' gateway, and no client would be served."""
+        if not self.lab.runs_pyvrrpd():
+            return Result(ok=True, text="skipped: keepalived has no track_gateway")
+        return await self.disconnect_backup()
+
+    async def disconnect_backup(self) -> Result:
+        """The backup loses the public network while its links stay up, and gets it back. It must not take over."""
+        master, since = await self.master(), time.monotonic()
+        backup = other(master)
+        length = takeover_time(backup)[1] + ADVERT_INT
+        await self.lab.connect_clients(backup, connected=False)
+        try:
+            held = await self.steady(master, length)
+            state = self.lab.state_of(backup)
+        finally:
+            await self.lab.connect_clients(backup, connected=True)
+        has_returned = await self.is_state(backup, "BACKUP", 15) is not None
+        held = held and await self.steady(master, length)
+        gap, lost = self.client_losses(since)
+        text = f"{backup} waits in {state} until its network returns; the VIP stays on {master}; {lost} lost"
+        if not held:
+            text = f"{master} did not stay the only master; the client waited {seconds(gap)}, {lost} lost"
+        elif not has_returned:
+            text = f"{backup} is not BACKUP, although its network has returned"
+        return Result(ok=held and has_returned and self.is_unaffected(gap, lost), text=text, gap=gap, lost=lost)
+
     async def takeover(
         self, event: Callable[[str], Awaitable[float | None]], expected: Callable[[str], tuple[float, float]]
     ) -> Result:

@@ -241,6 +241,15 @@ async def connect_servers(host: str, *, connected: bool) -> None:
         await switch.link("set", index=await _index(switch, port(host, "eth1")), master=bridge)
 
 
+async def connect_clients(host: str, *, connected: bool) -> None:
+    """Let the switch pass or drop the frames between a director and the public network. The links stay up."""
+    async with opened(SWITCH) as switch:
+        bridge = await _index(switch, "public") if connected else 0
+        for device in (*BOND_SLAVES, "bond1"):  # bond1 has a port of its own if the kernel has no bonding
+            for index in await switch.link_lookup(ifname=port(host, device)):
+                await switch.link("set", index=index, master=bridge)
+
+
 def remove(host: str) -> None:
     """Remove a namespace. The kernel frees it when no process uses it."""
     with contextlib.suppress(FileNotFoundError):

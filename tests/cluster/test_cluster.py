@@ -33,7 +33,7 @@ if os.environ.get("PYVRRP_CONTROL"):
     PAIRS["keepalived with ours"] = {"director1": KEEPALIVED, "director2": PYVRRPD}
     PAIRS["ours"] = {"director1": PYVRRPD, "director2": PYVRRPD}
 ACTS = [
-    *("election", "pool", "traffic", "test", "kill", "return"),
+    *("election", "pool", "traffic", "test", "cut-off", "kill", "return"),
     *("stop", "restart", "power-off", "power-on", "unplug", "plug"),
 ]
 

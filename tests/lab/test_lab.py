@@ -116,11 +116,12 @@ def test_all_acts_and_commands_succeed_and_the_lab_is_removed() -> None:
     assert lab.returncode == 0, f"{failed}, slowness {report['slowness']}\n{errors}"
     assert report["ok"]
     assert list(acts) == [
-        *("election", "pool", "traffic", "test", "kill", "return"),
+        *("election", "pool", "traffic", "test", "cut-off", "kill", "return"),
         *("server-down", "server-up", "stop", "restart", "power-off", "power-on", "pool-lost", "pool-back"),
     ]
     # Measured times must fit to each other and to the protocol.
     assert acts["test"]["took"] >= (256 - 90) / 256 - 0.01, "the skew time of director2"
+    assert "director2 waits in FAULT" in acts["cut-off"]["text"]
     assert acts["kill"]["took"] > MASTER_DOWN - 1.3
     assert acts["kill"]["gap"] < acts["kill"]["took"] / 2, "the dead master's kernel goes on forwarding"
     assert acts["power-off"]["gap"] > acts["power-off"]["took"] / 2, "without power nobody forwards"
