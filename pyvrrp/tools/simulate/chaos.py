@@ -11,6 +11,7 @@ from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
 from pyvrrp.tools.simulate.steps import (
     Crash,
+    Cut,
     Heal,
     Kill,
     Link,
@@ -19,6 +20,7 @@ from pyvrrp.tools.simulate.steps import (
     RemoveAddress,
     Servers,
     SetClockRate,
+    SetRouter,
     Stall,
     Start,
     Step,
@@ -26,7 +28,7 @@ from pyvrrp.tools.simulate.steps import (
     TimedStep,
     Track,
 )
-from pyvrrp.tools.simulate.topology import Topology
+from pyvrrp.tools.simulate.topology import Port, Topology
 from pyvrrp.units import MILLISECOND, SECOND, Micros
 
 Fault = list[tuple[float, Step]]
@@ -55,11 +57,22 @@ def settle_time(configs: Mapping[str, Config]) -> Micros:
     return (2 * (max(waits, default=0) + checks) // SECOND + 2) * SECOND
 
 
+def _ports_with_track_gateway(configs: Mapping[str, Config]) -> list[Port]:
+    ports = (
+        (name, instance.interface)
+        for name, config in configs.items()
+        for instance in config.vrrp_instances
+        if instance.track_gateway
+    )
+    return list(dict.fromkeys(ports))
+
+
 def default_scenario(configs: Mapping[str, Config]) -> tuple[list[TimedStep], Micros]:
     """The default scenario and its length.
 
     The best director crashes, returns, is disconnected, reconnected, stopped and started. With
-    `track_virtual_servers`, each director is then cut off from its real servers for a while.
+    `track_virtual_servers`, each director is then cut off from its real servers for a while, and with `track_gateway`
+    from the network of its router.
     """
     pause = settle_time(configs)
     best = max(configs, key=lambda name: max((i.priority for i in configs[name].vrrp_instances), default=0))
@@ -68,6 +81,8 @@ def default_scenario(configs: Mapping[str, Config]) -> tuple[list[TimedStep], Mi
         steps += [Partition((frozenset((best,)), frozenset(configs) - {best})), Heal()]
     steps += [Stop(best), Start(best)]
     steps += [Servers(name, up) for name in configs if configs[name].tracked_pools for up in (False, True)]
+    for name, interface in _ports_with_track_gateway(configs):
+        steps += [Cut(name, interface), Heal()]
     return [TimedStep(n * pause, step) for n, step in enumerate(steps, 1)], (len(steps) + 1) * pause
 
 
@@ -115,6 +130,9 @@ class _Faults:
         self._with_pools = [name for name, config in configs.items() if config.tracked_pools]
         if self._with_pools:
             self.kinds += [self._lose_servers, self._lose_servers]
+        self._with_router = _ports_with_track_gateway(configs)
+        if self._with_router:
+            self.kinds += [self._cut, self._cut, self._lose_router]
 
     def repaired(self) -> list[Step]:
         """The steps that repair everything."""
@@ -132,6 +150,13 @@ class _Faults:
     def _lose_servers(self) -> Fault:
         name = self._random.choice(self._with_pools)
         return [(0, Servers(name, False)), (1, Servers(name, True))]
+
+    def _cut(self) -> Fault:
+        name, interface = self._random.choice(self._with_router)
+        return [(0, Cut(name, interface, self._random.choice(("", "in", "out")))), (1, Heal())]
+
+    def _lose_router(self) -> Fault:
+        return [(0, SetRouter(False)), (1, SetRouter(True))]
 
     def _crash(self) -> Fault:
         who = self._any_director()

@@ -90,6 +90,12 @@ class Director:
     def virtual(self) -> frozenset[Address]:
         return self.config.vips
 
+    def has_address(self, dev: str, address: Address) -> bool:
+        """Whether the machine runs, and has this own or virtual address on the interface."""
+        if self.router is None:
+            return False
+        return address in self.own[dev].addresses or any(vip.dev == dev and vip.address == address for vip in self.held)
+
     def refresh(self) -> None:
         """Take new snapshots of the instances."""
         self.views = {} if self.router is None else {i.name: i for i in self.router.snapshot().instances}

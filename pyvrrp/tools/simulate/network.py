@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from random import Random
 
 from pyvrrp.net import Address
-from pyvrrp.tools.simulate.steps import Partition, Quality
+from pyvrrp.tools.simulate.steps import Cut, Partition, Quality
 from pyvrrp.tools.simulate.topology import Port
 from pyvrrp.units import MILLISECOND, Micros
 
@@ -53,6 +53,9 @@ class Network:
         self._overrides: dict[tuple[str, str], Path] = {}
         self._partitions: list[Partition] = []
         self._down: set[Port] = set()
+        self._cannot_send: set[Port] = set()
+        self._cannot_receive: set[Port] = set()
+        self.is_router_up = True
         self._routes: dict[tuple[Port, Address | None], list[Route]] = {}
         self.directors = list(dict.fromkeys(name for name, _ in segments))
 
@@ -69,8 +72,18 @@ class Network:
         self._partitions.append(step)
         self._routes.clear()
 
+    def cut(self, step: Cut) -> None:
+        port = step.director, step.interface
+        if step.direction != "in":
+            self._cannot_send.add(port)
+        if step.direction != "out":
+            self._cannot_receive.add(port)
+        self._routes.clear()
+
     def heal(self) -> None:
-        """End partitions and restore the initial quality. Links do not change."""
+        """End partitions and cuts, and restore the initial quality. Links and the router do not change."""
+        self._cannot_send.clear()
+        self._cannot_receive.clear()
         self._partitions.clear()
         self._overrides.clear()
         self._default = self._initial
@@ -104,7 +117,7 @@ class Network:
 
     def path(self, sender: Port, receiver: Port) -> Path | None:
         """The connection between two interfaces. None if no packets arrive."""
-        if sender in self._down or receiver in self._down:
+        if not self.can_send(sender) or not self.can_receive(receiver):
             return None
         segment = self._segments[sender] if self._segments[sender] == self._segments[receiver] else None
         for partition in self._partitions:
@@ -112,6 +125,25 @@ class Network:
                 return None
         path = self._overrides.get((sender[0], receiver[0]), self._default)
         return None if path.loss >= CERTAIN else path
+
+    def can_send(self, port: Port) -> bool:
+        return port not in self._down and port not in self._cannot_send
+
+    def can_receive(self, port: Port) -> bool:
+        return port not in self._down and port not in self._cannot_receive
+
+    def is_connected(self, port: Port) -> bool:
+        """Whether it reaches the machines that are not directors. A partition separates only directors."""
+        return self.can_send(port) and self.can_receive(port)
+
+    def router_path(self, port: Port) -> Path | None:
+        """The connection between an interface and its router. None unless packets pass in both directions."""
+        return self._default if self.is_router_up and self.is_connected(port) else None
+
+    def neighbors(self, port: Port) -> list[Port]:
+        """The interfaces of other directors on the same segment."""
+        segment = self._segments[port]
+        return [other for other, where in self._segments.items() if where == segment and other[0] != port[0]]
 
     def owner(self, address: Address) -> str | None:
         """The director with this address. Virtual addresses are not considered."""
@@ -133,8 +165,7 @@ class Network:
         if not destination.is_multicast:
             owner = self._addresses.get(destination)
             return [] if owner is None or owner[0] == port[0] else [owner]
-        segment = self._segments[port]
-        return [other for other, where in self._segments.items() if where == segment and other[0] != port[0]]
+        return self.neighbors(port)
 
 
 def _are_separated(partition: Partition, first: str, other: str) -> bool:

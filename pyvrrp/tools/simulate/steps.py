@@ -71,6 +71,19 @@ class Link(_ToOne):
 
 
 @dataclass(frozen=True, slots=True)
+class Cut(_ToOne):
+    """An interface loses all packets, also those of the router. Its link stays up."""
+
+    VERB = "cut"
+    interface: str
+    direction: str = ""
+    """`in` or `out`: only the packets to or from the director are lost."""
+
+    def words(self) -> tuple[str, ...]:
+        return (self.interface, self.direction) if self.direction else (self.interface,)
+
+
+@dataclass(frozen=True, slots=True)
 class Servers(_ToOne):
     """The director is cut off from all real servers, or reaches them again. Its links stay up."""
 
@@ -141,8 +154,18 @@ class Partition:
 
 
 @dataclass(frozen=True, slots=True)
+class SetRouter:
+    """The routers that `track_gateway` asks for stop answering, or answer again."""
+
+    up: bool
+
+    def __str__(self) -> str:
+        return "router up" if self.up else "router down"
+
+
+@dataclass(frozen=True, slots=True)
 class Heal:
-    """Partitions end, and the network gets its initial quality."""
+    """Partitions and cuts end, and the network gets its initial quality."""
 
     def __str__(self) -> str:
         return "heal"
@@ -164,7 +187,7 @@ class Quality:
 
 ToOne: TypeAlias = Crash | Start | Stop | Kill | Stall | Link | Servers | SetClockRate | Track | RemoveAddress | Reload
 """Steps for one director."""
-Step: TypeAlias = ToOne | Partition | Heal | Quality
+Step: TypeAlias = ToOne | Cut | SetRouter | Partition | Heal | Quality
 
 
 @dataclass(frozen=True, slots=True)

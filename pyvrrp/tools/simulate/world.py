@@ -24,6 +24,7 @@ from pyvrrp.tools.simulate import steps as do
 from pyvrrp.tools.simulate.address_monitor import OFF, AddressMonitor
 from pyvrrp.tools.simulate.bfd_sessions import BfdSessions
 from pyvrrp.tools.simulate.director import Director
+from pyvrrp.tools.simulate.gateway_probes import GatewayProbes
 from pyvrrp.tools.simulate.network import Path, Route
 from pyvrrp.tools.simulate.pools import HealthChecks
 from pyvrrp.tools.simulate.results import ExecutedStep, Results
@@ -71,6 +72,7 @@ class World(Simulation):
         if any(config.bfd_instances for config in configs.values()):
             self._bfd = BfdSessions(self, configs, self.report)
         self._checks: dict[str, HealthChecks] = {}
+        self._probes = GatewayProbes(self, seed, self._report_probe)
         late = _late_starters(steps)
         for name in configs:
             if name not in late:
@@ -115,6 +117,10 @@ class World(Simulation):
         match step:
             case do.Partition():
                 self.network.partition(step)
+            case do.Cut():
+                self.network.cut(step)
+            case do.SetRouter():
+                self.network.is_router_up = step.up
             case do.Heal():
                 self.network.heal()
             case do.Quality():
@@ -127,7 +133,7 @@ class World(Simulation):
         self.monitor.changed()
 
     def _is_failure(self, step: Step) -> bool:
-        if isinstance(step, do.Link | do.Servers):
+        if isinstance(step, do.Link | do.Servers | do.SetRouter):
             return not step.up
         if isinstance(step, do.Track):
             return step.value != self.directors[step.director].initial_findings().get((step.kind, step.name))
@@ -166,6 +172,7 @@ class World(Simulation):
             case do.Kill():
                 before = director.router.snapshot()
                 director.router = None
+                self._probes.stop(director)
                 self._start_daemon(director, before)
             case do.Stall(_, duration):
                 director.stalled_until = max(director.stalled_until or 0, self.now + duration)
@@ -228,6 +235,7 @@ class World(Simulation):
             self._bfd.stop(director, orderly=why == "stopped")
         if checks := self._checks.pop(director.name, None):
             checks.stop()
+        self._probes.stop(director)
         director.router = director.stalled_until = None
         director.held.clear()
         director.refresh()
@@ -292,10 +300,18 @@ class World(Simulation):
         self._feed(director, event)
         self.monitor.disturbed(director.name)
 
+    def _report_probe(self, director: Director, event: events.Event) -> None:
+        """Unlike `report`, this does not lengthen the time that is allowed for a split brain."""
+        assert director.router is not None
+        self._act(director, director.router.handle(event))
+        self._arm(director)
+
     def _feed(self, director: Director, event: events.Event) -> None:
         """Let the state machine handle an event, and perform its actions."""
         assert director.router is not None
         self._perform(director, director.router.handle(event))
+        if isinstance(event, events.Started | events.Reconfigured):
+            self._probes.configure(director)
         director.refresh()
         self.monitor.changed()
         self._arm(director)
@@ -368,6 +384,8 @@ class World(Simulation):
             elif isinstance(action, RemoveAddresses):
                 changed |= {address.dev for address in action.addresses if address in director.held}
                 director.held.difference_update(action.addresses)
+            elif isinstance(action, events.SendGratuitousArps):
+                self._probes.announce(director, action.addresses)
             elif isinstance(action, ReportTransition):
                 moved = True
                 self.monitor.moved(director.name, action.transition)
