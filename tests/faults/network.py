@@ -182,7 +182,8 @@ def main() -> None:
     command = [*guest_command(results, fast=True), sys.executable, "-m", __spec__.name, f"--results={results}"]
     guests = []
     for program in [options.program] if options.program else PAIRS:
-        if missing := [name for name in names if not (results / f"{name}.{program}.json").exists()]:
+        missing = [name for name in names if not (results / f"{name}.{program}.json").exists()]
+        if missing:
             guests.append(subprocess.Popen([*command, f"--pair={program}", *missing], cwd=ROOT))
     statuses = [guest.wait() for guest in guests]
     lines = list(table(names, results))
