@@ -47,6 +47,11 @@ class NetworkFault:
     failure: str
     """A key of FAILURES."""
 
+    @property
+    def needs_health_checks(self) -> bool:
+        """Whether only `track_virtual_servers` can cause the failover."""
+        return self.machine == "master" and self.side == "servers" and self.failure != "down"
+
     def applied(self, site: FaultSite) -> AbstractContextManager[None]:
         """The fault lasts until the end of the context."""
         (master,) = site.owners()
@@ -131,14 +136,18 @@ def measure(site: FaultSite, fault: NetworkFault, wait: Callable[[Clients], obje
 
 
 def run_pair(program: str, names: Sequence[str], results: Path) -> None:
-    """Each fault gets new daemons, because `track_virtual_servers` waits longer after each of its failovers."""
-    for name in names:
+    remaining = list(names)
+    while remaining:
         with closing(FaultSite(PAIRS[program])) as site:
-            prepare(site, "d1")
-            outcome = measure(site, FAULTS[name], lambda _: time.sleep(FAULT_SECONDS))
-            (results / f"{name}.{program}.log").write_text(site.describe())
-        (results / f"{name}.{program}.json").write_text(json.dumps(asdict(outcome)))
-        print(f"{name}, {program}: {outcome}", file=sys.stderr, flush=True)
+            while remaining:
+                name = remaining.pop(0)
+                prepare(site, "d1")
+                outcome = measure(site, FAULTS[name], lambda _: time.sleep(FAULT_SECONDS))
+                (results / f"{name}.{program}.log").write_text(site.describe())
+                (results / f"{name}.{program}.json").write_text(json.dumps(asdict(outcome)))
+                print(f"{name}, {program}: {outcome}", file=sys.stderr, flush=True)
+                if FAULTS[name].needs_health_checks:
+                    break  # start new daemons, because the backoff of track_virtual_servers could delay the next row
 
 
 def _cells(path: Path) -> list[str]:

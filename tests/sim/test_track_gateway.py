@@ -10,8 +10,9 @@ from tests.sim.helpers.nat_histories import FAULTS, History, describe, generate,
 
 pytestmark = pytest.mark.slow
 
-TOLERANCE_SECONDS = 0.25
-"""Two requests of the client."""
+TOLERANCE_SECONDS = 0.45
+"""One quick round of the tracker, and one request. If a dead switch returns just after the second master has left,
+the first one announces its VIPs in its next round. Without the keyword, the next advertisement causes that."""
 FOUND = {
     286: "a cut-off master announced the gateway just after its successor",
     273: "the switch in front failed, and both masters left",
