@@ -10,5 +10,6 @@ It runs in the supervisor, and is imported at the first drain.
 - `replies`: finds the routes of the replies to clients
 - `probes`: tests the path from the new master to the old one
 - `deprecation`: keeps local programs from connecting from IPv6 VIPs
+- `requirements`: says what a director needs if its kernel refuses to forward
 - `changes`: changes the kernel
 """

@@ -14,12 +14,13 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 from pyvrrp.core.drain.accounting import Count
 from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, Drain, OldMaster
 from pyvrrp.core.drain.messages import Phase, Result
-from pyvrrp.core.drain.rules import REQUIREMENTS, ForwardingTable, VmacAddress
+from pyvrrp.core.drain.rules import ForwardingTable, VmacAddress
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.drain import clients
 from pyvrrp.daemon.drain.changes import KernelChanges
 from pyvrrp.daemon.drain.network import Link, Network
 from pyvrrp.daemon.drain.probes import Receiver
+from pyvrrp.daemon.drain.requirements import unmet_requirement
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.kernel.child import Call
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
@@ -70,6 +71,7 @@ class Records:
     def __init__(self, log: Log, update: Callable[[], None]) -> None:
         """`update` is called when a state machine may have changed."""
         self._log, self._update = log, update
+        self._logged_requirement = ""
         self._kernel = KernelChanges()
         self._by_id: dict[str, Record] = {}
         self._tasks: set[asyncio.Task[None]] = set()
@@ -225,7 +227,11 @@ class Records:
             try:
                 self._kernel.create_table(table)
             except KernelError as error:
-                raise BadRequestError(f"it needs {REQUIREMENTS}: {error}") from error
+                requirement = unmet_requirement(error)
+                if requirement != self._logged_requirement:
+                    self._logged_requirement = requirement
+                    self._log(Level.WARNING, f"to take over with a drain, this director needs {requirement}")
+                raise BadRequestError(f"it needs {requirement}") from error
             additions = await read_in_child(record.drain, lambda: table.additions(clients.read_flows(table.ports)))
             if not record.drain.has_ended:
                 self._kernel.run(additions + table.renewal(record.lifetime))

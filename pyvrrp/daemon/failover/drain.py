@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pyvrrp.core.drain.machines import connect_timeout, describe_action
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
-from pyvrrp.core.drain.rules import REQUIREMENTS, sample_table
+from pyvrrp.core.drain.rules import sample_table
 from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.drain.requirements import unmet_requirement
 from pyvrrp.daemon.drain.survey import backup_actions, check_instances
 from pyvrrp.daemon.processes.helper_process import shielded
 from pyvrrp.errors import KernelError
@@ -96,7 +97,7 @@ def check_way_back() -> None:
         with closing(LinuxFirewall()) as firewall:
             firewall.dry_run(sample_table().creation())
     except KernelError as error:
-        raise BadRequestError(f"for the way back, this director needs {REQUIREMENTS}: {error}") from error
+        raise BadRequestError(f"for the way back, this director needs {unmet_requirement(error)}") from error
 
 
 class RoundTrip:

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import closing
 from dataclasses import replace
 from typing import Final
 
+from pyvrrp.core.drain.rules import sample_table
+from pyvrrp.daemon.drain.requirements import NO_PACKET_CHANGES, PRIVILEGED_CONTAINER, is_due_to_user_namespace
 from pyvrrp.daemon.missing_rights import ACCEPT_RA, MissingRight, missing_rights
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.confinement import Confinement
+from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 
@@ -28,6 +32,21 @@ def rights(case: Case) -> Iterator[ConfigProblem]:
             severity = Severity.WARNING
             hint += ", and then restart the container"
         yield finding("rights", right.problem, right.effect, command, severity, hint)
+    if confinement.is_in_user_namespace and case.config.linked_instance is not None:
+        yield from _forbidden_drains(case)
+
+
+def _forbidden_drains(case: Case) -> Iterator[ConfigProblem]:
+    """Only new kernels forbid the rules of a drain in a user namespace, so try them in a dry run."""
+    try:
+        with closing(LinuxFirewall()) as firewall:
+            firewall.dry_run(sample_table().creation())
+    except KernelError as error:
+        if is_due_to_user_namespace(error):
+            is_needed = any(instance.drain_timeout for instance in case.instances)
+            severity = Severity.WARNING if is_needed else Severity.NOTICE
+            effect = "pyvrrp failover --drain and drain_timeout do not work"
+            yield finding("rights", NO_PACKET_CHANGES, effect, "", severity, f"they need {PRIVILEGED_CONTAINER}")
 
 
 def _confinement_of_daemon(case: Case) -> Confinement | None:
