@@ -485,6 +485,8 @@ def _signal_group(pid: int, number: int) -> bool:
         try:
             os.killpg(pid, number)
         except PermissionError:
+            if os.geteuid() != 0:  # another user would lose its capabilities on the way back from root
+                return False
             _signal_as_user(pid, number)
     except ProcessLookupError:  # it has ended
         return True
@@ -494,12 +496,11 @@ def _signal_group(pid: int, number: int) -> bool:
 
 
 def _signal_as_user(group: int, number: int) -> None:
-    own_user = os.geteuid()
     os.seteuid(_user_of_group(group))
     try:
         os.killpg(group, number)
     finally:
-        os.seteuid(own_user)
+        os.seteuid(0)
 
 
 def _user_of_group(group: int) -> int:

@@ -160,3 +160,32 @@ assert os.waitpid(pid, 0)[1] == 9
 assert rights() == before
 """
     subprocess.run([*WITHOUT_KILL, sys.executable, "-c", code], check=True)
+
+
+@pytest.mark.parametrize(
+    "drop",
+    [
+        "keep_capabilities(['CAP_NET_ADMIN'], for_programs=True)",
+        "keep_for_other_user(); change_to_nobody(); use_only(['CAP_NET_ADMIN', 'CAP_SETUID'])",
+    ],
+    ids=["worker", "not root"],
+)
+@pytest.mark.parametrize("user", [0, 1])
+def test_a_refused_signal_changes_no_capabilities(drop: str, user: int) -> None:
+    code = f"""
+import subprocess
+from pyvrrp.kernel.child import give_up
+from pyvrrp.kernel.rights import change_to_nobody, keep_capabilities, keep_for_other_user, use_only
+from pyvrrp.kernel.starter import _signal_group
+
+def rights():
+    return [line for line in open("/proc/self/status") if line.startswith(("Uid", "Cap"))]
+
+child = subprocess.Popen(["cat"], stdin=subprocess.PIPE, user={user}, process_group=0)
+{drop}
+before = rights()
+_signal_group(child.pid, 9)
+give_up(child.pid)
+assert rights() == before
+"""
+    subprocess.run([*WITHOUT_KILL, sys.executable, "-c", code], check=True)

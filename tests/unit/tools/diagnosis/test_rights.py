@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
+from pyvrrp.daemon import configuration
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.confinement import Confinement, has_read_only_sysctls
 from pyvrrp.kernel.rights import NUMBERS
+from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.rights import for_the_host, rights
@@ -87,6 +91,14 @@ def test_only_a_vmac_with_ipv6_needs_it_on_new_devices() -> None:
     (problem,) = found(file("use_vmac", vip="fe80::10/64"), sysctls=sysctls)
     assert "default.disable_ipv6=0" in problem.command
     assert found(file("use_vmac"), sysctls=sysctls) == ()
+
+
+@pytest.mark.parametrize("error", [OSError, ValueError, MemoryError])
+def test_a_failed_check_of_the_rights_aborts_no_reload(error: type[Exception], monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(configuration, "may_be_confined", lambda: True)
+    monkeypatch.setattr(LinuxSysctls, "devices", Mock(side_effect=error))
+    [(_, text)] = configuration.missing_right_lines(case_of(file()).config)
+    assert "cannot be checked" in text
 
 
 def test_in_a_container_sysctls_are_for_the_host() -> None:
