@@ -80,7 +80,7 @@ class Gateways:
             elif tracker.update(event.answers, event.announced, _situation(machine, tracker, event.began)):
                 outcome.announcers.append(machine)
             if tracker.router_answers is not router_answered:
-                outcome.logs.extend(_log_router(machine.config.name, tracker, router_answered))
+                outcome.logs.extend(_log_router(event.at, machine.config.name, tracker, router_answered))
             if tracker.fault != fault:
                 outcome.changed.append(machine)
         return outcome
@@ -113,7 +113,7 @@ def _situation(machine: Machine, tracker: GatewayTracker, began: Micros) -> Situ
     )
 
 
-def _log_router(instance: str, tracker: GatewayTracker, answered_before: bool | None) -> Iterator[Log]:
+def _log_router(at: Micros, instance: str, tracker: GatewayTracker, answered_before: bool | None) -> Iterator[Log]:
     """Report that the router has become silent, or is back."""
     if tracker.router_answers is False:
         level, state, verb = Level.WARNING, "down", "does not answer"
@@ -122,4 +122,4 @@ def _log_router(instance: str, tracker: GatewayTracker, answered_before: bool | 
     else:
         return
     text = f"{KEYWORD}: the router {tracker.router} {verb} on {tracker.interface}"
-    yield log_event(level, Note(kind=Kind.TRACKER, subject=instance, text=text, state=state))
+    yield log_event(level, Note(kind=Kind.TRACKER, subject=instance, text=text, state=state, at=at))

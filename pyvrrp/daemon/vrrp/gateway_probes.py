@@ -31,8 +31,8 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.worker import Worker
     from pyvrrp.model.config import Config
 
-_LOOKUP_ROUNDS: Final = 5
-"""A known default gateway is looked up again after so many rounds."""
+_LOOKUP_ROUNDS: Final = 10
+"""A known default gateway is looked up again after so many rounds, and when the quick rounds begin or end."""
 _AT_ONCE: Final = 32
 """The number of questions after which other events are handled."""
 _PATIENCE_INTERVALS: Final = 10
@@ -125,7 +125,6 @@ class GatewayProbes:
     # The steps of a round.
 
     def _begin(self, rounds: _Rounds) -> None:
-        self._read()
         looks_up = rounds.needs_lookup or rounds.number % _LOOKUP_ROUNDS == 0
         if looks_up and (facts := self._devices.get(rounds.interface)) is not None:
             found = default_gateways_on(facts.index, facts.addresses)
@@ -168,6 +167,7 @@ class GatewayProbes:
         self._handle_event(NeighborsProbed(monotonic(), rounds.interface, rounds.began, answers, announced))
         interval = rounds.gateways.interval(rounds.interface)
         if interval != rounds.interval:
+            rounds.needs_lookup = True
             self._worker.state_changed()  # the next worker must know what the quick rounds have shown
         next_round = rounds.began + interval
         if interval == CALM_INTERVAL:

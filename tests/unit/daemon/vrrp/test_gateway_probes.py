@@ -78,6 +78,22 @@ async def test_what_counts_as_another_holder(network, frames, answers, announced
     assert network.sockets == []
 
 
+async def test_a_late_answer_counts_in_the_next_round(network) -> None:
+    router, results = Router(nat_config()), []
+
+    def handle(event) -> None:
+        router.handle(event)
+        if isinstance(event, NeighborsProbed):
+            results.append(len(event.answers[INSIDE]))
+            network.arrive("eth1", reply())
+
+    probes = gateway_probes.GatewayProbes(FakeWorker(), DEVICES, handle)
+    probes.configure(router.config, router.gateways)
+    await eventually(lambda: len(results) >= 2)
+    probes.stop()
+    assert results[:2] == [0, 1]
+
+
 async def test_only_the_question_to_the_router_has_a_source(network) -> None:
     await first_round()
     assert [str(neighbors.decode_arp(frame.data).sender) for frame in network.sent] == [
