@@ -86,11 +86,10 @@ class Holders:
                 self._sockets[version].set_buffer(_BUFFER_BYTES)
         self._addresses = wanted
 
-    def ask(self, device: str, mac: bytes, address: Address, source: Address | None) -> bool:
-        """Send a question. Return False if it was not sent, or if its answer could not be received."""
+    def ask(self, device: str, address: Address, frame: bytes) -> bool:
+        """Send a `neighbors.question`. Return False if it was not sent, or if its answer could not be received."""
         if address.packed not in self._addresses:
             return False
-        frame = neighbors.question(mac, address, source)
         try:
             self._sockets[address.version].send(device, frame, _PROTOCOLS[address.version])
         except OSError as error:

@@ -25,6 +25,7 @@ from pyvrrp.net import Address
 from pyvrrp.reachability.holders import Claim, Holders
 from pyvrrp.reachability.pacing import ArpPace
 from pyvrrp.units import SECOND, Micros, seconds
+from pyvrrp.wire import neighbors
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.gateways import Gateways
@@ -75,6 +76,8 @@ class GatewayProbes:
         self._listeners: dict[Place, set[_Rounds]] = {}
         self._vips = frozenset[Address]()
         self._parents: dict[str, str] = {}
+        self._frames: dict[Place, tuple[InterfaceFacts, bytes]] = {}
+        """Each encoded question, and the state of the device for which it is valid."""
         self._own_macs: set[bytes] = set()
         self._own_macs_expire: Micros = 0
         self._has_socket_problem = False
@@ -85,6 +88,7 @@ class GatewayProbes:
             self.stop()
             return
         self._vips = config.vips
+        self._frames.clear()
         self._parents = config.vmac_parents
         self._set_limits(ArpLimits.of(config))
         for interface in self._rounds.keys() - gateways.interfaces:
@@ -188,7 +192,11 @@ class GatewayProbes:
         facts = self._devices.get(device)
         if facts is None or not facts.up or not facts.arp or len(facts.mac) != _MAC_BYTES:
             return False
-        return self._holders.ask(device, facts.mac, address, self._choose_source(address, facts))
+        known_facts, frame = self._frames.get((device, address), (None, b""))
+        if known_facts is not facts:
+            frame = neighbors.question(facts.mac, address, self._choose_source(address, facts))
+            self._frames[device, address] = facts, frame
+        return self._holders.ask(device, address, frame)
 
     def _choose_source(self, address: Address, facts: InterfaceFacts) -> Address | None:
         """The source is never a VIP, because the question would draw its traffic to this director."""
