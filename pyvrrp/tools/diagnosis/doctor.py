@@ -86,6 +86,8 @@ from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""
+_PROGRESS_SECONDS: Final = 10.0
+"""Time before each line about the progress, if there is no terminal."""
 _MARGIN: Final = 4
 """Lines of the screen for the command itself, the prompt after it, and the number of other findings."""
 _START_ANYWAY: Final = "To start pyvrrpd anyway, start it without this check."
@@ -141,13 +143,15 @@ def check_director(
         host = replace(gather(), saved_sysctls=None if place or runs_in_image() else Managers().saved_sysctls)
         case = replace(read_case(path, source, loaded, entered=True), host=host, status=status, plan=plan)
         case.before_start = before_start
-        return _examine_director(case, listen, ports)
+        return _examine_director(case, listen, ports, json_output)
 
     goal, footer = _served(loaded.config), _START_ANYWAY if before_start else ""
     return _report(examine, place, goal=goal, successor=successor(status), footer=footer, json_output=json_output)
 
 
-def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -> tuple[list[ConfigProblem], Seen]:
+def _examine_director(
+    case: Case, listen: float | None, ports: Sequence[Port], json_output: bool = False
+) -> tuple[list[ConfigProblem], Seen]:
     unread, begin, neighborhood = list(case.host.unread), time.monotonic(), None
     try:
         neighborhood = network.ask(case) if case.instances and listen != 0 else None
@@ -164,7 +168,7 @@ def _examine_director(case: Case, listen: float | None, ports: Sequence[Port]) -
         wanted = min(LISTEN_MAX_SECONDS, 2.5 * interval / SECOND)
         seconds = (wanted if listen is None else listen) - (time.monotonic() - begin)
         with _progress(f"Listening for other directors for {max(1, seconds):.0f} s …") as show:
-            neighborhood.show_progress = lambda left: show(f"Searching for duplicate addresses: {left} left …")
+            neighborhood.show_progress = _search_progress(show, also_in_pipes=case.before_start and not json_output)
             heard = network.hear(case, neighborhood, max(_LISTEN_MIN_SECONDS, seconds))
         case.host = replace(case.host, heard=heard)
     seen = Seen(why_not="--listen 0 skips that")
@@ -320,6 +324,22 @@ def _progress(text: str) -> Iterator[Callable[[str], None]]:
         yield show
     finally:
         show("")
+
+
+def _search_progress(show: Callable[[str], None], *, also_in_pipes: bool) -> Callable[[int], None]:
+    """Return the function that shows how many addresses are left. With a limit for ARP, they can take minutes."""
+    writes_lines = also_in_pipes and _width(sys.stderr) is None
+    next_line = time.monotonic() + _PROGRESS_SECONDS
+
+    def report(left: int) -> None:
+        nonlocal next_line
+        text = f"Searching for duplicate addresses: {left} left …"
+        show(text)
+        if writes_lines and time.monotonic() >= next_line:
+            _complain(text)
+            next_line = time.monotonic() + _PROGRESS_SECONDS
+
+    return report
 
 
 def _print(

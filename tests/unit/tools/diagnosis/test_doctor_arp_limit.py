@@ -94,3 +94,17 @@ def test_a_terminal_shows_the_progress(
     unchecked_before_start(LIMIT + web())
     lines = [line for line in capsys.readouterr().err.split("\r") if "left" in line]
     assert lines == [f"Searching for duplicate addresses: {left} left …" for left in (3, 1)]
+
+
+@pytest.mark.parametrize(("count", "lines"), [(1, 0), (8, 3)])
+def test_a_pipe_gets_lines_only_if_it_takes_long(
+    wire: FakeNetwork,
+    clock: Clock,
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+    count: int,
+    lines: int,
+) -> None:
+    monkeypatch.setattr(doctor, "time", clock)
+    unchecked_before_start(LIMIT + web("\n".join(f"192.0.2.{10 + number}" for number in range(count))))
+    assert capsys.readouterr().err.count("# Searching for duplicate addresses") == lines
