@@ -35,7 +35,7 @@ def nat(more: str = "", gateway: str = GATEWAY) -> str:
     return instance(interval=0.2, vips=vips, more=f"{TIMERS}\ntrack_gateway\n{more}")
 
 
-class Site:
+class PairWithRouter:
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
         self.router = lab.net.add_host("router")
@@ -69,8 +69,8 @@ class Site:
 
 
 @pytest.fixture
-def site(lab: Lab) -> Site:
-    return Site(lab)
+def site(lab: Lab) -> PairWithRouter:
+    return PairWithRouter(lab)
 
 
 GROUP = (
@@ -89,7 +89,7 @@ GROUP = (
         pytest.param(GROUP, GATEWAY, id="group", marks=pytest.mark.release),
     ],
 )
-def test_each_director_is_cut_off_in_turn(lab: Lab, site: Site, conf: str, gateway: str) -> None:
+def test_each_director_is_cut_off_in_turn(lab: Lab, site: PairWithRouter, conf: str, gateway: str) -> None:
     site.start(conf, gateway)
     site.set_port("d2", forwards=False)
     site.until_state("d2", "FAULT")
@@ -105,7 +105,7 @@ def test_each_director_is_cut_off_in_turn(lab: Lab, site: Site, conf: str, gatew
     assert lab.holders(gateway) == ["d2"]
 
 
-def test_the_fault_is_explained_and_outlasts_reload_restart_and_crash(lab: Lab, site: Site, tmp_path) -> None:
+def test_the_fault_is_explained_and_outlasts_reload_restart_and_crash(lab: Lab, site: PairWithRouter, tmp_path) -> None:
     site.start(nat())
     backup, tape = lab.daemons["d2"], str(tmp_path / "tape")
     lab.hosts["d2"].run(f"{BIN}/pyvrrp", "record", "start", tape)
@@ -132,7 +132,7 @@ def test_the_fault_is_explained_and_outlasts_reload_restart_and_crash(lab: Lab, 
     site.until_state("d2", "BACKUP")
 
 
-def test_a_pause_and_a_dead_router_cause_no_fault(lab: Lab, site: Site) -> None:
+def test_a_pause_and_a_dead_router_cause_no_fault(lab: Lab, site: PairWithRouter) -> None:
     site.start(nat("down_timer_adverts 30"))
     for daemon in lab.daemons.values():
         worker = daemon.worker_pids()["vrrp"]
@@ -151,7 +151,7 @@ def test_a_pause_and_a_dead_router_cause_no_fault(lab: Lab, site: Site) -> None:
     assert not site.has_entered("d2", "FAULT")
 
 
-def test_a_reload_adds_the_keyword_and_devices_and_routes_change(lab: Lab, site: Site) -> None:
+def test_a_reload_adds_the_keyword_and_devices_and_routes_change(lab: Lab, site: PairWithRouter) -> None:
     host = lab.hosts["d2"]
     lab.hosts["d1"].add_address("eth1", f"{GATEWAY}/24")
     host.run_ip("route add default via 198.51.100.1 metric 1")  # a better route on another interface
@@ -171,7 +171,7 @@ def test_a_reload_adds_the_keyword_and_devices_and_routes_change(lab: Lab, site:
     site.until_state("d2", "BACKUP")
 
 
-def test_the_questions_keep_a_limit_for_arp(lab: Lab, site: Site) -> None:
+def test_the_questions_keep_a_limit_for_arp(lab: Lab, site: PairWithRouter) -> None:
     site.start("global_defs {\nvrrp_garp_interval 0.05\n}\n" + nat("down_timer_adverts 20"))
     with inside(lab.net.switch.namespace):
         port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK)
@@ -190,7 +190,7 @@ def test_the_questions_keep_a_limit_for_arp(lab: Lab, site: Site) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("limit", [0, 0.1])
-def test_a_failover_test_and_a_drain_cause_no_fault(lab: Lab, site: Site, limit: float) -> None:
+def test_a_failover_test_and_a_drain_cause_no_fault(lab: Lab, site: PairWithRouter, limit: float) -> None:
     with ExitStack() as stack:
         pair = Pair(lab, stack)
         limits = f"global_defs {{\nvrrp_garp_interval {limit}\n}}\n"

@@ -39,7 +39,7 @@ def nat_config(**changes) -> Config:
     return Config(vrrp_instances=(nat_instance(**changes),))
 
 
-class Director:
+class ProbingDirector:
     def __init__(self, site: NatSite, name: str, config: Config) -> None:
         self.site, self.name, self.config = site, name, config
         self.is_running = False
@@ -122,7 +122,7 @@ class NatSite:
         self.learned: dict = {}
         priorities = {"a": 150, "b": 100, "c": 50}
         self.directors = {
-            name: Director(self, name, make_config(priority=priority, **changes))
+            name: ProbingDirector(self, name, make_config(priority=priority, **changes))
             for name, priority in priorities.items()
         }
         self.a, self.b, self.c = self.directors.values()
@@ -171,7 +171,7 @@ class NatSite:
             lost += 0 if self._is_served() else STEP
         return lost / SECOND
 
-    def _running(self) -> list[Director]:
+    def _running(self) -> list[ProbingDirector]:
         return [director for director in self.directors.values() if director.is_running]
 
     def _is_served(self) -> bool:
