@@ -36,6 +36,7 @@ INIT, START, TEST = blocks("Start a pair")
 (RUN,) = blocks("Docker and Podman")
 PUBLISH, CHECKS, TRACK = blocks("A service in a container")
 
+VIP6 = "2001:db8::10"
 IN_COMPOSE_DIRECTORY = f"cd {CHECKOUT}/conf/container"
 IN_CONTAINER = "docker exec pyvrrp pyvrrp"
 PODMAN_RUN = "podman run --pull never --pids-limit 0"  # the control group of the test may have no controllers
@@ -62,12 +63,13 @@ class DockerPair:
     def hosts(self) -> dict[str, DockerHost]:
         return {"first": self.first, "second": self.second}
 
-    def until_served_by(self, name: str) -> None:
-        self.client.until(f"curl -s -m 2 http://{VIP}/ | grep -qx {name}")
+    def until_served_by(self, name: str, vip: str = VIP) -> None:
+        url = f"http://[{vip}]/" if ":" in vip else f"http://{vip}/"
+        self.client.until(f"curl -s -m 2 {url} | grep -qx {name}")
         for protocol in ("+notcp", "+tcp"):
-            self.client.until(f"dig +short +tries=1 {protocol} @{VIP} director.test TXT | grep -q {name}")
+            self.client.until(f"dig +short +tries=1 {protocol} @{vip} director.test TXT | grep -q {name}")
         (other,) = (host for other_name, host in self.hosts.items() if other_name != name)
-        other.until(f"! {HAS_VIP}")
+        other.until(f"! ip address | grep -q {vip}/")
 
 
 @pytest.fixture(scope="module")
@@ -86,6 +88,7 @@ def machines(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DockerPair]:
             machine.move_cable(net.switch.namespace, f"d{number}")
             net.switch.run_ip(f"link set d{number} master br0 up")
             machine(f"ip -4 address flush dev eth0; ip address add 192.0.2.{number}/24 dev eth0")
+            machine(f"ip address add 2001:db8::{number}/64 dev eth0 nodad")
             booted.append(machine)
         made = DockerPair(*booted)
         for name, host in made.hosts.items():
@@ -133,6 +136,7 @@ def pair(machines: DockerPair) -> Iterator[DockerPair]:
             docker volume prune --all --force
             podman rm --all --force --time 0
             ip address flush dev eth0 to {VIP}
+            ip address flush dev eth0 to {VIP6}
             iptables --flush INPUT
         """)
 
@@ -161,15 +165,34 @@ def test_the_image_builds_from_a_package_too(machines: DockerPair) -> None:
     assert machines.first("docker run --rm from-package --version").startswith("pyvrrpd")
 
 
+def test_the_package_builds_in_a_used_worktree(machines: DockerPair) -> None:
+    """Its history is outside the context, so git finds as little as in an archive."""
+    machines.first(f"""
+        cp -r {CHECKOUT} /tmp/worktree
+        cd /tmp/worktree
+        rm -r .git
+        echo 'gitdir: /elsewhere' >.git
+        mkdir .venv
+        docker build --tag from-worktree --target build --file conf/container/Dockerfile .
+    """)
+    files = machines.first("docker run --rm from-worktree ls -A /context /package").split()
+    assert ".venv" not in files
+    assert len([name for name in files if name.endswith(".deb")]) == 1
+
+
+def start_with_recipes(host: DockerHost, name: str, publish: str, start: str) -> None:
+    host(publish.replace("WEB_IMAGE", f"--env NAME={name} web").replace("DNS_IMAGE", f"--env NAME={name} dns"))
+    host.write(CONF, CHECKS + host(f"cat {CONF}").replace("main {\n", f"main {{\n{TRACK}"))
+    host(start)
+
+
 @pytest.mark.parametrize(
     ("start", "pyvrrp"), [(RUN, IN_CONTAINER), ("systemctl enable --now pyvrrp", "pyvrrp")], ids=["container", "host"]
 )
 def test_the_vip_follows_a_service_in_a_container(pair: DockerPair, start: str, pyvrrp: str) -> None:
     for name, host in pair.hosts.items():
         host("docker run --detach web; docker run --detach dns")  # other processes with the same names
-        host(PUBLISH.replace("WEB_IMAGE", f"--env NAME={name} web").replace("DNS_IMAGE", f"--env NAME={name} dns"))
-        host.write(CONF, CHECKS + host(f"cat {CONF}").replace("main {\n", f"main {{\n{TRACK}"))
-        host(start)
+        start_with_recipes(host, name, PUBLISH, start)
         pair.until_served_by("first")
     until_backup(pair.second, pyvrrp)
     for host in pair.hosts.values():
@@ -187,6 +210,17 @@ def test_the_vip_follows_a_service_in_a_container(pair: DockerPair, start: str, 
             pair.until_served_by(backup)
             pair.hosts[master](f"docker {repair} {service}")
             master, backup = backup, master
+
+
+def test_the_recipes_with_an_ipv6_vip(pair: DockerPair) -> None:
+    pair.first(INIT.replace(f"{VIP}/24", f"{VIP6}/64 --force"))
+    for name, host in pair.hosts.items():
+        start_with_recipes(host, name, PUBLISH.replace(VIP, f"[{VIP6}]").replace("net.ipv4", "net.ipv6"), RUN)
+        pair.until_served_by("first", VIP6)
+    until_backup(pair.second)
+    assert "53/tcp, 53/udp and 80/tcp" in pair.first(f"{IN_CONTAINER} failover --test")
+    pair.first("docker pause dns")
+    pair.until_served_by("second", VIP6)
 
 
 def test_doctor_in_the_image_reads_the_firewall_of_the_host(pair: DockerPair) -> None:

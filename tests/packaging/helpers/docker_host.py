@@ -70,7 +70,8 @@ def prepare_system() -> Path:
 def copy_checkout(files: Path) -> None:
     """Give the hosts a clone of this checkout, with the changes that are not committed."""
     clone = files / "checkout"
-    subprocess.run(["git", "clone", "--quiet", "--depth=1", ROOT.as_uri(), clone], check=True)
+    as_on_windows = "--config=core.autocrlf=true"
+    subprocess.run(["git", "clone", "--quiet", "--depth=1", as_on_windows, ROOT.as_uri(), clone], check=True)
     changed = subprocess.check_output(["git", "diff", "--binary", "HEAD"], cwd=ROOT)
     subprocess.run(["git", "apply", "--allow-empty"], input=changed, cwd=clone, check=True)
 
