@@ -1,0 +1,75 @@
+"""In a guest with iptables: the cures of doctor and of the NAT guide serve connections from the web servers."""
+
+from __future__ import annotations
+
+import json
+from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tests.chaos.pools.guest import prepare
+from tests.kernel.helpers.web_service_page import ADDRESSES, ON, played, serve
+from tests.topology.helpers.machines import Machines
+from tests.waiting import until
+
+DIRECTORS = ON["each director"]
+OUTSIDE = "192.0.2.99"
+
+
+def pages(machines: Machines, client: str, address: str = "192.0.2.10") -> set[str]:
+    script = f"for _ in 1 2; do curl -s -m 3 http://{address}/ || echo failed; done"
+    return set(machines.run(client, script).split())
+
+
+def findings(machines: Machines, director: str) -> dict[str, dict[str, str]]:
+    report = json.loads(machines.run(director, "pyvrrp doctor --json || true"))
+    return {found["check"]: found for found in report["findings"]}
+
+
+def until_served(machines: Machines, *clients: str) -> None:
+    for client in clients:
+        until(lambda client=client: pages(machines, client) == {"web1", "web2"}, f"{client} is served", within=60)
+
+
+def try_the_cure_of_doctor(machines: Machines) -> None:
+    assert pages(machines, "web1") == {"failed"}
+    found = findings(machines, "director1")["nat-neighbor"]
+    assert "10.0.0.21" in found["message"], found
+    machines.play(DIRECTORS, found["command"])
+    until_served(machines, "web1", "client", *DIRECTORS)
+    assert "nat-neighbor" not in findings(machines, "director1")
+    machines.play(DIRECTORS, "iptables -t nat -F; sysctl -w net.ipv4.vs.conntrack=0")
+
+
+def try_the_guide(machines: Machines) -> None:
+    assert pages(machines, "web1") == {"failed"}
+    assert pages(machines, "web1", OUTSIDE) == {"failed"}
+    for where, block in played("Connections from the web servers"):
+        machines.play(where, block)
+    for director in DIRECTORS:
+        problems = [found for found in findings(machines, director).values() if found["severity"] != "notice"]
+        assert not problems, problems
+    until_served(machines, "web1", "client", *DIRECTORS)
+    until(lambda: pages(machines, "web1", OUTSIDE) == {"client"}, "a web server reaches the outside")
+    machines.switch_off("director1")
+    until_served(machines, "web1", "client")
+    until(lambda: pages(machines, "web1", OUTSIDE) == {"client"}, "it does so after a takeover")
+
+
+def main() -> None:
+    prepare()
+    with ExitStack() as stack:
+        directory = Path(stack.enter_context(TemporaryDirectory()))
+        machines = Machines(directory, ADDRESSES["Two networks"], stack)
+        for name in ("web1", "web2", "client"):
+            serve(machines, name, stack)
+        for where, block in played("Two networks"):
+            if where != ["client"]:
+                machines.play(where, block)
+        until_served(machines, "client")
+        try_the_cure_of_doctor(machines)
+        try_the_guide(machines)
+
+
+if __name__ == "__main__":
+    main()
