@@ -58,6 +58,8 @@ def _problems(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def _mentions(finding: Finding, step: str) -> bool:
+    if finding.get("check") == "track-gateway":  # each NAT setup gets this notice, whatever its servers' gateway is
+        return False
     return step in _SUBJECTS and bool(re.search(_SUBJECTS[step], "{message} {effect} {command}".format(**finding)))
 
 
