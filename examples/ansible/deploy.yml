@@ -6,9 +6,10 @@
   hosts: real_servers
   become: true
   gather_facts: false
-  any_errors_fatal: true
+  max_fail_percentage: 0  # any_errors_fatal would also stop at a director that is down, despite ignore_unreachable
   vars:
     director: &director "{{ groups.directors | first }}"  # with share_drains, any director will do
+    pools: []
   tasks:
     - name: Ask the director
       ansible.builtin.command: pyvrrp show {{ inventory_hostname }} --json
@@ -26,12 +27,40 @@
           - If the director {{ director }} is down, name another one with "-e director=NAME".
       when: shown.rc | default(1) != 0
 
+    - name: Ask the other directors too  # with ha_suspend, a backup has only old results
+      ansible.builtin.command: pyvrrp show {{ inventory_hostname }} --json
+      delegate_to: "{{ item }}"
+      loop: "{{ groups.directors | difference([director]) }}"
+      register: others
+      check_mode: false
+      changed_when: false
+      failed_when: false
+      ignore_unreachable: true
+      when: (shown.stdout | from_json).lvs.suspended | length > 0
+
+    - name: Keep the results of the checks that run
+      ansible.builtin.set_fact:
+        pools: "{{ pools + lvs.virtual_servers | rejectattr('name', 'in', lvs.suspended) | list }}"
+      loop: "{{ [shown] + others.results }}"
+      loop_control:
+        label: "{{ item.item | default(director) }}"
+      vars:
+        lvs: "{{ (item.stdout | from_json).lvs }}"
+      when: item.rc | default(1) == 0
+
+    - name: Stop if no director checks a pool
+      ansible.builtin.fail:
+        msg: ha_suspend has stopped the checks of {{ unchecked | join(', ') }}, and no master in the inventory answers.
+      vars:
+        names: "{{ (shown.stdout | from_json).lvs.virtual_servers | map(attribute='name') | list }}"
+        unchecked: "{{ names | difference(pools | map(attribute='name') | list) }}"
+      when: unchecked | length > 0
+
     - name: Sort the servers
       ansible.builtin.group_by:
         key: out_of_pool
       changed_when: false
       vars:
-        pools: "{{ (shown.stdout | from_json).lvs.virtual_servers }}"
         entries: "{{ pools | map(attribute='real_servers') | flatten | rejectattr('sorry') | list }}"
       when: entries | selectattr('alive') | rejectattr('drained') | list != entries
 

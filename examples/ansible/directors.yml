@@ -140,53 +140,107 @@
   vars:
     check_timeout: 5m  # for the results of the trackers and health checks
     may_fail: []  # the names of those that fail on purpose, such as "track_script is_primary"
-    # The trackers and checks that are new for any director. After a failed run, they are new only for the master.
+    running: "{{ ansible_play_hosts_all | reject('in', groups.stopped | default([])) | list }}"
+    # The trackers and checks that are new for any director. One that was stopped has no plan of its own.
     untested: >-
       {{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='plan.untested', default=[]) | flatten }}
   tasks:
-    - name: Write the configuration
-      ansible.builtin.template: *configuration_file
-      diff: false  # it contains the signing key
-
-    - name: Check the machine before the start
-      ansible.builtin.command: pyvrrp doctor --before-start
-      changed_when: false
-      when: "'stopped' in group_names"
-
-    - name: Start and enable the service
-      ansible.builtin.systemd:
-        name: pyvrrp
-        state: started
-        enabled: true
-      when: not (ansible_check_mode and state.rc == 127)
-
-    - name: Apply the file
+    - name: Refuse a health check that no director of this run can test
+      ansible.builtin.fail:
+        msg: ha_suspend has stopped the checks of {{ item }} on all directors of this run. Include the master.
+      loop: "{{ suspended | unique | list }}"
+      vars:
+        statuses: "{{ running | map('extract', hostvars, ['state', 'stdout']) | map('from_json') | list }}"
+        suspended: "{{ statuses | map(attribute='lvs.suspended', default=[]) | flatten }}"
+        pool: "{{ statuses[0].lvs.virtual_servers | selectattr('name', '==', item) | first }}"
+        changed_pools: "{{ untested | difference(may_fail) | map('regex_replace', '^.*? in ', '') | list }}"
       when:
-        - not ansible_check_mode
-        - "'stopped' in group_names or plan.changes | length > 0 or untested | length > 0"
+        - suspended.count(item) == running | length
+        - (pool.protocol ~ ' ' ~ pool.address) in changed_pools
+
+    - name: Change this director, or undo the whole change
       block:
-        - name: Reload  # and wait for the trackers and health checks, also after a start
-          ansible.builtin.command: pyvrrp reload --wait {{ check_timeout }} --json
-          register: reloaded
-          failed_when: reloaded.rc not in [0, 6]
+        - name: Write the configuration
+          ansible.builtin.template:
+            <<: *configuration_file
+            backup: "{{ 'stopped' not in group_names }}"
+          diff: false  # it contains the signing key
+          register: written
 
-        - name: Continue only if each new or changed tracker and health check has passed
-          ansible.builtin.fail:
-            msg:
-              - "{{ failures }}"
-              - This director has the new file, and the next ones do not. Correct the file, and run the playbook again.
+        - name: Check the machine before the start
+          ansible.builtin.command: pyvrrp doctor --before-start
+          changed_when: false
+          when: "'stopped' in group_names"
+
+        - name: Start and enable the service
+          ansible.builtin.systemd:
+            name: pyvrrp
+            state: started
+            enabled: true
+          when: not (ansible_check_mode and state.rc == 127)
+
+        - name: Apply the file
+          when:
+            - not ansible_check_mode
+            - "'stopped' in group_names or plan.changes | length > 0 or untested | length > 0"
+          block:
+            - name: Reload  # and wait for the trackers and health checks, also after a start
+              ansible.builtin.command: pyvrrp reload --wait {{ check_timeout }} --json
+              register: reloaded
+              failed_when: reloaded.rc not in [0, 6]
+
+            - name: Continue only if each new or changed tracker and health check has passed
+              ansible.builtin.fail:
+                msg: "{{ failures }}"
+              vars:
+                report: "{{ reloaded.stdout | from_json }}"
+                required: "{{ (untested + report.untested) | difference(may_fail) }}"
+                failures: "{{ report.not_passed | selectattr('name', 'in', required) | list }}"
+              when: failures | length > 0
+
+        - name: Continue only if this director is MASTER or BACKUP
+          ansible.builtin.command: pyvrrp show --exit-code
+          register: new_state
+          until: new_state.rc in [0, 10, 12]
+          retries: 30
+          delay: 2
+          changed_when: false
+          failed_when: new_state.rc not in [0, 10, 12]
+          when: not ansible_check_mode
+
+      # The backups go back too: a check that fails only on a master would fail there after the next failover.
+      rescue:
+        - name: Restore the files
+          ansible.builtin.command: mv {{ hostvars[item].written.backup_file | quote }} /etc/keepalived/keepalived.conf
+          delegate_to: "{{ item }}"
+          loop: &master_first "{{ running | reverse | list }}"
+          ignore_unreachable: true
+          when: hostvars[item].written.backup_file is defined
+
+        - name: Restore the running configurations  # after a reload without changes, --previous would undo an older one
+          ansible.builtin.command: pyvrrp reload {{ previous }} --wait {{ check_timeout }}
+          delegate_to: "{{ item }}"
+          loop: *master_first
           vars:
-            report: "{{ reloaded.stdout | from_json }}"
-            required: "{{ (untested + report.untested) | difference(may_fail) }}"
-            failures: "{{ report.not_passed | selectattr('name', 'in', required) | list }}"
-          when: failures | length > 0
+            report: "{{ hostvars[item].reloaded.stdout | default('{}', true) | from_json }}"
+            previous: "{{ '--previous' if report.changes | default([]) else '' }}"
+          register: restored
+          failed_when: restored.rc not in [0, 6]
+          when: hostvars[item].reloaded.rc is defined and hostvars[item].plan.changes | length > 0
 
-    - name: Continue only if this director is MASTER or BACKUP
-      ansible.builtin.command: pyvrrp show --exit-code
-      register: new_state
-      until: new_state.rc in [0, 10, 12]
-      retries: 30
-      delay: 2
-      changed_when: false
-      failed_when: new_state.rc not in [0, 10, 12]
-      when: not ansible_check_mode
+        - name: Say how to go on
+          ansible.builtin.fail:
+            msg: >-
+              The change has failed on this director, as shown above. Each director that was running has its former
+              configuration. Correct the file, and run the playbook again.
+
+- name: Clean up
+  hosts: backups:masters
+  become: true
+  gather_facts: false
+  tasks:
+    - name: Delete the copy of the former file
+      ansible.builtin.file:
+        path: "{{ written.backup_file }}"
+        state: absent
+      when: written.backup_file is defined

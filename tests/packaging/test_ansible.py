@@ -349,12 +349,12 @@ def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
         for command in ('"/bin/false"', SLOW_FAILURE):
             with site.edited('"/bin/true"', command):
                 fails(NOT_PASSED)
-                backup("pyvrrp show --exit-code", status=11)
-            backup("pyvrrp reload --previous --wait 2m")
+            backup.until("pyvrrp show --exit-code >/dev/null || [ $? = 10 ]")
+            assert [director(f"cat {CONF}") for director in directors] == files
 
         with site.edited("vrrp_script app {", f"{POOL}vrrp_script app {{"):  # this failure causes no FAULT
             fails(NOT_PASSED)
-            fails(NOT_PASSED)  # the backup has the file already
+            fails(NOT_PASSED)
 
         backup("systemctl stop pyvrrp")
         with site.edited("key 1 hex:", "kye 1 hex:"):
@@ -376,6 +376,90 @@ def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
         backup(f"echo 'global_defs {{' >>{CONF}")  # the daemon refuses to restart with a damaged file
         raise_version(site)
         fails("The daemon still runs the old program")
+
+
+INSTANCE = f"""
+vrrp_instance main {{
+    interface eth0
+    virtual_router_id 10
+    advert_int 2
+    priority PRIORITY
+    authentication {{
+        auth_type PASS
+        auth_pass {MARKER}
+    }}
+    virtual_ipaddress {{
+        192.0.2.10/24
+    }}
+}}
+"""
+
+
+def start_with_ha_suspend(site: AnsibleProject) -> list[BootedDirector]:
+    """Returns the master and the backup. A director's check of the only server fails while it has /run/down."""
+    directors = []
+    site.secrets.add(MARKER)
+    for name, address, priority in (("first", "192.0.2.1", "100"), ("second", "192.0.2.2", "90")):
+        text = INSTANCE.replace("PRIORITY", priority) + POOL.replace("delay_loop 1", "delay_loop 1\nha_suspend")
+        text = text.replace("/bin/false", '"/usr/bin/test ! -e /run/down"')
+        (site.folder / f"{name}.conf").write_text(text)
+        director = site.boot(address)
+        site.run(f"cat pyvrrp_*.deb | ../enter-{address} 'cat >/tmp/pyvrrp.deb'")
+        director.write(CONF, text)
+        director(f"chmod 600 {CONF}; dpkg --force-unsafe-io -i /tmp/pyvrrp.deb; systemctl enable --now pyvrrp")
+        directors.append(director)
+        directors[0].until(HAS_VIP)
+    return directors
+
+
+def test_a_failure_on_the_master_is_undone_everywhere(site: AnsibleProject) -> None:
+    master, _ = directors = start_with_ha_suspend(site)
+    listing = "stat -c '%n %a' /etc/keepalived/*"
+    names = [director(listing) for director in directors]
+    files = [director(f"cat {CONF}") for director in directors]
+
+    def fails(reason: str, options: str = "") -> None:
+        site.configure(options, status=2)
+        assert reason in site.output
+        assert [director(listing) for director in directors] == names
+        assert [director(f"cat {CONF}") for director in directors] == files
+        for director in directors:
+            assert json.loads(director("pyvrrp reload --plan --json"))["changes"] == []
+        assert real_servers(master)[0]["alive"]
+
+    with master.stays_master():
+        with site.edited("! -e /run/down", "-e /run/down"):
+            fails(NOT_PASSED, "--diff -vvv")
+            fails(NOT_PASSED)
+            fails("Include the master", "--limit second")
+
+        master("touch /run/master")
+        script = 'vrrp_script app {\nscript "/usr/bin/test ! -e /run/master"\nweight -5\n}\n'
+        with site.edited("vrrp_instance main {", f"{script}vrrp_instance main {{\ntrack_script {{\napp\n}}"):
+            fails(NOT_PASSED)
+
+        site.edit("/run/down", "/run/dead")
+        site.configure()
+        assert site.changed_by("Reload") == ["second", "first"]
+        assert [director(listing) for director in directors] == names
+
+
+def test_a_deployment_does_not_believe_a_suspended_backup(site: AnsibleProject) -> None:
+    master, _ = start_with_ha_suspend(site)
+    site.boot(SERVERS[0])("echo 1.4.2 >/var/lib/deployed-release")
+    site.run("sed -i '/^second /a unreachable ansible_host=192.0.2.3' inventory.ini")
+    site.run(r"printf '#!/bin/sh\nexit 255\n' >../enter-192.0.2.3; chmod +x ../enter-192.0.2.3")  # as ssh fails
+    options = f"-e director=second --limit {SERVERS[0]}"
+    assert site.deploy(options) == {SERVERS[0]: 0}
+
+    master("touch /run/down")
+    master.until("""pyvrrp show --json | grep -E '"alive": ?false'""")
+    site.deploy(options, status=2)
+    assert "This server is out of the pool" in site.output
+
+    site.run("sed -i '/^first /d' inventory.ini")
+    site.deploy(options, status=2)
+    assert "no master in the inventory answers" in site.output
 
 
 def test_the_next_deployment_repairs_each_failure(site: AnsibleProject) -> None:
