@@ -21,7 +21,7 @@ OTHER_MAC = bytes.fromhex("020000000002")
 GATEWAY_MAC = bytes.fromhex("0200000000fe")
 
 
-class Site:
+class PingedNetwork:
     """The gateway answers and forwards pings. It does not report an expired TTL."""
 
     def __init__(self, prefix: str) -> None:
@@ -85,8 +85,8 @@ class Site:
 
 
 @pytest.fixture(params=["192.0.2.", "2001:db8::"], ids=["IPv4", "IPv6"])
-def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Site:
-    made = Site(request.param)
+def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> PingedNetwork:
+    made = PingedNetwork(request.param)
     way = Mock(device="eth0", source_device="eth0", source=ip_interface(made.own), local=[made.own, made.vip])
     monkeypatch.setattr(gateway, "Machine", lambda _: Mock(way_to=lambda _: way))
     monkeypatch.setattr(gateway, "PacketSocket", made.network.open)
@@ -106,7 +106,7 @@ def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Sit
         (OTHER_MAC, False, True, Delivery.UNKNOWN),
     ],
 )
-def test_as_master(site: Site, entry: bytes, answers: bool, forwards: bool, delivery: Delivery) -> None:
+def test_as_master(site: PingedNetwork, entry: bytes, answers: bool, forwards: bool, delivery: Delivery) -> None:
     site.entry = entry
     site.gateway_answers = answers
     site.gateway_forwards = forwards
@@ -116,7 +116,7 @@ def test_as_master(site: Site, entry: bytes, answers: bool, forwards: bool, deli
 
 
 @pytest.mark.parametrize("forwards", [True, False])
-def test_a_flooded_answer_to_the_dead_master_is_not_delivered(site: Site, forwards: bool) -> None:
+def test_a_flooded_answer_to_the_dead_master_is_not_delivered(site: PingedNetwork, forwards: bool) -> None:
     site.entry = OTHER_MAC
     site.switch_floods = True
     site.gateway_forwards = forwards
@@ -129,7 +129,9 @@ def test_a_flooded_answer_to_the_dead_master_is_not_delivered(site: Site, forwar
     ("entry", "master_answers", "delivery"),
     [(OTHER_MAC, True, Delivery.ELSEWHERE), (OTHER_MAC, False, Delivery.UNKNOWN), (OWN_MAC, True, Delivery.HERE)],
 )
-def test_a_backup_never_sends_from_the_vip(site: Site, entry: bytes, master_answers: bool, delivery: Delivery) -> None:
+def test_a_backup_never_sends_from_the_vip(
+    site: PingedNetwork, entry: bytes, master_answers: bool, delivery: Delivery
+) -> None:
     site.entry = entry
     site.other_answers = master_answers
     assert site.ask(is_master=False).delivery is delivery
@@ -137,7 +139,9 @@ def test_a_backup_never_sends_from_the_vip(site: Site, entry: bytes, master_answ
 
 
 @pytest.mark.parametrize(("forwards", "delivery"), [(True, Delivery.ELSEWHERE), (False, Delivery.LOST)])
-def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(site: Site, forwards: bool, delivery: Delivery) -> None:
+def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(
+    site: PingedNetwork, forwards: bool, delivery: Delivery
+) -> None:
     """The direct ping would arrive first, and the firewall of the master may let only one ping in."""
     site.entry = OTHER_MAC
     site.other_answers = True
@@ -148,7 +152,7 @@ def test_the_ping_for_comparison_does_not_use_up_a_rate_limit(site: Site, forwar
 
 
 @pytest.mark.parametrize("is_stateful", [False, True])
-def test_a_backup_that_forwards_is_a_detour(site: Site, is_stateful: bool) -> None:
+def test_a_backup_that_forwards_is_a_detour(site: PingedNetwork, is_stateful: bool) -> None:
     site.entry = OTHER_MAC
     site.other_forwards = True
     site.other_is_stateful = is_stateful
@@ -157,12 +161,12 @@ def test_a_backup_that_forwards_is_a_detour(site: Site, is_stateful: bool) -> No
     assert answer.other_mac == OTHER_MAC.hex(":")
 
 
-def test_a_second_mac_address_of_the_gateway_is_no_detour(site: Site) -> None:
+def test_a_second_mac_address_of_the_gateway_is_no_detour(site: PingedNetwork) -> None:
     site.mac_towards_vip = bytes.fromhex("0200000000fd")
     assert site.ask(is_master=True).delivery is Delivery.HERE
 
 
-def test_a_second_router_with_the_address_of_the_gateway_is_no_detour(site: Site) -> None:
+def test_a_second_router_with_the_address_of_the_gateway_is_no_detour(site: PingedNetwork) -> None:
     site.entry = OTHER_MAC
     site.other_forwards = True
     site.other_is_gateway = True
