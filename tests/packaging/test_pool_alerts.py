@@ -39,7 +39,8 @@ def assert_alerts(folder: Path, series: list[dict[str, str]], expected: dict[str
     query = {"expr": firing, "eval_time": at, "exp_samples": samples}
     test = {"interval": "1m", "input_series": series, "promql_expr_test": [query]}
     file = folder / "test.yml"
-    file.write_text(json.dumps({"rule_files": [str(CONF / "prometheus/pyvrrp-alerts.yml")], "tests": [test]}))
+    rules = str(CONF / "prometheus/pyvrrp-alerts.yml")
+    file.write_text(json.dumps({"rule_files": [rules], "evaluation_interval": "5m", "tests": [test]}))
     run("promtool", "test", "rules", file)
 
 
@@ -87,7 +88,7 @@ def test_a_drained_server_may_be_down(weight: int, expected: dict[str, str], tmp
     [
         pytest.param("1x800", "13h", True, id="forgotten"),
         pytest.param("1x800", "11h", False, id="during a working day"),
-        pytest.param("1x400 0 1x400", "13h", False, id="two deployments"),
+        pytest.param("1x400 0x4 1x400", "13h", False, id="two deployments"),
     ],
 )
 def test_a_server_that_stays_drained(drained: str, at: str, fires: bool, down: str, tmp_path: Path) -> None:
