@@ -16,6 +16,9 @@ OPEN = 10
 TIMEOUT = 20
 """Seconds for which a client waits. After a gap of 10 s, TCP repeats a segment at about 13 s."""
 _BETWEEN_REQUESTS = 0.5
+_PORTS = itertools.cycle(range(10_000, 32_000))
+"""Each connection gets a new port. A server can still have a connection that an earlier fault has broken, and the next
+one from that port would need a second SYN."""
 _TOTAL_RETRANS = struct.Struct("=100xI")
 """The field tcpi_total_retrans of struct tcp_info."""
 
@@ -60,6 +63,7 @@ class Clients:
         began = time.monotonic()
         self.attempts[began] = False
         with socket.socket(type=socket.SOCK_STREAM | socket.SOCK_NONBLOCK) as connection:
+            connection.bind(("", next(_PORTS)))
             try:
                 async with asyncio.timeout(TIMEOUT):
                     await asyncio.get_running_loop().sock_connect(connection, self._target)
