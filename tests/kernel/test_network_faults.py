@@ -92,7 +92,8 @@ def test_the_backup_serves_the_client(site: FaultSite, master: str, name: str) -
     (backup,) = site.hosts.keys() - {master}
 
     def until_replaced(clients: Clients) -> None:
-        site.until(lambda: site.owners(GATEWAY) == [backup], f"only {backup} has the servers' gateway", 120)
+        # After the failovers of earlier rows, the backoff of track_virtual_servers can add two minutes.
+        site.until(lambda: site.owners(GATEWAY) == [backup], f"only {backup} has the servers' gateway", 180)
         until_served(site, clients)
 
     outcome = measure(site, FAULTS[name], until_replaced)

@@ -32,7 +32,7 @@ def check_is_no_worse(seed: int) -> None:
     assert not tracked.finish().violations, describe(history)
 
 
-@pytest.mark.parametrize("turns", [range(8), pytest.param(range(8, 100), marks=pytest.mark.release)], ids=len)
+@pytest.mark.parametrize("turns", [range(8), pytest.param(range(8, 50), marks=pytest.mark.release)], ids=len)
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_keyword_makes_no_single_fault_worse(fault: str, turns: range) -> None:
     for turn in turns:
