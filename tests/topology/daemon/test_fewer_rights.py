@@ -170,7 +170,7 @@ def test_the_file_of_init_for_a_pool(site: ConfinedSite) -> None:
         site.run(name, "sysctl -w net.ipv4.ip_forward=1")
     site.start()
     site.until_served(SERVER, VIP)
-    until_shown(site, FIRST, "would take over\\.")
+    site.until_logged(FIRST, "192.0.2.2 would take over")
     connection = site.connect(VIP)
     assert request(connection) == SERVER
     copy = f"{connection.sock.getsockname()[1]:04X}"
