@@ -12,6 +12,7 @@ from tests.chaos.pools.guest import ROOT, python_command
 
 @pytest.mark.root
 @pytest.mark.release
+@pytest.mark.usefixtures("high_priority")
 @pytest.mark.timeout(1900)
 @pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")
 def test_the_web_servers_are_served() -> None:
