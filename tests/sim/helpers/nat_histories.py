@@ -59,7 +59,7 @@ FAULTS = {
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class Site:
+class SiteOptions:
     priorities: tuple[int, ...] = (100, 90)
     """Of the directors a, b and c. a starts first."""
     timers: str = "init"
@@ -98,7 +98,7 @@ def _load(text: str) -> Config:
 @dataclass(frozen=True, slots=True, kw_only=True)
 class History:
     seed: int
-    site: Site
+    site: SiteOptions
     fault: str
     hits_master: bool
     seconds: float
@@ -109,7 +109,7 @@ class History:
 def generate(seed: int) -> History:
     """Consecutive seeds have all faults in turn."""
     random = Random(seed)
-    site = Site(
+    site = SiteOptions(
         priorities=random.choice([(100, 90), (90, 100), (100, 100), (100, 90, 80), (80, 90, 100)]),
         timers=random.choice(list(TIMERS)),
         preempts=random.random() < 0.3,
