@@ -167,7 +167,9 @@ def _rp_filter(config: Config, read: ReadSysctl, devices: Collection[str]) -> It
     vmacs = {vmac.name: vmac for instance in config.vrrp_instances for vmac in instance.vmacs}
     path = "net/ipv4/conf/{}/rp_filter".format
     common = read(path("all"))
-    if not common or not any(vmac.family == 4 and vmac.kind is DeviceKind.MACVLAN for vmac in vmacs.values()):
+    # A loose filter blocks only a device without an address. That matters only if advertisements arrive there.
+    listening = (instance.vmac for instance in config.vrrp_instances if instance.vmac and not instance.vmac_xmit_base)
+    if not common or not any(vmac.family == 4 and vmac.kind is DeviceKind.MACVLAN for vmac in listening):
         return
     others = sorted({"default", *devices} - vmacs.keys())
     sysctls = {path(name): common for name in others if (read(path(name)) or 0) < common}

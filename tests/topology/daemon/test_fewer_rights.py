@@ -271,11 +271,12 @@ def until_backup_is_calm(site: ConfinedSite) -> None:
 
 
 @columns()
-def test_use_vmac_with_rp_filter_for_all_devices(site: ConfinedSite) -> None:
+@pytest.mark.parametrize("mode", [1, 2])
+def test_use_vmac_with_rp_filter_for_all_devices(site: ConfinedSite, mode: int) -> None:
     site.start_nginx(*DIRECTORS)
     configure(site, web("use_vmac"))
     for name in DIRECTORS:
-        site.run(name, "sysctl -w net.ipv4.conf.all.rp_filter=2")
+        site.run(name, f"sysctl -w net.ipv4.conf.all.rp_filter={mode}")
     site.start()
     if site.container is not None:
         for name in DIRECTORS:
@@ -285,6 +286,17 @@ def test_use_vmac_with_rp_filter_for_all_devices(site: ConfinedSite) -> None:
     until_backup_is_calm(site)
     site.until_served(FIRST, VIP, VIP_6)
     assert "read-only" not in site.pyvrrp(SECOND, "doctor --listen 0", status=None)
+
+
+@columns()
+def test_vmac_xmit_base_with_a_strict_rp_filter_for_all_devices(site: ConfinedSite) -> None:
+    site.start_nginx(*DIRECTORS)
+    configure(site, web("use_vmac\nvmac_xmit_base"))
+    for name in DIRECTORS:
+        site.run(name, "sysctl -w net.ipv4.conf.all.rp_filter=1")
+    site.start()
+    site.until_served(FIRST, VIP)
+    assert "all/rp_filter" not in site.log(FIRST)
 
 
 @columns("four")

@@ -75,6 +75,7 @@ def test_the_command_for_rp_filter_keeps_the_filter_of_other_devices() -> None:
     assert problem.command == set_sysctls((path("default"), 1), (path("eth0"), 1), (path("all"), 0))
     assert found(file("use_vmac", vip="fe80::10/64"), sysctls=sysctls) == ()
     assert found(file("use_vmac"), Confinement(), sysctls=sysctls) == ()
+    assert found(file("use_vmac\nvmac_xmit_base"), sysctls=sysctls) == ()
 
 
 def test_router_advertisements_are_a_problem_when_a_vmac_has_got_one() -> None:
