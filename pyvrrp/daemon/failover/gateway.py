@@ -10,7 +10,7 @@ director claims the VIPs at the end, unless the gateway has come back by itself.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from ipaddress import ip_address
@@ -33,6 +33,8 @@ _TIMEOUT_SECONDS: Final = 60.0
 _RETRY_SECONDS: Final = 0.5
 _SILENCE_SECONDS: Final = 10.0
 """A gateway that limits pings may answer none for this time."""
+_INTERRUPTED_SECONDS: Final = 3.0
+"""After Ctrl-C, the repair waits at most this long for the gateway."""
 _REPAIR_ATTEMPTS: Final = 2
 
 
@@ -198,12 +200,12 @@ class GatewayTest:
             history.other_director_mac = master_macs.get(ip_address(history.before.vip), "")
         return failure_there(self.histories)
 
-    async def bring_back(self, patience: float) -> str:
+    async def bring_back(self, patience: float, is_interrupted: Callable[[], bool] = lambda: False) -> str:
         """Ask when this director is master again, and repair what stays wrong. Returns `failure_back`.
 
         `patience`: the seconds in which the gateway must come back by itself. Its clients may be cut off meanwhile.
         """
-        await self._wait_for_gateway(patience + self.extra_seconds)
+        await self._wait_for_gateway(patience + self.extra_seconds, is_interrupted)
         for _ in range(_REPAIR_ATTEMPTS):
             astray = [(vip, history) for vip, history in self._pairs() if history.is_astray]
             if not astray:
@@ -214,7 +216,7 @@ class GatewayTest:
             await self._ask_back()
         return failure_back(self.histories)
 
-    async def _wait_for_gateway(self, patience: float) -> None:
+    async def _wait_for_gateway(self, patience: float, is_interrupted: Callable[[], bool]) -> None:
         """A gateway that limits pings answers for a few more VIPs in each round, so progress extends the time."""
         loop = asyncio.get_running_loop()
         since = loop.time()
@@ -223,6 +225,8 @@ class GatewayTest:
             count = len(astray)
             await asyncio.sleep(_RETRY_SECONDS)
             astray = await self._ask_back()
+            if is_interrupted():
+                patience = min(patience, _INTERRUPTED_SECONDS + self.extra_seconds)
             is_silent = any(history.is_silent for history in astray)
             limit = max(patience, _SILENCE_SECONDS) if is_silent else patience
             if len(astray) < count:

@@ -444,7 +444,10 @@ class FailoverTest:
             await self._claim_untested()
 
     async def _bring_gateway_back(self) -> None:
-        if failure := await self._gateway.bring_back(self._gateway_seconds):
+        patience = self._gateway_seconds
+        if self._has_own_timeout and self._report.ending not in (Ending.FAILED, Ending.INTERRUPTED):
+            patience = max(patience, self._timeout)  # this director may be slower than the other one
+        if failure := await self._gateway.bring_back(patience, is_interrupted=lambda: self._is_interrupted):
             self._fail_also(f"this director is master again, but {failure}")
 
     async def _claim_untested(self) -> None:

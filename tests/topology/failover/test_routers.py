@@ -583,3 +583,22 @@ def test_without_the_right_to_send_frames(network: RoutedNetwork) -> None:
     whole = json.loads(lab.hosts["d1"].run(*command, str(lab.daemons["d1"].conf), check=False))
     assert of(whole["findings"], "gateway") == []
     assert any(f"{NOT_TESTED}that needs root" in text for text in whole["not_tested"])
+
+
+@pytest.mark.release
+def test_the_timeout_also_counts_for_the_way_back(network: RoutedNetwork, tmp_path: Path) -> None:
+    """A script tells the router after it has started a service, which is slow only on d1."""
+    lab = network.lab
+    script = tmp_path / "notify"
+    script.write_text(f"#!/bin/sh\n[ -e {script}.armed ] && sleep 10 && arping -c 2 -I eth0 -s {VIP} {ROUTER}\n")
+    script.chmod(0o755)
+    lose_announcements_of_d1(network, VIP)
+    lab.hosts["d1"].run_ip(f"neighbor replace {ROUTER} lladdr {ROUTER_MAC} dev eth0")  # so its kernel repairs nothing
+    slow = instance(priority=150, interval=CALM, more=f"notify_master {script}")
+    lab.start("d1", OURS, "global_defs {\n script_user root\n}\n", slow)
+    lab.until_master("d1")
+    lab.start("d2", OURS, instance(priority=100, interval=CALM))
+    lab.until_backup("d2")
+    script.with_suffix(".armed").touch()
+    assert try_failover(None, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", timeout=30 * SECOND) == 0
+    assert network.entry(VIP) == lab.mac("d1")
