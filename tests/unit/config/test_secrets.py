@@ -156,6 +156,12 @@ def test_a_line_without_a_secret_stays_readable(line: str) -> None:
     assert snippet(line) == line
 
 
+@pytest.mark.parametrize("comment", ["# the key is the priority", "! authentication ignores the priority"])
+def test_a_comment_hides_no_word_of_a_message(comment: str) -> None:
+    problems = loaded(PLACES["vrrp_instance"] % f"priorty 100 {comment}").problems
+    assert "did you mean `priority`?" in [problem.suggestion for problem in problems]
+
+
 BASE64 = f"/{MARKER}Ab3/dEf+Zq7xWv9kLmN0pQr5/u_T-v9kYz="
 
 
