@@ -6,6 +6,7 @@ errors that do no harm. So a removal counts only if the same reload brings a new
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Mapping
 from typing import TypeAlias
@@ -32,7 +33,9 @@ def dropped_after_reload(earlier: Dropped, old: Loaded, new: Loaded) -> Dropped:
 
 
 def _errors(loaded: Loaded) -> Counter[str]:
-    return Counter(problem.message for problem in loaded.problems if problem.severity is Severity.ERROR)
+    """The messages without line numbers, because an edit above an old error changes those."""
+    messages = (problem.message for problem in loaded.problems if problem.severity is Severity.ERROR)
+    return Counter(re.sub(r"\bline \d+", "line", message) for message in messages)
 
 
 def _names(config: Config) -> set[str]:

@@ -13,6 +13,7 @@ INSTANCE = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipad
 GOOD = INSTANCE + "virtual_server fd00::10 80 {\nprotocol TCP\nreal_server fd00::21 80 {\n}\n}\n"
 TYPO = GOOD.replace("fd00::11", "fd00:11")
 SMALLER = GOOD.replace("fd00::11\n", "")
+TWICE = "track_group G {\ngroup {\nV\n}\n}\n" * 2
 OLD_LINE = "global_defs {\nno_such_keyword\n}\n"
 
 
@@ -27,6 +28,7 @@ OLD_LINE = "global_defs {\nno_such_keyword\n}\n"
         pytest.param([GOOD, TYPO, GOOD + OLD_LINE], set(), id="corrected"),
         pytest.param([GOOD, GOOD + OLD_LINE], set(), id="harmless error"),
         pytest.param([GOOD + OLD_LINE, SMALLER + OLD_LINE], set(), id="planned removal"),
+        pytest.param([GOOD + TWICE, SMALLER + TWICE], set(), id="old error names a line that moves"),
         pytest.param([GOOD + OLD_LINE, TYPO + OLD_LINE, SMALLER + OLD_LINE], set(), id="wrong line deleted"),
     ],
 )
