@@ -56,7 +56,7 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
         if instance.state == "FAULT":
             usual = _in_fault(instance, is_abandoned=instance.name in without_master)
         else:
-            usual = _situation(instance, status, successors.get(instance.name), earlier.get(instance.name), there)
+            usual = _situation(instance, whole, successors.get(instance.name), earlier.get(instance.name), there)
         if instance.state == "BACKUP" and instance.sync_group in groups and instance.failover != "forced":
             usual = _in_split_group(instance, status.taken, groups[instance.sync_group])
         elif instance.state == "BACKUP" and has_master(instance, status.taken) and not instance.second_master:
@@ -190,9 +190,13 @@ def _in_fault(instance: InstanceSnapshot, *, is_abandoned: bool) -> Sentence:
     return Sentence(text, style, "tracker", f"pyvrrp show {quote(tracker)}", _LAST_RESULT, backup_checks=names)
 
 
-def _style_on_master(failed: Iterable[InstanceTracker]) -> Style:
+def _style_on_master(failed: Iterable[InstanceTracker], whole: Status) -> Style:
     """The style for trackers that fail on the director that has the VIPs."""
-    return Style.WARN if all(tracker.kind in _INDIRECT_TRACKERS for tracker in failed) else Style.BAD
+    kinds = {tracker.kind for tracker in failed}
+    without_quorum = [service for service in whole.virtual_servers if not service.quorum_up]
+    if without_quorum and all(service.failing_open for service in without_quorum):
+        kinds.discard(KEYWORD)  # fail_open still sends the clients to the servers
+    return Style.WARN if kinds.issubset(_INDIRECT_TRACKERS) else Style.BAD
 
 
 def _master(
@@ -208,7 +212,7 @@ def _master(
         if is_weighted and (reason := _why_it_stays_master(instance, status, there)):
             text += f" {reason}."
         is_number = all(tracker.kind == Tracker.FILE for tracker in failed)  # a file may only adjust the priority
-        return _about_trackers(instance, text, _style_on_master(failed), can_be_meant=is_number)
+        return _about_trackers(instance, text, _style_on_master(failed, status), can_be_meant=is_number)
     text = f"This machine has {{}}{successor.ending if successor else '.'}"
     if successor is None or successor.address:
         return Sentence(text, Style.GOOD)
@@ -247,7 +251,7 @@ def _backup_problem(instance: InstanceSnapshot, there: Failures | None, status: 
     check for the primary of a database does."""
     start, failed = f"{instance.master_address} has {{}}", instance.failed_trackers
     if there is not None:
-        text, style = f"{start}, but {there.text}.", _style_on_master(there.trackers)
+        text, style = f"{start}, but {there.text}.", _style_on_master(there.trackers, status)
         if failed:
             text += f" On this machine, {describe_failures(failed)}."
             if not there.evidence and [tracker.title for tracker in there.trackers] == [

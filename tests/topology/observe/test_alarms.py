@@ -226,11 +226,11 @@ TABLE = [
     Row("all servers down", POOL, [on("s1 s2", STOP_NGINX)],
         "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "22"),
     Row("one drained and one down", POOL, [DRAIN, on("s2", STOP_NGINX)],
-        "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "22"),
+        "none", f"{NO_QUORUM} RealServerDown", "servers", "21"),  # track_virtual_servers counts a drained server
     Row("all drained", POOL, [DRAIN, on("a", "pyvrrp drain 10.0.0.22")],
         "none", "VirtualServerWithoutQuorum!", "", "20"),  # b does not drain its last server on the order of a
     Row("fail_open", pool_with("fail_open"), [on("s1 s2", "touch /run/sick")],
-        "all", "VirtualServerWithoutQuorum RealServerDown", "servers", "11"),
+        "all", f"VirtualServerWithoutQuorum RealServerDown {NO_SPARE}", "servers", "11"),
     Row("sorry server", pool_with("sorry_server 10.0.0.22 81"), [on("s1 s2", "touch /run/sick")],
         "none", f"{NO_QUORUM} RealServerDown {NO_SPARE}", "servers", "22"),
     Row("backup loses its pool", POOL, [do.unplug("b-1")],

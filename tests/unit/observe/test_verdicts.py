@@ -146,6 +146,15 @@ def test_a_pool_follows_its_own_vip(address: str, expected: Verdict) -> None:
     assert verdict(replace(of(master, BACKUP), lvs=pool(address=address, quorum_up=False))) is expected
 
 
+@pytest.mark.parametrize(("failing_open", "expected"), [(True, WARNING), (False, CRITICAL)])
+def test_track_virtual_servers_pages_nobody_while_fail_open_serves(failing_open: bool, expected: Verdict) -> None:
+    tracker = InstanceTracker(kind="track_virtual_servers", name="", failure="fails")
+    only_instance = of(replace(ALONE, trackers=(tracker,)))
+    whole = replace(only_instance, lvs=pool(real_servers=(DEAD,), quorum_up=False, failing_open=failing_open))
+    assert verdict(whole) is expected
+    assert worst_verdict(summarize(only_instance, whole)) is expected
+
+
 def test_suspended_checks_prove_nothing() -> None:
     assert verdict(replace(of(BACKUP), lvs=replace(EMPTY, suspended=(SERVICE.name,)))) is OK
 
