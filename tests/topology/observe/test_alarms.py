@@ -246,7 +246,7 @@ TABLE = [
     Row("servers are full", POOL, [reload("ba", "HTTP_GET", "uthreshold 1\nHTTP_GET")],
         "none", "VirtualServerFull!", "", "20"),
     Row("kernel refuses a scheduler", POOL, [reload("b", "lb_algo wrr", "lb_algo twos")],
-        "all", "IpvsTableDiffers", "", "01"),
+        "all", "IpvsTableDiffers", "", "00"),  # only the plugin sees that the former scheduler still serves
     Row("kernel lacks IPVS", POOL, [do.remove_ipvs],
         "none", "LoadBalancingImpossible! LoadBalancingImpossible", "", "21"),
     Row("backup is cut off", POOL, [do.unplug("b-0")],
