@@ -93,6 +93,7 @@ async def starts_the_program(limits: ArpLimits) -> bool:
     part._search = AsyncMock(return_value=[])
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(conflicts, "_SCAN_MAX_SECONDS", 0)
+        patch.setattr(conflicts, "to_json", lambda _: MASTER)
         await part._find([Mock(advert_int=SECOND, virtual_router_id=51)])
     return part._search.called
 
