@@ -28,7 +28,7 @@ _FAULTS: Final = {
 _CAPABILITIES: Final = "root or the capabilities CAP_NET_ADMIN and CAP_NET_RAW are needed"
 _ROOTLESS: Final = (
     "this container is rootless, and its root may not do that: let the host's root start the container, with the "
-    "capabilities NET_ADMIN and NET_RAW"
+    "capabilities NET_ADMIN and NET_RAW (LXC: no lxc.idmap)"
 )
 _ALL_USERS: Final = [b"0", b"0", b"4294967295"]
 

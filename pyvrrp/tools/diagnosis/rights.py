@@ -13,6 +13,7 @@ from pyvrrp.daemon.missing_rights import ACCEPT_RA, MissingRight, missing_rights
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.confinement import Confinement
 from pyvrrp.kernel.nftables import LinuxFirewall
+from pyvrrp.observe.summary import balancing_problem
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 
@@ -34,6 +35,16 @@ def rights(case: Case) -> Iterator[ConfigProblem]:
         yield finding("rights", right.problem, right.effect, command, severity, hint)
     if confinement.is_in_user_namespace and case.config.linked_instance is not None:
         yield from _forbidden_drains(case)
+    if confinement.is_in_user_namespace and case.config.virtual_servers:
+        yield from _forbidden_ipvs(case)
+
+
+def _forbidden_ipvs(case: Case) -> Iterator[ConfigProblem]:
+    """The netlink interface of IPVS needs CAP_NET_ADMIN on the host. Only a running daemon has tried it."""
+    if case.status is None or balancing_problem(case.status.lvs):
+        message = "the kernel does not let the daemon configure IPVS in a user namespace"
+        hint = f"load balancing needs {PRIVILEGED_CONTAINER}"
+        yield finding("rights", message, "the virtual servers serve no client", hint=hint, is_guess=case.status is None)
 
 
 def _forbidden_drains(case: Case) -> Iterator[ConfigProblem]:

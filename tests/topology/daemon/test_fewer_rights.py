@@ -169,6 +169,11 @@ def test_the_file_of_init_for_a_pool(site: ConfinedSite) -> None:
     for name in DIRECTORS:
         site.run(name, "sysctl -w net.ipv4.ip_forward=1")
     site.start()
+    if site.confinement == "lxc":  # the netlink interface of IPVS needs CAP_NET_ADMIN on the host
+        option = "no lxc.idmap"
+        site.until_logged(FIRST, option)
+        assert re.search(f"problem: .*IPVS.*\n.*{option}", site.pyvrrp(FIRST, "doctor --listen 0", status=1))
+        return
     site.until_served(SERVER, VIP)
     site.until_logged(FIRST, "192.0.2.2 would take over")
     connection = site.connect(VIP)
