@@ -18,8 +18,8 @@ def running(tmp_path: Path) -> RunningConfig:
     loaded = load(source(f"global_defs {{\nnotify_fifo {tmp_path}/fifo\n}}\n{web()}"))
     workers = Mock(end_readers=AsyncMock())
     workers.configure.side_effect = lambda config, done: done(())
-    parts = {name: Mock() for name in ("status", "history", "service_manager", "configured")}
-    parts |= {"jobs": Jobs(lambda: False), "workers": workers}
+    parts = {name: Mock() for name in ("history", "service_manager", "configured")}
+    parts |= {"jobs": Jobs(lambda: False), "workers": workers, "status": Mock(dropped={})}
     made = RunningConfig(loaded, Mock(return_value=loaded), "file", "pid", str(tmp_path), Mock(), **parts)
     made.files_answer = AsyncMock(return_value=None)
     return made
