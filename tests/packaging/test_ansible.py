@@ -317,7 +317,7 @@ NOT_PASSED = "Correct the file, and run the playbook again"
 REFUSED_CHANGES = [
     ("vrrp_instance main", "vrrp_instanse main", "`vrrp_instanse` is not a keyword"),
     ("key 1 hex:", "kye 1 hex:", "`kye` is not a keyword"),
-    ("key 1 hex:", "key 1\nhex:", "`hex:***` is not a keyword"),
+    ("key 1 hex:", "key 1\nhex:", "`***` is not a keyword"),
     ("auth_pass ", "auth_pas ", "`auth_pas` is not a keyword"),
     ("virtual_router_id 10", "virtual_router_id 11", "can cause a split brain"),
     ("virtual_router_id 10", "virtual_router_id {{ 10 }", "unexpected '}'"),
