@@ -198,7 +198,10 @@ class NatWorld(World):
 
     def timeline(self) -> str:
         lines = [(step.at, f"* {step.what}") for step in self.results.steps]
-        lines += [(one.at, f"{one.director} {one.instance} {one.state}: {one.why}") for one in self.results.changes]
+        lines += [
+            (change.at, f"{change.director} {change.instance} {change.state}: {change.why}")
+            for change in self.results.changes
+        ]
         lines += [(at, f"the last lost request; the outage is {self.outage} s") for at in self.lost[-1:]]
         return "\n".join(f"{at / SECOND:7.3f} {text}" for at, text in sorted(lines))
 

@@ -46,7 +46,11 @@ class LivePrometheus:
         return self._get("query", query=panel_query(title))["result"]
 
     def colors(self) -> dict[str, str]:
-        return {title: tile_color(title, [float(one["value"][1]) for one in self._panel(title)]) for title in TILES}
+        colors = {}
+        for title in TILES:
+            values = [float(sample["value"][1]) for sample in self._panel(title)]
+            colors[title] = tile_color(title, values)
+        return colors
 
     def changes(self) -> set[str]:
         return {sample["metric"]["state"] for sample in self._panel("Changes of state")}
