@@ -67,14 +67,21 @@ def cpu_model() -> str:
     return model[1] if model else platform.machine()
 
 
+def python_build() -> str:
+    """The version of Python, and who built it. Debian's build needs a fifth less CPU time than a default one."""
+    if sys.base_prefix == "/usr":
+        system = platform.freedesktop_os_release()["PRETTY_NAME"]
+        return f"Python {platform.python_version()} of {system}"
+    return f"Python {platform.python_version()}, which is not the system's build"
+
+
 def conditions(runs: int) -> str:
     """One sentence about the versions, this machine and the method."""
     kernel = ".".join(platform.release().split(".")[:2])
-    python = ".".join(platform.python_version_tuple()[:2])
     keepalived = ".".join(map(str, keepalived_version()))
     return (
         f"pyvrrp {__version__} and keepalived {keepalived}, medians of {runs} runs on {os.cpu_count()} cores of "
-        f"{cpu_model()}, Linux {kernel}, Python {python}."
+        f"{cpu_model()}, Linux {kernel}, {python_build()}."
     )
 
 
