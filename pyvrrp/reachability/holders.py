@@ -135,6 +135,5 @@ def _filter(version: int, addresses: Collection[Address]) -> list[bpf.Instructio
     program = list(_LOAD_CLAIMED_ADDRESS[version])
     if len(addresses) > _MAX_FILTERED:
         return [*program, bpf.KEEP]
-    for address in addresses:
-        program += (bpf.JUMP_EQUAL, 0, 1, int.from_bytes(address.packed[-4:])), bpf.KEEP
-    return [*program, bpf.DROP]
+    last_words = [int.from_bytes(address.packed[-4:]) for address in addresses]
+    return [*program, *bpf.keep_any_of(last_words), bpf.DROP]

@@ -100,7 +100,4 @@ def _if_equal(value: int, *steps: bpf.Instruction) -> list[bpf.Instruction]:
 def _keep_any_of(values: Collection[int]) -> list[bpf.Instruction]:
     if len(values) > _MAX_COMPARISONS:
         return [bpf.KEEP]
-    steps: list[bpf.Instruction] = []
-    for value in values:
-        steps += [(bpf.JUMP_EQUAL, 0, 1, value), bpf.KEEP]
-    return steps
+    return list(bpf.keep_any_of(sorted(values)))
