@@ -9,6 +9,8 @@ Address: TypeAlias = IPv4Address | IPv6Address
 Interface: TypeAlias = IPv4Interface | IPv6Interface
 """An address with its prefix length, named as in the module ipaddress. It is not a network device."""
 Network: TypeAlias = IPv4Network | IPv6Network
+Place: TypeAlias = tuple[str, Address]
+"""A network device that is not a VMAC, and an address in its network."""
 
 AF_INET: Final = 2
 AF_INET6: Final = 10

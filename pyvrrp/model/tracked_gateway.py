@@ -4,19 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from itertools import islice
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.net import Address
+from pyvrrp.net import Place
 from pyvrrp.units import Micros
 
 KEYWORD: Final = "track_gateway"
 _MAX_OTHER_INTERFACES: Final = 3
 """Each one costs a question in every round."""
-
-Place: TypeAlias = tuple[str, Address]
-"""An interface, and an address in its network. The interface is never a VMAC device."""
 
 
 class Sides(NamedTuple):

@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.capture import Capture
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Place
 from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
-from pyvrrp.reachability.places import MAX_PROBES, Place
+from pyvrrp.reachability.places import MAX_PROBES
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual_mac

@@ -14,8 +14,8 @@ from typing import Final
 
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.packet_socket import PacketSocket
-from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
-from pyvrrp.reachability.places import MAX_PROBES, Place
+from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Place
+from pyvrrp.reachability.places import MAX_PROBES
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.vrrp import AH_LENGTH
 

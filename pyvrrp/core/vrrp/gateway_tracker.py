@@ -19,8 +19,8 @@ from ipaddress import ip_address
 from typing import Final, NamedTuple
 
 from pyvrrp.core.vrrp.snapshot import GatewaySnapshot
-from pyvrrp.model.tracked_gateway import Place, Sides
-from pyvrrp.net import Address
+from pyvrrp.model.tracked_gateway import Sides
+from pyvrrp.net import Address, Place
 from pyvrrp.units import MILLISECOND, SECOND, Micros
 
 CALM_INTERVAL: Final[Micros] = SECOND

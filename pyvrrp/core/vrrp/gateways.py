@@ -14,9 +14,9 @@ from pyvrrp.core.vrrp.gateway_tracker import CALM_INTERVAL, QUICK_INTERVAL, Gate
 from pyvrrp.core.vrrp.machine import Machine
 from pyvrrp.core.vrrp.messages import Action, DefaultGatewaysFound, NeighborsProbed
 from pyvrrp.model.config import Config
-from pyvrrp.model.tracked_gateway import KEYWORD, Place, find_sides
+from pyvrrp.model.tracked_gateway import KEYWORD, find_sides
 from pyvrrp.model.vrrp import State, VrrpInstance
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Place
 from pyvrrp.units import Micros
 
 

@@ -20,8 +20,8 @@ from pyvrrp.errors import KernelError
 from pyvrrp.kernel.route_lookups import default_gateways_on
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
-from pyvrrp.model.tracked_gateway import KEYWORD, Place
-from pyvrrp.net import Address
+from pyvrrp.model.tracked_gateway import KEYWORD
+from pyvrrp.net import Address, Place
 from pyvrrp.reachability.holders import Claim, Holders
 from pyvrrp.reachability.pacing import ArpPace
 from pyvrrp.units import SECOND, Micros, seconds

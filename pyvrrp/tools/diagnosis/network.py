@@ -18,11 +18,10 @@ from pyvrrp.kernel.route_lookups import default_gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Place
 from pyvrrp.observe.summary import refused_signature
 from pyvrrp.reachability.answers import ARP_LIMIT
 from pyvrrp.reachability.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood
-from pyvrrp.reachability.places import Place
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case

@@ -15,8 +15,7 @@ from pyvrrp.core.vrrp.gateway_tracker import ANSWER_TIME
 from pyvrrp.core.vrrp.gateways import Gateways
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event, NeighborsProbed
 from pyvrrp.model.addresses import VirtualAddress
-from pyvrrp.model.tracked_gateway import Place
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Place
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.network import Path
 from pyvrrp.tools.simulate.simulation import CHECK, Simulation

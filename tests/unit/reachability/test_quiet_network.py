@@ -22,7 +22,7 @@ from tests.fakes.packet_socket import FakeNetwork
 OWN, OTHER = "02:00:00:00:00:01", "02:00:00:00:00:02"
 VIP, VIP6 = "192.0.2.10", "2001:db8::10"
 PLACES = {("eth0", ip_address(VIP)): "V", ("eth0", ip_address(VIP6)): "V"}
-MASTER = {"name": "V", "interface": "eth0", "virtual_router_id": 51, "source_address": "192.0.2.1"}
+MASTER = {"addresses": [], "name": "V", "interface": "eth0", "virtual_router_id": 51, "source_address": "192.0.2.1"}
 IPV4 = {"src": "192.0.2.2", "dst": "224.0.0.18"}
 IPV6 = {"src": "fe80::2", "dst": "ff02::1"}
 AH = bytes([112, 4]) + bytes(22)
@@ -93,8 +93,7 @@ async def starts_the_program(limits: ArpLimits) -> bool:
     part._search = AsyncMock(return_value=[])
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(conflicts, "_SCAN_MAX_SECONDS", 0)
-        patch.setattr(conflicts, "to_json", lambda _: MASTER)
-        await part._find([Mock(advert_int=SECOND, virtual_router_id=51)])
+        await part._find([Mock(advert_int=SECOND, virtual_router_id=51, addresses=())])
     return part._search.called
 
 
