@@ -6,12 +6,12 @@ import re
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from pyvrrp.kernel.errors import has_mapped_users
 from pyvrrp.kernel.rights import NUMBERS
 from pyvrrp.kernel.system import permitted_capabilities
 
 _FOR_THE_HOST: Final = frozenset({"CAP_SYS_NICE", "CAP_IPC_LOCK"})
 """These capabilities have no effect in a user namespace."""
-_ALL_USERS: Final = ["0", "0", "4294967295"]
 _LIMITS: Final = ("nice priority", "realtime priority", "locked memory")
 _USUAL_LOCKED_BYTES: Final = 8 << 20
 """The default limit, which is too small for a worker."""
@@ -40,10 +40,7 @@ def read_confinement(pid: int | None = None) -> Confinement | None:
         status, mounts, limits = read("status"), read("mounts"), read("limits")
     except OSError:
         return None
-    try:
-        is_in_user_namespace = read("uid_map").split() != _ALL_USERS
-    except OSError:  # this kernel has no user namespaces
-        is_in_user_namespace = False
+    is_in_user_namespace = has_mapped_users(pid)
     lacking = frozenset(name for name, number in NUMBERS.items() if not permitted >> number & 1)
     return Confinement(
         lacking=lacking | _FOR_THE_HOST if is_in_user_namespace else lacking,

@@ -71,10 +71,15 @@ def sending_error(error: OSError, operation: str) -> KernelError:
 
 def in_user_namespace() -> bool:
     """Whether root has no privileges on the host, as in a rootless container."""
+    return os.geteuid() == 0 and has_mapped_users()
+
+
+def has_mapped_users(pid: int | None = None) -> bool:
+    """Whether a process, by default this one, has other user IDs than the host."""
     try:
-        with open("/proc/self/uid_map", "rb") as file:  # the user nobody may be unable to import a codec
-            return os.geteuid() == 0 and file.read().split() != _ALL_USERS
-    except OSError:
+        with open(f"/proc/{pid or 'self'}/uid_map", "rb") as file:  # the user nobody may be unable to import a codec
+            return file.read().split() != _ALL_USERS
+    except OSError:  # this kernel has no user namespaces
         return False
 
 
