@@ -59,7 +59,7 @@ def separate_sides(config: Config, subnets: Mapping[str, Collection[Network]]) -
 
 def _networks(instance: VrrpInstance, subnets: Mapping[str, Collection[Network]]) -> Iterator[Network]:
     """Yields the networks whose machines can use a VIP of the instance as their gateway."""
-    parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
+    parents = instance.vmac_parents
     for vip in instance.addresses:
         for network in (vip.interface.network, *subnets.get(parents.get(vip.dev, vip.dev), ())):
             is_near = vip.address in network or (vip.address.is_link_local and network.version == vip.address.version)

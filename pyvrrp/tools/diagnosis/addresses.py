@@ -116,7 +116,7 @@ def misplaced_addresses(
     case: Case, instance: VrrpInstance, subnets: Mapping[str, Sequence[Network]]
 ) -> dict[Address, tuple[str, str]]:
     """The VIPs that are in the subnet of another device than their own. For each: its device, and the other one."""
-    parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
+    parents = instance.vmac_parents
     connected = {name for name, device in case.host.devices.items() if device.is_asked}
     found = {}
     for vip in (vip for vip in instance.addresses if not vip.address.is_link_local):

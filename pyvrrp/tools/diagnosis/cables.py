@@ -74,7 +74,7 @@ class _Group:
         self._users: dict[str, VrrpInstance] = {}
         """The interfaces with advertisements or VIPs, each with an instance that uses it."""
         for member in members:
-            parents = {vmac.name: vmac.parent for vmac in member.vmacs}
+            parents = member.vmac_parents
             for name in (member.interface, *(parents.get(vip.dev, vip.dev) for vip in member.addresses if vip.track)):
                 if name in case.host.devices and case.host.devices[name].is_asked:
                     self._users.setdefault(name, member)

@@ -28,7 +28,7 @@ def neighbor_routes(case: Case) -> Iterator[ConfigProblem]:
     own, subnets, seen = host.own_addresses, case.subnets, set()
     with_neighbors = {name: _with_neighbors(device.addresses) for name, device in host.devices.items()}
     for instance in case.instances:
-        parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
+        parents = instance.vmac_parents
         for vip in (vip for vip in instance.addresses if not vip.address.is_link_local):
             device = host.devices.get(parents.get(vip.dev, vip.dev))
             if device is None or not (device.carrier and device.is_asked) or device.master:  # a VRF has its own table

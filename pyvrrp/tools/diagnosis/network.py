@@ -278,7 +278,7 @@ def _own_address_near(case: Case, device: str, vip: Address) -> Address | None:
 
 def _places(instance: VrrpInstance) -> list[Place]:
     """The addresses of an instance, each with the interface on which the network knows it."""
-    parents = {vmac.name: vmac.parent for vmac in instance.vmacs}
+    parents = instance.vmac_parents
     return [(parents.get(vip.dev, vip.dev), vip.address) for vip in instance.addresses]
 
 

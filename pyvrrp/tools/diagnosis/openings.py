@@ -236,7 +236,7 @@ def _advertisements(instance: VrrpInstance) -> Iterator[Opening]:
 
 def _discovery_of_ipv6_vips(case: Case) -> Iterator[Opening]:
     """An IPv6 VIP needs neighbor discovery on its device, even if its instance advertises with IPv4."""
-    parents = {vmac.name: vmac.parent for instance in case.instances for vmac in instance.vmacs}
+    parents = case.config.vmac_parents
     names = []
     for instance in case.instances:
         names += [vip.dev for vip in instance.addresses if vip.address.version == 6]
