@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem, KernelError, Severity, reason_of
 from pyvrrp.model.vmac import DeviceKind
-from pyvrrp.reachability.answers import VipAnswer
+from pyvrrp.reachability.answers import Vip, VipAnswer
 from pyvrrp.reachability.deliveries import MANUAL, Delivery, GatewayAnswer, describe, name_gateways, name_vips
 from pyvrrp.reachability.gateway import Question, ask_gateways
 from pyvrrp.tools.diagnosis.case import Case
@@ -35,9 +37,23 @@ def ask(case: Case, vips: Sequence[VipAnswer]) -> tuple[GatewayAnswer, ...]:
     if not questions:
         return ()
     try:
-        return tuple(ask_gateways(questions, virtual=case.config.vips))
+        answers = ask_gateways(questions, virtual=case.config.vips)
     except (KernelError, OSError) as error:
         return tuple(GatewayAnswer(vip=str(each.vip.address.ip), doubt=reason_of(error)) for each in questions)
+    return tuple(_allow_second_router(case, each.vip, answer) for each, answer in zip(questions, answers, strict=True))
+
+
+def _allow_second_router(case: Case, vip: Vip, answer: GatewayAnswer) -> GatewayAnswer:
+    """A detour is certain only in the subnet of the gateway. Another subnet can have a router of its own."""
+    if answer.delivery is not Delivery.DETOUR:
+        return answer
+    gateway = ip_address(answer.gateway)
+    subnets = [subnet for own in case.subnets.values() for subnet in own if vip.address.ip in subnet]
+    if gateway in vip.address.network or any(gateway.is_link_local or gateway in subnet for subnet in subnets):
+        return answer
+    doubt = f"the gateway {gateway} sends their packets through {answer.other_mac}"
+    doubt += ", which is right for a second router, but wrong for the backup"
+    return replace(answer, delivery=Delivery.UNKNOWN, doubt=doubt)
 
 
 def _is_right(answer: GatewayAnswer) -> bool:

@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from ipaddress import ip_interface
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.errors import Severity
+from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
 from pyvrrp.tools.diagnosis import gateway
 from pyvrrp.tools.diagnosis.doctor import render
-from tests.unit.tools.diagnosis.helpers.examined import examine
+from tests.unit.tools.diagnosis.helpers.examined import case_of, examine
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
 READY = "# This machine is ready for 192.0.2.10."
@@ -48,6 +51,29 @@ def test_a_detour_is_a_problem() -> None:
     assert text.splitlines()[0] == PROBLEM
     assert mac in text
     assert not gateway.describe_success(answers)
+
+
+@pytest.mark.parametrize(
+    ("address", "router", "is_problem"),
+    [
+        ("192.0.2.10/32", "192.0.2.254", True),
+        ("203.0.113.10/24", "203.0.113.254", True),
+        ("203.0.113.10/24", "192.0.2.254", False),
+        ("2001:db8::10/64", "fe80::1", True),
+        ("2001:db8:7::10/64", "fe80::1", False),
+    ],
+)
+def test_another_subnet_may_have_its_own_router(
+    address: str, router: str, is_problem: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    eth0 = replace(HOST.devices["eth0"], addresses=(ip_interface("192.0.2.1/24"), ip_interface("2001:db8::1/64")))
+    case = case_of(web(address), replace(HOST, devices={"eth0": eth0}))
+    vip = Vip(address=ip_interface(address), device="eth0", interface="eth0", is_here=True)
+    detour = GatewayAnswer(vip=str(vip.address.ip), gateway=router, is_master=True, delivery=Delivery.DETOUR)
+    monkeypatch.setattr(gateway, "ask_gateways", Mock(return_value=[detour]))
+    answers = gateway.ask(case, [Mock(vip=vip, macs=(), is_unreachable=False)])
+    assert bool(list(gateway.wrong_deliveries(answers))) == is_problem
+    assert ("second router" in "".join(gateway.untested(answers))) != is_problem
 
 
 @pytest.mark.parametrize(
