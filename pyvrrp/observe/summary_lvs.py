@@ -75,9 +75,11 @@ def unanswered(status: Status, clients: Clients) -> Iterator[Sentence]:
     if silent := [service for service in status.virtual_servers if service.unanswered is not None]:
         yield Sentence(f"Clients of {_names(silent)} get no answer.{SEE_DOCTOR}", clients.style(silent))
     partly = [service for service in status.virtual_servers if service.silent_servers and service.unanswered is None]
+    # Only a new client can end this state, so a former master would keep it for ever.
+    partly = [service for service in partly if clients.arrive_at(service.address)]
     if partly:
         servers = listing((server for service in partly for server in service.silent_servers), short=True)
-        yield Sentence(f"Clients of {_names(partly)} get no answer from {servers}.{SEE_DOCTOR}", clients.style(partly))
+        yield Sentence(f"Clients of {_names(partly)} get no answer from {servers}.{SEE_DOCTOR}", Style.BAD)
 
 
 def full_pools(status: Status, clients: Clients) -> Iterator[Sentence]:

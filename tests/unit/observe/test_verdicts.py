@@ -76,7 +76,7 @@ INCIDENTS: dict[str, tuple[dict[str, Any], Verdict, Verdict]] = {
     ),
     "fail_open": ({"lvs": pool(real_servers=(DEAD,), quorum_up=False, failing_open=True)}, WARNING, WARNING),
     "no answers": ({"lvs": pool(unanswered=NOW)}, CRITICAL, WARNING),
-    "one server without a route": ({"lvs": pool(silent_servers=(SERVER.address,))}, CRITICAL, WARNING),
+    "one server without a route": ({"lvs": pool(silent_servers=(SERVER.address,))}, CRITICAL, OK),
     "typo and SIGHUP": (daemon(dropped=("192.0.2.11",)), CRITICAL, WARNING),
     "uthreshold": ({"lvs": pool(at_uthreshold=True)}, CRITICAL, WARNING),
     "service not in IPVS": ({"lvs": pool(drift=(MISSING,), in_kernel=False)}, CRITICAL, WARNING),
