@@ -24,9 +24,9 @@ _SHORT: Final = 5
 _OTHER_NAMES: Final = frozenset({"pass", "_pass", "pwd", "auth_pwd", "auth_key"})
 """What people write for auth_pass, or what a space leaves of it."""
 SECRET_BLOCKS: Final = ("authentication", "auth_hmac")
-_BEFORE_SECRETS: Final = frozenset({*SECRET_BLOCKS, "auth_type", "PASS", "AH"})
+_BEFORE_SECRETS: Final = frozenset({*SECRET_BLOCKS, "auth_type", "PASS", "PAS", "PSK", "AH"})
 """If a secret lacks its keyword, it follows one of these words."""
-_AUTH_TYPES: Final = ("pass", "ah", "password", "none", "simple", "md5")
+_AUTH_TYPES: Final = ("pass", "pas", "psk", "ah", "password", "none", "simple", "md5")
 """What people write after auth_type."""
 _BASE64_KEY: Final = r"(?<![^\s\"'{}=])[\w+/-]{32,}+=*+(?![^\s\"'{}])"
 _MIN_CASE_CHANGES: Final = 3

@@ -16,6 +16,7 @@ from pyvrrp.errors import ProblemClass, Severity
 
 QUOTED: Final = "is one word, because it is in quotes"
 WORD: Final = r"[@~$]?[\w-]*\w[\w=-]*"
+_LIKE_AN_AUTH_KEYWORD: Final = r"auth(entication)?[_-][a-z]+"
 
 SEARCHES_MAX: Final = 300
 """Maximum number of unknown keywords with a suggestion, because the search is slow."""
@@ -74,10 +75,12 @@ class UnknownKeywords:
         if suggestion is None and self.searches < SEARCHES_MAX:
             self.searches += 1
             suggestion, meant = _suggest(word, path)
-        if block in SECRET_BLOCKS and suggestion is None:  # probably a secret that lacks its keyword
+        may_have_secret = block in SECRET_BLOCKS and suggestion is None
+        if may_have_secret and re.fullmatch(_LIKE_AN_AUTH_KEYWORD, word) is None:
+            # It is probably a secret that lacks its keyword.
             line = line._replace(raw=mask_all(line.raw))
             message = message.replace(f"`{word}`", "`***`")
-        elif meant in secret_words():
+        elif may_have_secret or meant in secret_words():
             before, keyword, arguments = line.raw.partition(word)
             line = line._replace(raw=before + keyword + mask_all(arguments))
         return self.problems.add(

@@ -129,6 +129,8 @@ def test_a_misspelled_keyword_shows_no_secret(word: str) -> None:
         "authentication {\nauth_type AH VALUE\n}",
         "authentication {\nauth_type VALUE\n}",
         "authentication {\nauth_pass\nVALUE\n}",
+        "authentication {\nauth_type PSK VALUE\n}",
+        "authentication {\nauth_secret VALUE\n}",
         "authentication { VALUE }",
         "authentication{VALUE}",
         "authentication PASS VALUE",
@@ -154,6 +156,14 @@ def test_a_short_secret_is_recognized_by_its_place(block: str) -> None:
 )
 def test_a_line_without_a_secret_stays_readable(line: str) -> None:
     assert snippet(line) == line
+
+
+@pytest.mark.parametrize(
+    ("line", "word"), [("auth_type PSK", "PSK"), ("auth_type PAS", "PAS"), ("auth_method PASS", "auth_method")]
+)
+def test_a_wrong_word_that_is_no_secret_is_named(line: str, word: str) -> None:
+    problems = loaded(PLACES["vrrp_instance/authentication"] % line).problems
+    assert any(f"`{word}`" in problem.message and word in problem.span.text for problem in problems)
 
 
 @pytest.mark.parametrize("comment", ["# the key is the priority", "! authentication ignores the priority"])
