@@ -200,6 +200,14 @@ class GatewayTest:
             history.other_director_mac = master_macs.get(ip_address(history.before.vip), "")
         return failure_there(self.histories)
 
+    async def ask_without_way_back(self) -> str:
+        """Ask if the other director stays master. Only a master may claim, so this returns advice, or an empty text."""
+        await self.ask_there({})
+        stayed = [history.before for history in self.histories if history.stayed_here]
+        if not stayed:
+            return ""
+        return f"clients may be cut off until you delete {name_vips(stayed)} from the cache of {name_gateways(stayed)}"
+
     async def bring_back(self, patience: float, is_interrupted: Callable[[], bool] = lambda: False) -> str:
         """Ask when this director is master again, and repair what stays wrong. Returns `failure_back`.
 

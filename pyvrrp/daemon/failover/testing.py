@@ -438,10 +438,23 @@ class FailoverTest:
             self._fail_also("this director could not take the addresses back")
         elif self._report.master is not None and all(map(_stays_backup, await self._states())):
             self._fail_also(f"{problem}, so the addresses stay on {self._report.master}")
+            if warning := await self._gateway.ask_without_way_back():
+                self._fail_also(warning)
         else:
             self._fail_also(f"{problem}, so the usual election decides which director is master")
+            await self._wait_for_election()
         if all(state.state == "MASTER" for state in await self._states()):
             await self._claim_untested()
+
+    async def _wait_for_election(self) -> None:
+        """This director may still have the higher priority. It can claim the VIPs only after it has preempted."""
+        takeover_seconds = seconds(max(instance.longest_takeover for instance in self._instances))
+        end = self._loop.time() + min(takeover_seconds + _SHORT_WAIT_SECONDS, _RETURN_SECONDS)
+        while self._loop.time() < end:
+            states = await self._states()
+            if all(state.state == "MASTER" for state in states) or all(map(_stays_backup, states)):
+                return
+            await asyncio.sleep(_POLL_SECONDS)
 
     async def _bring_gateway_back(self) -> None:
         patience = self._gateway_seconds

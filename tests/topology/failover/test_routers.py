@@ -20,6 +20,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.cli.failover import try_failover
+from pyvrrp.observe.control import read_status
 from pyvrrp.observe.failover_report import Ending
 from pyvrrp.tools.failover_client import end_test, run_test
 from pyvrrp.units import SECOND
@@ -602,3 +603,35 @@ def test_the_timeout_also_counts_for_the_way_back(network: RoutedNetwork, tmp_pa
     script.with_suffix(".armed").touch()
     assert try_failover(None, socket=f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock", timeout=30 * SECOND) == 0
     assert network.entry(VIP) == lab.mac("d1")
+
+
+@pytest.mark.release
+@pytest.mark.parametrize(("weight", "winner"), [(-10, "d1"), (-60, "d2")])
+def test_a_tracker_fails_during_the_test(network: RoutedNetwork, weight: int, winner: str) -> None:
+    """The router ignores announcements, and its entry points to the director that loses the election."""
+    lab = network.lab
+    network.ignore_announcements()
+    forward_on_directors(network, VIP)
+    health = lab.directory / "health"
+    health.write_text("0")
+    tracking = instance(priority=150, interval=CALM, more=f"track_file {{\n health weight {weight}\n}}")
+    lab.start("d1", OURS, f"vrrp_track_file health {{\n file {health}\n}}\n", tracking)
+    lab.until_master("d1")
+    lab.start("d2", OURS, instance(priority=100, interval=CALM))
+    lab.until_backup("d2")
+    daemon = lab.daemons["d1"]
+    loser = "d2" if winner == "d1" else "d1"
+    with ThreadPoolExecutor() as threads:
+        running = threads.submit(run_test, daemon.socket, "VI_1", ports=["81"], timeout=60 * SECOND)
+        lab.until(lambda: lab.holders() == ["d2"], within=60, what="d2 takes over")
+        health.write_text("1")
+        lab.until(lambda: read_status(daemon.socket).instances[0].failed_trackers, lasting=2, what="the tracker fails")
+        network.router.run_ip(f"neighbor replace {VIP} lladdr {lab.mac(loser)} dev eth0 nud reachable")
+        end_test(daemon.socket)
+        result = running.result()
+    assert result.ending is Ending.FAILED
+    lab.until_master(winner)
+    if winner == "d1":
+        assert network.entry(VIP) == lab.mac("d1")
+    else:
+        assert f"delete {VIP} from the cache of the gateway {ROUTER}" in result.reason
