@@ -483,6 +483,10 @@ ENDINGS = [
 ]
 
 
+def count_announcements(log: str) -> int:
+    return len(re.findall("Sending (gratuitous|unsolicited)", log))
+
+
 def endings() -> Iterator[Any]:
     for row, version, ending in product(ENDINGS, (4, 6), ("complete", "interrupted")):
         marks = [] if version == row.in_ci and ending == "interrupted" else [pytest.mark.release]
@@ -500,6 +504,8 @@ def test_the_router_ends_with_the_master(network: RoutedNetwork, row: Network, v
         step(network, vip)
     lab.hosts["d1"].run_ip(f"neighbor replace {router} lladdr {ROUTER_MAC} dev eth0")  # so its kernel repairs nothing
     start(network, row, vip)
+    if row.settings == LIMIT and row.test_says:  # until then, the limit leaves no turn to ask the router
+        lab.until(lambda: count_announcements(lab.daemons["d1"].log()) >= 10, within=30, what="d1 has sent both bursts")
     assert network.is_served(vip, 10)
     path = f"/run/pyvrrp/{lab.daemons['d1'].pid}.sock"
     # A dead port keeps the VIPs on d2 until the timeout.
