@@ -83,6 +83,13 @@
           ansible.builtin.fail:
             msg: "{{ inventory_hostname }}.conf: {{ ansible_failed_result.msg.splitlines()[0].split('String:')[0] }}"
 
+    - name: Look for checks that an interrupted run has left untested
+      ansible.builtin.command: cat /var/cache/pyvrrp.untested
+      register: unfinished
+      check_mode: false
+      changed_when: false
+      failed_when: false
+
     - name: Test the file of a stopped director
       when: "'stopped' in group_names and not (ansible_check_mode and state.rc == 127)"
       block:
@@ -142,8 +149,10 @@
     may_fail: []  # the names of those that fail on purpose, such as "track_script is_primary"
     running: "{{ ansible_play_hosts_all | reject('in', groups.stopped | default([])) | list }}"
     # The trackers and checks that are new for any director. One that was stopped has no plan of its own.
-    untested: >-
+    new_checks: >-
       {{ ansible_play_hosts_all | map('extract', hostvars) | map(attribute='plan.untested', default=[]) | flatten }}
+    unfinished_checks: "{{ ansible_play_hosts_all | map('extract', hostvars, ['unfinished', 'stdout_lines']) | flatten }}"
+    untested: "{{ (new_checks + unfinished_checks) | unique | list }}"
   tasks:
     - name: Refuse a health check that no director of this run can test
       ansible.builtin.fail:
@@ -155,11 +164,19 @@
         pool: "{{ statuses[0].lvs.virtual_servers | selectattr('name', '==', item) | first }}"
         changed_pools: "{{ untested | difference(may_fail) | map('regex_replace', '^.*? in ', '') | list }}"
       when:
+        - groups.directors | difference(ansible_play_hosts_all) | length > 0
         - suspended.count(item) == running | length
         - (pool.protocol ~ ' ' ~ pool.address) in changed_pools
 
     - name: Change this director, or undo the whole change
       block:
+        - name: Note the untested checks  # after the reload, they would not be new for the next run
+          ansible.builtin.copy:
+            content: "{{ untested | join('\n') }}\n"
+            dest: /var/cache/pyvrrp.untested
+            mode: "0644"
+          when: untested | length > 0
+
         - name: Write the configuration
           ansible.builtin.template:
             <<: *configuration_file
@@ -228,17 +245,29 @@
           failed_when: restored.rc not in [0, 6]
           when: hostvars[item].reloaded.rc is defined and hostvars[item].plan.changes | length > 0
 
+        - name: Forget the checks of the undone change
+          ansible.builtin.file: &forget_checks
+            path: /var/cache/pyvrrp.untested
+            state: absent
+          delegate_to: "{{ item }}"
+          loop: *master_first
+          ignore_unreachable: true
+          when: hostvars[item].unfinished.rc != 0
+
         - name: Say how to go on
           ansible.builtin.fail:
             msg: >-
-              The change has failed on this director, as shown above. Each director that was running has its former
-              configuration. Correct the file, and run the playbook again.
+              The change has failed on this director, as shown above. Each director that was running has the configuration
+              from before this run. Correct the file, and run the playbook again.
 
 - name: Clean up
-  hosts: backups:masters
+  hosts: stopped:backups:masters
   become: true
   gather_facts: false
   tasks:
+    - name: Forget the checks, which have passed
+      ansible.builtin.file: *forget_checks
+
     - name: Delete the copy of the former file
       ansible.builtin.file:
         path: "{{ written.backup_file }}"

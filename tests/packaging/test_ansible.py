@@ -395,12 +395,12 @@ vrrp_instance main {{
 """
 
 
-def start_with_ha_suspend(site: AnsibleProject) -> list[BootedDirector]:
+def start_with_ha_suspend(site: AnsibleProject, pool: str = POOL) -> list[BootedDirector]:
     """Returns the master and the backup. A director's check of the only server fails while it has /run/down."""
     directors = []
     site.secrets.add(MARKER)
     for name, address, priority in (("first", "192.0.2.1", "100"), ("second", "192.0.2.2", "90")):
-        text = INSTANCE.replace("PRIORITY", priority) + POOL.replace("delay_loop 1", "delay_loop 1\nha_suspend")
+        text = INSTANCE.replace("PRIORITY", priority) + pool.replace("delay_loop 1", "delay_loop 1\nha_suspend")
         text = text.replace("/bin/false", '"/usr/bin/test ! -e /run/down"')
         (site.folder / f"{name}.conf").write_text(text)
         director = site.boot(address)
@@ -442,6 +442,33 @@ def test_a_failure_on_the_master_is_undone_everywhere(site: AnsibleProject) -> N
         site.configure()
         assert site.changed_by("Reload") == ["second", "first"]
         assert [director(listing) for director in directors] == names
+
+
+def test_the_run_after_an_interrupted_one_tests_its_checks(site: AnsibleProject) -> None:
+    """Without its rescue, the playbook leaves the same state as after Ctrl-C during the reload of the master."""
+    master, _ = directors = start_with_ha_suspend(site)
+    plays = yaml.safe_load((site.folder / "directors.yml").read_text())
+    del plays[-2]["tasks"][-1]["rescue"]
+    (site.folder / "interrupted.yml").write_text(json.dumps(plays))
+
+    with site.edited("! -e /run/down", "-e /run/down"):
+        site.run(block("sh", "directors.yml").replace("directors.yml", "interrupted.yml"), status=2)
+        assert not real_servers(master)[0]["alive"]
+        site.configure(status=2)
+        assert NOT_PASSED in site.output
+        master("grep MISC_CHECK /var/cache/pyvrrp.untested")
+
+    site.configure()
+    assert real_servers(master)[0]["alive"]
+    for director in directors:
+        director("[ ! -e /var/cache/pyvrrp.untested ]")
+
+
+def test_a_check_can_change_while_no_director_has_the_address_of_its_pool(site: AnsibleProject) -> None:
+    start_with_ha_suspend(site, POOL.replace("192.0.2.10", "192.0.2.11"))
+    site.edit("/run/down", "/run/dead")
+    site.configure()
+    assert site.changed_by("Reload") == ["second", "first"]
 
 
 def test_a_deployment_does_not_believe_a_suspended_backup(site: AnsibleProject) -> None:
