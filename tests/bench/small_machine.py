@@ -17,12 +17,19 @@ from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 
 from tests.faults.sites import KINDS, FaultSite
+from tests.waiting import until
 
 CGROUPS = Path("/sys/fs/cgroup")
 IS_VERSION_2 = (CGROUPS / "cgroup.controllers").exists()
 MEMORY = 256 << 20
 QUOTA = 1000
 """Microseconds in each period: the least that the kernel accepts."""
+
+
+def remove_group(group: Path) -> None:
+    """Killed processes need CPU time to end, and the quota delays that."""
+    until(lambda: not (group / "cgroup.procs").read_text())
+    group.rmdir()
 
 
 class Limits:
@@ -33,7 +40,7 @@ class Limits:
         joins = ""
         for group in dict.fromkeys((self._cpu, self._memory)):
             group.mkdir()
-            stack.callback(group.rmdir)
+            stack.callback(remove_group, group)
             joins += f"echo 0 >'{group}/cgroup.procs'; "
         self.wrapper = ["sh", "-ec", f'{joins}exec "$@"', "sh"]
         (self._memory / ("memory.max" if IS_VERSION_2 else "memory.limit_in_bytes")).write_text(str(MEMORY))
