@@ -151,9 +151,18 @@ def test_commands_keep_the_limit_in_a_quiet_network(lab: Lab, stack: ExitStack, 
 
     with ThreadPoolExecutor() as threads:
         reports = [json.loads(text) for text in threads.map(doctor_on, lab.hosts)]
-    assert any(ARP_LIMIT in sentence for whole in reports for sentence in whole["not_tested"])
     assert not any(of(whole["findings"], "address-in-use", "vip-unreachable") for whole in reports)
     assert max(peak_rate([port], addresses[0].version) for port in ports) <= MOST
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("vips", [IPV4, IPV6], ids=["IPv4", "IPv6"])
+def test_doctor_says_that_the_limit_left_no_time(lab: Lab, vips: tuple[str, ...]) -> None:
+    """The questions for these VIPs would take 40 s."""
+    lab.start("d1", OURS, LIMITS.replace("0.1", "1"), instance(interval=CALM, vips=vips))
+    lab.until_master("d1", str(ip_interface(vips[0]).ip))
+    whole = json.loads(pyvrrp("doctor", "--json", "--netns", lab.hosts["d1"].namespace).stdout)
+    assert any(ARP_LIMIT in sentence for sentence in whole["not_tested"]), whole
 
 
 def test_a_search_names_the_addresses_for_which_it_had_no_time(lab: Lab) -> None:
