@@ -292,9 +292,8 @@ def _filter(watched: Sequence[Address]) -> list[bpf.Instruction]:
         steps: list[bpf.Instruction] = [(bpf.LOAD_BYTE, 0, 0, protocol_at), (bpf.JUMP_EQUAL, 0, 1, icmp), bpf.KEEP]
         steps += [(bpf.LOAD_BYTE, 0, 0, flags_at), (bpf.AND, 0, 0, SYN | ACK), (bpf.JUMP_EQUAL, 1, 0, SYN), bpf.DROP]
         steps.append((bpf.LOAD_WORD, 0, 0, target_at))
-        for vip in watched:
-            if vip.version == version:
-                steps += [(bpf.JUMP_EQUAL, 0, 1, int(vip) & 0xFFFFFFFF), bpf.KEEP]
+        last_words = [int(vip) & 0xFFFFFFFF for vip in watched if vip.version == version]
+        steps += bpf.keep_any_of(last_words)
         steps.append(bpf.DROP)
         program += [(bpf.LOAD_HALF, 0, 0, 12), (bpf.JUMP_EQUAL, 0, len(steps), ethertype), *steps]
     return [*program, bpf.DROP]

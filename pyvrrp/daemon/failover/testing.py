@@ -138,7 +138,7 @@ def _refuse(running: RunningConfig, name: str, states: Sequence[InstanceSnapshot
     for state in states:
         if state.name in failover.saved(running):
             raise BadRequestError(f"pyvrrp failover is in effect for {name}. End it first: pyvrrp resume {quote(name)}")
-        if state.state != "MASTER":
+        if not state.is_master:
             master = f", {state.master_address}" if state.master_address else ""
             raise BadRequestError(f"{name} is {state.state} here. Run the test on the master{master}")
         if state.second_master_address is not None:
@@ -304,7 +304,7 @@ class FailoverTest:
                 return False
         self._before = await self._states()
         before = {state.name: state for state in self._before}
-        if not before or any(state.state != "MASTER" for state in before.values()):
+        if not before or any(not state.is_master for state in before.values()):
             self._end_with(Ending.INCONCLUSIVE, "this director was no longer master, so nothing was handed over")
             return False
         self._running.log(Level.INFO, f"({self.name}) failover test: giving up mastership for some seconds")
@@ -443,7 +443,7 @@ class FailoverTest:
         else:
             self._fail_also(f"{problem}, so the usual election decides which director is master")
             await self._wait_for_election()
-        if all(state.state == "MASTER" for state in await self._states()):
+        if all(state.is_master for state in await self._states()):
             await self._claim_untested()
 
     async def _wait_for_election(self) -> None:
@@ -452,7 +452,7 @@ class FailoverTest:
         end = self._loop.time() + min(takeover_seconds + _SHORT_WAIT_SECONDS, _RETURN_SECONDS)
         while self._loop.time() < end:
             states = await self._states()
-            if all(state.state == "MASTER" for state in states) or all(map(_stays_backup, states)):
+            if all(state.is_master for state in states) or all(map(_stays_backup, states)):
                 return
             await asyncio.sleep(_POLL_SECONDS)
 
@@ -492,7 +492,7 @@ class FailoverTest:
             states = await self._states()
             if problem := new_problem(self._before, states):
                 return problem
-            if states and all(state.state == "MASTER" for state in states):
+            if states and all(state.is_master for state in states):
                 since = since or now
                 if now - since >= self._settle_seconds():
                     self._report = replace(self._report, is_back=True)
