@@ -1,6 +1,7 @@
 """Records which FIFOs the daemon has created, for the other worker and for later ones. Only these may be replaced.
 
 The functions use a disk, so a child process calls them. Without a record, a FIFO counts as that of the operator.
+The record is also removed if a script may have left its reader in the background.
 """
 
 from __future__ import annotations
