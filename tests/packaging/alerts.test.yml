@@ -42,3 +42,18 @@ tests:
             exp_annotations:
               summary: "Advertisements of a were more than 0.5 s late"
               description: "The machine is overloaded, or was suspended. Another director may take over. Run `top` there."
+  - name: the backup has never answered, and the master loses its link
+    interval: 1m
+    input_series:
+      - {series: 'up{job="pyvrrp", instance="a"}', values: "1x20"}
+      - {series: 'up{job="pyvrrp", instance="b"}', values: "0x20"}
+      - {series: 'keepalived_up{job="pyvrrp", instance="a"}', values: "1x20"}
+      - series: 'keepalived_vrrp_state{job="pyvrrp", instance="a", iname="web", vrid="60", ip_address="192.0.2.10/24"}'
+        values: "2x9 3x10"
+      - {series: 'keepalived_advertisements_received_total{job="pyvrrp", instance="a", iname="web"}', values: "50x20"}
+      - {series: 'pyvrrp_vrrp_master_heard{job="pyvrrp", instance="a", iname="web"}', values: "0x9 -1x10"}
+    promql_expr_test:
+      - {eval_time: 8m, expr: 'ALERTS{severity="critical"}', exp_samples: []}
+      - eval_time: 18m
+        expr: 'count by (alertname) (ALERTS{severity="critical", alertstate="firing"})'
+        exp_samples: [{labels: '{alertname="VrrpNoMaster"}', value: 1}]
