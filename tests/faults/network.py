@@ -124,7 +124,9 @@ def measure(site: FaultSite, fault: NetworkFault, wait: Callable[[Clients], obje
         until_served(site, clients)
     assert "Traceback" not in site.describe(), site.describe()
     lost = clients.lost(0, repaired)
-    has_lasted = bool(clients.lost(repair_began - 1, repair_began))
+    # On a busy machine, no connection may begin in the last second before the repair.
+    last_attempt = max(attempt for attempt in clients.attempts if attempt < repair_began)
+    has_lasted = bool(clients.lost(last_attempt - 1, repair_began))
     return Outcome(
         outage=None if has_lasted else max([began, *clients.lost(began, repair_began)]) - began,
         lost=len(lost),

@@ -175,7 +175,7 @@ def test_the_file_of_init_for_a_pool(site: ConfinedSite) -> None:
         assert re.search(f"problem: .*IPVS.*\n.*{option}", site.pyvrrp(FIRST, "doctor --listen 0", status=1))
         return
     site.until_served(SERVER, VIP)
-    site.until_logged(FIRST, "192.0.2.2 would take over")
+    until_shown(site, FIRST, "192.0.2.2 would take over\\.")
     connection = site.connect(VIP)
     assert request(connection) == SERVER
     copy = f"{connection.sock.getsockname()[1]:04X}"
