@@ -86,7 +86,7 @@ def init(site: ConfinedSite, options: str) -> None:
 
 def until_shown(site: ConfinedSite, name: str, pattern: str, command: str = "show") -> None:
     def show() -> str:
-        return site.pyvrrp(name, command)
+        return site.pyvrrp(name, command, status=None)  # on a busy machine, it can time out
 
     until(lambda: re.search(pattern, show()), f"{name} shows {pattern}", describe=show)
 
