@@ -86,7 +86,8 @@ def init(site: ConfinedSite, options: str) -> None:
 
 def until_shown(site: ConfinedSite, name: str, pattern: str, command: str = "show") -> None:
     def show() -> str:
-        return site.pyvrrp(name, command, status=None)  # on a busy machine, it can time out
+        # On a busy machine, the daemon may not answer in time. That is the exit status 5.
+        return site.pyvrrp(name, f"{command} || test $? = 5")
 
     until(lambda: re.search(pattern, show()), f"{name} shows {pattern}", describe=show)
 
