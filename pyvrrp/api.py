@@ -24,7 +24,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
 from datetime import timedelta
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.new_program import check_drains, check_release, replace_program
@@ -46,6 +46,7 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.observe.codec import MismatchError, from_json
 from pyvrrp.observe.control import (
+    COMMAND_TIMEOUT_SECONDS,
     DAEMON,
     OVERVIEW,
     BadRequestError,
@@ -137,8 +138,6 @@ __all__ = [
 
 StrPath: TypeAlias = str | os.PathLike[str]
 _Result = TypeVar("_Result")
-_COMMAND_TIMEOUT_SECONDS: Final = 60.0
-"""A daemon does not answer while it reads a large configuration."""
 
 
 class ConfigError(ValueError):
@@ -174,7 +173,7 @@ def check_config(
 
 def status(*, socket: StrPath | None = None, netns: str | None = None) -> Status:
     """The status of the running daemon, as in `pyvrrp show`. Raises ControlError."""
-    return _find(socket, netns, part="").status
+    return find_daemon(path=_text(socket), netns=netns).status
 
 
 def events(
@@ -513,7 +512,7 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
     if arguments.get(UNLESS_LAST):
         check_unless_last(daemon.status)
     partial: list[str] = []
-    result = run_command(daemon.path, name, arguments, _COMMAND_TIMEOUT_SECONDS, partial.append)
+    result = run_command(daemon.path, name, arguments, COMMAND_TIMEOUT_SECONDS, partial.append)
     for text in partial:
         warnings.warn(text, RuntimeWarning, stacklevel=3)
     return result
@@ -541,7 +540,8 @@ def _check(name: str, arguments: Mapping[str, Any]) -> None:
 
 
 def _find(socket: StrPath | None, netns: str | None, *, part: str) -> FoundDaemon:
-    return find_daemon(path=_text(socket), netns=netns, part=part)
+    """The daemon for a command."""
+    return find_daemon(path=_text(socket), netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=part)
 
 
 def _text(path: StrPath | None) -> str | None:

@@ -10,6 +10,7 @@ from typing import Final
 from pyvrrp.cli.output import print_error
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
+    PATIENCE,
     SOCKET_DIRECTORY,
     NoDaemonError,
     RefusedError,
@@ -64,19 +65,24 @@ def check_drains(status: Status) -> None:
 
 
 def present_daemon(
-    *, socket: str | None, netns: str | None, directory: str = SOCKET_DIRECTORY, part: str = ""
+    *,
+    socket: str | None,
+    netns: str | None,
+    directory: str = SOCKET_DIRECTORY,
+    timeout: float = PATIENCE,
+    part: str = "",
 ) -> FoundDaemon:
     """The daemon for a command, with that part of its status. If it is of an earlier release, the installed program
     replaces it first.
 
     Such a daemon needs its own files for most commands, and the upgrade has replaced them. Raises ControlError.
     """
-    daemon = find_daemon(path=socket, netns=netns, directory=directory, part=part)
+    daemon = find_daemon(path=socket, netns=netns, directory=directory, timeout=timeout, part=part)
     if daemon.status.daemon.own_program:
         return daemon
-    daemon = find_daemon(path=daemon.path)
+    daemon = find_daemon(path=daemon.path, timeout=timeout)
     print_error(f"the daemon ran the program from before the upgrade. {replace_program(daemon)}", 0)
-    return find_daemon(path=daemon.path)
+    return find_daemon(path=daemon.path, timeout=timeout)
 
 
 def replace_program(daemon: FoundDaemon) -> str:

@@ -16,7 +16,7 @@ from typing import Final
 from pyvrrp.cli.output import print_error, say
 from pyvrrp.cli.server_reader import pause_before
 from pyvrrp.core.lvs.snapshot import CheckerSnapshot
-from pyvrrp.observe.control import SilentError, read_status
+from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, read_status
 from pyvrrp.observe.reload_plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
 from pyvrrp.observe.status import Status
 from pyvrrp.units import Instant, Micros, format_age, seconds
@@ -88,7 +88,7 @@ def _wait(path: str, untested: Sequence[str], limit: Micros) -> dict[str, Result
     """The first result of each tracker and check. In a large pool, some check is nearly always in its retries."""
     deadline = time.monotonic() + seconds(limit)
     results = dict.fromkeys(untested, _PENDING)
-    status = read_status(path)
+    status = read_status(path, COMMAND_TIMEOUT_SECONDS)
     reloaded = status.taken
     while True:
         for name, result in _read_results(status, set(untested), reloaded).items():
@@ -98,7 +98,7 @@ def _wait(path: str, untested: Sequence[str], limit: Micros) -> dict[str, Result
         is_complete = silent is None and _PENDING not in results.values()
         if is_complete or not pause_before(deadline):
             break
-        status = read_status(path)
+        status = read_status(path, COMMAND_TIMEOUT_SECONDS)
     if silent is not None:
         cause = f"the {silent.role} worker {silent.problem}"
         raise SilentError(f"the reload is applied, but its results are unknown: {cause}")

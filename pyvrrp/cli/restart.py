@@ -6,6 +6,7 @@ from pyvrrp.cli.new_program import TEST_TIMEOUT_SECONDS, check_drains, check_rel
 from pyvrrp.cli.output import REFUSED, fail, print_error, say
 from pyvrrp.cli.reload import ask_for_reload, print_plan
 from pyvrrp.observe.control import (
+    COMMAND_TIMEOUT_SECONDS,
     SOCKET_DIRECTORY,
     ControlError,
     run_command,
@@ -18,7 +19,7 @@ def restart(
 ) -> int:
     """Restart the daemon without a change of state, or only show what that changes. Returns the exit status."""
     try:
-        daemon = find_daemon(path=socket, netns=netns, directory=directory)
+        daemon = find_daemon(path=socket, netns=netns, directory=directory, timeout=COMMAND_TIMEOUT_SECONDS)
         check_drains(daemon.status)
         if plan:
             check_release(daemon, "show what a restart changes")

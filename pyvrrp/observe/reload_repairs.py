@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from typing import Final
 
-from pyvrrp.observe.control import read_status
+from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, read_status
 from pyvrrp.observe.status import Status
 
 _TIMEOUT_SECONDS: Final = 10.0
@@ -34,5 +34,5 @@ def wait_for_restored(path: str, before: Status, after: Status) -> tuple[str, ..
         if not repairs.is_running or time.monotonic() > deadline:
             return repairs.restored
         time.sleep(_POLL_SECONDS)
-        after = read_status(path)
+        after = read_status(path, COMMAND_TIMEOUT_SECONDS)
     return ()

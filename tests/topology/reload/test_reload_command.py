@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import subprocess
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from typing import Any
 import pytest
 
 from pyvrrp import api
+from pyvrrp.observe.control import PATIENCE
 from tests.releases import unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program
@@ -98,6 +100,24 @@ def test_plan_reload_previous_and_refusal(lab: Lab) -> None:
     assert f"{lab.daemons['d1'].conf}:1" in refused
     assert lab.hosts["d1"].holds(VIP)
     assert json.loads(reload(lab, "--json", status=1))["applied"] is False
+
+
+def test_a_reload_waits_for_a_daemon_that_gets_no_cpu(lab: Lab) -> None:
+    """`systemctl reload` runs this command. With keepalived it sends SIGHUP, which a busy daemon does not lose."""
+    lab.start("d1", OURS, instance())
+    lab.until_master("d1")
+    daemon = lab.daemons["d1"]
+    write(lab, instance(vips=(f"{VIP}/24", f"{OTHER}/24")))
+    command = [BIN / "pyvrrp", "reload", "--socket", daemon.socket]
+    daemon.process.send_signal(signal.SIGSTOP)
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL) as client:
+        try:
+            with pytest.raises(subprocess.TimeoutExpired):
+                client.wait(2 * PATIENCE)
+        finally:
+            daemon.process.send_signal(signal.SIGCONT)
+    assert client.returncode == 0
+    assert lab.hosts["d1"].holds(OTHER)
 
 
 def test_a_strict_plan_of_a_file_that_is_not_in_place(lab: Lab, tmp_path: Path) -> None:

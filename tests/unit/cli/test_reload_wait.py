@@ -53,7 +53,7 @@ def wait(monkeypatch):
 
     def run(untested, *statuses, changes=()):
         left = list(statuses)
-        monkeypatch.setattr(reload_wait, "read_status", lambda path: left.pop(0))
+        monkeypatch.setattr(reload_wait, "read_status", lambda path, timeout: left.pop(0))
         monkeypatch.setattr(reload_wait, "pause_before", lambda deadline: bool(left))
         report = ReloadReport(file="a.conf", applied=True, untested=tuple(untested), changes=changes)
         return reload_wait.wait_for_results("socket", report, 9 * SECOND, quiet=False)
