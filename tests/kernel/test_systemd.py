@@ -7,6 +7,7 @@ import json
 import os
 import shutil
 import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -105,7 +106,9 @@ def manager(net: Net) -> Iterator[Systemd]:
 @pytest.fixture
 def systemd(manager: Systemd, tmp_path: Path) -> Iterator[Systemd]:
     arguments = Path("/etc/default/pyvrrp")
-    arguments.write_text(f"DAEMON_ARGS='--log-detail {log_file_option(Path(f'/run/{tmp_path.name}.log'))}'\n")
+    options = f"--log-detail {log_file_option(Path(f'/run/{tmp_path.name}.log'))}"
+    bytecode = sys.pycache_prefix or ""  # an installed program has it too; to compile the modules takes seconds here
+    arguments.write_text(f"DAEMON_ARGS='{options}'\nPYTHONPYCACHEPREFIX='{bytecode}'\n")
     yield manager
     manager.systemctl("stop", "pyvrrp", "keepalived")  # after a failed test
     arguments.unlink()
@@ -354,7 +357,10 @@ def test_units_that_never_start(systemd: Systemd, device: str) -> None:
     attempts = set()
 
     def have_started_again() -> bool:
-        shown = json.loads(systemd.run(BIN / "pyvrrp", "show", "--json").stdout)["units"]
+        show = systemd.run(BIN / "pyvrrp", "show", "--json")
+        if show.returncode == 5:  # on a busy machine, the daemon may not answer in time
+            return False
+        shown = json.loads(show.stdout)["units"]
         attempts.update(unit["unit"] for unit in shown if "starts again" in unit["text"] and not unit["is_well"])
         return attempts == units.keys()
 
