@@ -156,6 +156,24 @@ def test_a_hanging_daemon_does_not_hide_others(host: Host) -> None:
     assert host.find() == 10
 
 
+def test_only_the_chosen_daemon_gets_a_long_timeout(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Otherwise a hanging daemon would delay each reload of another one by a minute."""
+    asked = []
+
+    def note_timeout(path: str, timeout: float, part: str) -> Status:
+        asked.append((Path(path).name, timeout))
+        return host.read_status(path, 0.2, part)
+
+    monkeypatch.setattr("pyvrrp.observe.selection.read_status", note_timeout)
+    host.run(10, namespace=own_namespace())
+    find_daemon(directory=str(host.sockets), timeout=60)
+    assert asked == [("10.sock", 60)]
+    asked.clear()
+    host.hang(11, namespace=1)
+    find_daemon(directory=str(host.sockets), timeout=60)
+    assert asked == [("10.sock", 5), ("11.sock", 5), ("10.sock", 60)]
+
+
 @pytest.mark.parametrize(("netns", "kind"), [(None, AmbiguousError), ("blue", SilentError)])
 def test_a_hanging_daemon_is_listed_if_it_may_be_meant(host: Host, netns: str | None, kind: type[ControlError]) -> None:
     host.run(10, namespace=1)
