@@ -226,10 +226,13 @@ class Tap:
     def _arrived(self) -> Iterator[Advert | Garp]:
         """Decode what arrived before this call: on a busy machine frames can come faster than they are decoded."""
         called = time.time()
-        at = 0.0
+        is_new = False
         with contextlib.suppress(BlockingIOError):
-            while at < called:
+            while not is_new:
+                read_at = time.time()
                 frame, at = receive_with_time(self._socket, 2048)
+                # The kernel turns the timestamps on with a delay. An earlier frame gets the time at which it is read.
+                is_new = called <= at < read_at
                 self.keep((at, frame))
                 if packet := decode(at, frame):
                     yield packet
