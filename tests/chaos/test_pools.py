@@ -23,8 +23,14 @@ SETUPS = [generate(seed) for seed in range(100, 300)]
 @pytest.mark.root
 @pytest.mark.timeout(1800)
 @pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")
-def test_doctor_agrees_with_clients() -> None:
-    setups = [*(str(generate(seed)) for seed in SEEDS), *FOUND, *EXAMPLES]
+@pytest.mark.parametrize(
+    "setups",
+    [
+        pytest.param([*FOUND, *EXAMPLES], id="known"),
+        pytest.param([str(generate(seed)) for seed in SEEDS], id="generated", marks=pytest.mark.release),
+    ],
+)
+def test_doctor_agrees_with_clients(setups: list[str]) -> None:
     command = [sys.executable, "-m", "tests.chaos.pools", "--jobs=1", *setups]  # a busy machine starves more daemons
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr

@@ -53,7 +53,9 @@ FOUND = {
 
 
 @pytest.mark.root
-@pytest.mark.parametrize("seed", range(1, 5))
+@pytest.mark.parametrize(
+    "seed", [1, 2, pytest.param(3, marks=pytest.mark.release), pytest.param(4, marks=pytest.mark.release)]
+)
 def test_random_sequence(seed: int) -> None:
     _, failure = explore("directors", seed, time.monotonic() + SECONDS)
     if failure is not None:

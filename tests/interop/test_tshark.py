@@ -33,6 +33,7 @@ KINDS: dict[str, dict[str, Any]] = {
     "v3-unicast": {"more": PEER},
     "v3-ipv6": {"vips": IPV6},
 }
+IN_CI = ("v2-ah", "v3", "v3-ipv6")
 
 
 def capture(lab: Lab, file: Path, conf: str, adverts: int = 3) -> None:
@@ -70,7 +71,9 @@ def packet_fields(file: Path, shown: str, *fields: str) -> list[tuple[str, ...]]
     return [tuple(line.split("\t")) for line in lines]
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", [kind if kind in IN_CI else pytest.param(kind, marks=pytest.mark.release) for kind in KINDS]
+)
 def test_tshark_finds_no_problem_in_our_packets(lab: Lab, tmp_path: Path, kind: str) -> None:
     file = tmp_path / "kind.pcap"
     fields = KINDS[kind]

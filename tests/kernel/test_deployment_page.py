@@ -84,14 +84,8 @@ def stop_clients(site: DeploymentBed) -> list[Visit]:
     return failed
 
 
-@pytest.mark.parametrize(
-    ("method", "directors"),
-    [
-        ("NAT", 2),
-        pytest.param("DR", 2, marks=pytest.mark.release),
-        pytest.param("NAT", 3, marks=pytest.mark.release),
-    ],
-)
+@pytest.mark.release
+@pytest.mark.parametrize(("method", "directors"), [("NAT", 2), ("DR", 2), ("NAT", 3)])
 def test_no_client_fails_despite_failovers_and_a_broken_version(
     tmp_path: Path, stack: ExitStack, method: str, directors: int
 ) -> None:

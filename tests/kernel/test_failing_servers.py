@@ -15,7 +15,7 @@ from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 130
+COST = 85
 SERVERS = ("rs1", "rs2")
 
 
@@ -91,7 +91,7 @@ def test_the_sorry_server_and_fail_open(stack: ExitStack, tmp_path: Path) -> Non
     assert ask(connections) == ["rs1", "rs2"]
 
 
-@pytest.mark.parametrize("fault", ["loses its servers", "stops"])
+@pytest.mark.parametrize("fault", ["loses its servers", pytest.param("stops", marks=pytest.mark.release)])
 def test_connections_survive_a_master_that(stack: ExitStack, tmp_path: Path, fault: str) -> None:
     """With expire_nodest_conn, IPVS forgets the connections of removed servers. The backup must keep its copies."""
     bed = start(stack, tmp_path, directors=2)

@@ -32,7 +32,7 @@ from tests.topology.helpers.net import Host, inside
 from tests.unit.daemon.connections.helpers.simulated_ipvs import record
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 125
+COST = 85
 
 GROUP = "224.0.0.82"
 CUSTOM = {"threshold": "2\t10", "refresh_period": "0", "persist_mode": "1", "version": "0", "ports": "1"}
@@ -294,6 +294,7 @@ def test_the_sync_daemon_and_its_sysctls_are_cleaned_up(bed: TrafficBed) -> None
         assert saved_files(suffix=SYNC) == []
 
 
+@pytest.mark.release
 def test_a_pair_with_version_0_6_works_in_both_roles(bed: TrafficBed, monkeypatch: pytest.MonkeyPatch) -> None:
     bed.answer_through("DR")
     for server in bed.servers.values():

@@ -20,7 +20,7 @@ from tests.topology.helpers.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 240
+COST = 220
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")
@@ -275,7 +275,9 @@ def test_one_of_the_two_daemons_runs(systemd: Systemd, device: str) -> None:
         (UNITS / "boot.target").unlink()
 
 
-@pytest.mark.parametrize("earlier_version", ["", "1:2.2.7-1"], ids=["first", "again"])
+@pytest.mark.parametrize(
+    "earlier_version", [pytest.param("", marks=pytest.mark.release), "1:2.2.7-1"], ids=["first", "again"]
+)
 def test_an_installation_of_keepalived_leaves_pyvrrp_alone(systemd: Systemd, device: str, earlier_version: str) -> None:
     """What its package does when it is installed for the first time, and again while its unit is still enabled."""
     CONF.write_text(conf(255).replace("eth0", device))

@@ -15,6 +15,7 @@ from tests.topology.helpers.machines import Machines, start_readme_pair, stop_se
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
+IN_CI = "One network"
 
 
 def open_connections(machines: Machines, stack: ExitStack) -> subprocess.Popen[str]:
@@ -29,7 +30,9 @@ def open_connections(machines: Machines, stack: ExitStack) -> subprocess.Popen[s
     return process
 
 
-@pytest.mark.parametrize("section", ADDRESSES)
+@pytest.mark.parametrize(
+    "section", [name if name == IN_CI else pytest.param(name, marks=pytest.mark.release) for name in ADDRESSES]
+)
 def test_the_page(section: str, tmp_path: Path) -> None:
     with ExitStack() as stack:
         machines = Machines(tmp_path, ADDRESSES[section], stack)
