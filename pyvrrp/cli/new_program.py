@@ -10,6 +10,7 @@ from typing import Final
 from pyvrrp.cli.output import print_error
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
+    COMMAND_TIMEOUT_SECONDS,
     PATIENCE,
     SOCKET_DIRECTORY,
     NoDaemonError,
@@ -23,8 +24,6 @@ from pyvrrp.observe.selection import FoundDaemon, find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.version import describe
 
-TEST_TIMEOUT_SECONDS: Final = 60.0
-"""For the daemon to test the new program and read the configuration."""
 _START_TIMEOUT_SECONDS: Final = 60.0
 """For the start of the new program."""
 _POLL_SECONDS: Final = 0.05
@@ -89,7 +88,7 @@ def replace_program(daemon: FoundDaemon) -> str:
     """Restart the daemon. Returns the message for the user. Raises ControlError."""
     check_drains(daemon.status)
     try:
-        run_command(daemon.path, "restart", {}, TEST_TIMEOUT_SECONDS)
+        run_command(daemon.path, "restart", {}, COMMAND_TIMEOUT_SECONDS)
     except RefusedError as error:
         if str(error).startswith(_UNKNOWN):
             raise RefusedError(_FIRST_RELEASE) from error
