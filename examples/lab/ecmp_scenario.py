@@ -114,13 +114,17 @@ class EcmpScenario(Scenario):
     async def traffic(self) -> Result:
         took = await self.renew()
         since = time.monotonic()
-        await asyncio.sleep(2)
+
+        async def enough() -> bool:
+            return self.lab.answers(since).total() >= 2 * RATE
+
+        has_enough = await self.lab.until(enough, SETTLE, since) is not None
         settled = await self.settled()
         names = self.lab.answers(since)
         lost = names.pop(None, 0)
         shares = ", ".join(f"{host} {count}" for host, count in self.lab.shares().items() if count)
         text = f"{self.lab.open} long connections ({shares}); {names.total()} new ones answered, {lost} lost"
-        ok = took is not None and settled and not lost and names.total() > RATE
+        ok = took is not None and has_enough and settled and not lost
         return Result(ok=ok, text=text, took=took, lost=lost, cut=len(self.lab.cuts), gap=self.lab.slowest(since))
 
     async def drain(self) -> Result:

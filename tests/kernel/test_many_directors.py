@@ -12,7 +12,7 @@ import pytest
 from examples.lab.tracebacks import find_tracebacks
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 35
+COST = 45
 LAB = Path(__file__).resolve().parents[2] / "examples" / "lab"
 
 
@@ -22,10 +22,10 @@ def test_connections_survive_when_directors_leave_and_return() -> None:
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     events = [json.loads(line) for line in done.stdout.splitlines()]
     results = {event["key"]: event for event in events if event["event"] == "done"}
-    log = [event["line"] for event in events if event["event"] == "log"]
+    log = "\n".join(event["line"] for event in events if event["event"] == "log")
 
-    assert list(results) == ["start", "traffic", *acts.split(",")], (done.stderr, log)
-    for result in results.values():
-        assert (result["ok"], result["lost"] or 0, result["cut"] or 0) == (True, 0, 0), (result["text"], log)
+    for result in results.values():  # first, because the lab ends early if an act fails
+        assert (result["ok"], result["lost"] or 0, result["cut"] or 0) == (True, 0, 0), f"{result['text']}\n{log}"
+    assert list(results) == ["start", "traffic", *acts.split(",")], f"{done.stderr}\n{log}"
     assert (done.returncode, events[-1]["left"]) == (0, [])
-    assert not find_tracebacks("\n".join(log))
+    assert not find_tracebacks(log)
