@@ -21,7 +21,7 @@ from tests.topology.helpers.servers import BODY, Server, Servers
 from tests.waiting import until
 
 pytestmark = pytest.mark.uml
-COST = 45
+COST = 35
 
 WITHIN = 100.0
 """Seconds until all servers have the right state. A check takes one or two seconds, and HTTP needs two successes. On a
@@ -170,8 +170,9 @@ def test_both_daemons_get_the_same_results(program: str, servers: Servers, tmp_p
                 server.start()
         well = cases_where(lambda case: True)
         run.until(well)
-        for actor in actors:
-            actor.kill()
+        with inside(run.host.namespace):
+            for actor in actors:
+                actor.kill()
         run.until(cases_where(lambda case: not case.dead))
         with inside(run.host.namespace):
             for actor in actors:

@@ -14,7 +14,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Any
 
@@ -68,11 +68,25 @@ TLS = """\
 """
 
 
-def free_port() -> int:
-    with socket.socket() as bound:
-        bound.bind(("127.0.0.1", 0))
-        port: int = bound.getsockname()[1]
-        return port
+def reserve_port(stack: ExitStack) -> int:
+    """A port that stays free while its server is down, until the stack is closed.
+
+    It is no ephemeral port: a health check could get that as its source port, and then the server could not start
+    again. The name of an abstract Unix socket keeps other test processes from choosing the same port.
+    """
+    first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    for port in range(first_ephemeral - 1, 1024, -1):
+        lock = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        with suppress(OSError):  # another test has the name
+            lock.bind(f"\0pyvrrp-test-port-{port}")
+            if is_free(port):
+                return port
+    raise AssertionError(f"no port below {first_ephemeral} is free: see net.ipv4.ip_local_port_range")
+
+
+def users_of(port: int) -> str:
+    """The sockets that have this port, with their processes."""
+    return subprocess.run(["ss", "-tuanp", f"sport = :{port}"], capture_output=True, text=True, check=False).stdout
 
 
 def accepts(port: int) -> bool:
@@ -129,7 +143,7 @@ class Server:
         self._until(self._answers, "answers")
 
     def kill(self) -> None:
-        """Stop it. Connections are refused."""
+        """Stop it. Connections are refused. Call this in the network namespace of the server."""
         if self._process is not None:
             self._process.kill()
             self._process.wait()
@@ -139,7 +153,8 @@ class Server:
 
     def _until(self, truth: Callable[[int], bool], what: str) -> None:
         def is_true() -> bool:
-            assert self._process is None or self._process.poll() is None, f"{self._argv[0]} has ended"
+            has_ended = self._process is not None and self._process.poll() is not None
+            assert not has_ended, f"{self._argv[0]} has ended\n{users_of(self.port)}"
             return truth(self.port)
 
         until(is_true, f"{self._argv[0]} {what} on port {self.port}")
@@ -195,17 +210,17 @@ class Servers:
         certificates(directory)
         (directory / "index.html").write_bytes(BODY)
         (directory / "drip").write_bytes(BODY * 4)
-        https = self.https = free_port()
+        https = self.https = reserve_port(self._stack)
         hosts = "".join(
             TLS.format(https=https, name=name, directory=directory, default=" default_server" if not at else "")
             for at, name in enumerate(NAMES)
         )
-        http = free_port()
+        http = reserve_port(self._stack)
         conf = directory / "nginx.conf"
         conf.write_text(NGINX.format(directory=directory, http=http, tls=hosts))
         nginx = ["nginx", "-q", "-p", str(directory), "-c", str(conf)]
         self.web = self._add(nginx, http, lambda port: accepts(port) and accepts(https))
-        self.closed = free_port()
+        self.closed = reserve_port(self._stack)
         self.names = self._add(
             [
                 *("dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--no-resolv", "--no-hosts", "--user="),
@@ -218,7 +233,7 @@ class Servers:
         self.grumpy = self._add([*mail, "-c", f"{__name__}.Mail"])
 
     def _add(self, argv: list[str], port: int | None = None, answers: Callable[[int], bool] = accepts) -> Server:
-        chosen = free_port() if port is None else port
+        chosen = reserve_port(self._stack) if port is None else port
         server = Server([word.replace("{port}", str(chosen)) for word in argv], chosen, answers)
         self._stack.callback(server.kill)
         return server

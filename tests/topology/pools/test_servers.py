@@ -7,8 +7,10 @@ import gc
 import hashlib
 import time
 from collections.abc import Iterator
+from contextlib import ExitStack
 from dataclasses import replace
 from ipaddress import ip_address
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -38,7 +40,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
 from pyvrrp.units import SECOND, Micros
 from tests.topology.helpers.net import Host, Net, inside
-from tests.topology.helpers.servers import BODY, Server, Servers
+from tests.topology.helpers.servers import BODY, Server, Servers, reserve_port
 from tests.waiting import eventually
 
 pytestmark = pytest.mark.root
@@ -318,3 +320,10 @@ def test_pings(hosts: tuple[Host, Host], address: str) -> None:
     deadline = time.monotonic() + 30  # the kernel lets a device begin up to a second late
     while (reason := ping(SECOND)) is not None:
         assert time.monotonic() < deadline, reason
+
+
+def test_no_client_and_no_other_test_can_get_the_port_of_a_stopped_server(servers: Servers) -> None:
+    first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    assert servers.names.port < first_ephemeral
+    with ExitStack() as stack:
+        assert reserve_port(stack) != servers.closed
