@@ -9,7 +9,7 @@ import pytest
 from tests.chaos.helpers.sequences import explore, replay, shorten
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 120
+COST = 75
 SECONDS = 30
 """For each random sequence."""
 SHORTEN = 120

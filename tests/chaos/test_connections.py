@@ -8,7 +8,7 @@ from tests.chaos.connections.histories import generate
 from tests.chaos.connections.pair import play
 
 pytestmark = [pytest.mark.uml, pytest.mark.root, pytest.mark.timeout(1800)]
-COST = 95
+COST = 70
 SEEDS = (11, 3)
 """They have no reload and no restart, which a daemon refuses if it gets almost no CPU time."""
 

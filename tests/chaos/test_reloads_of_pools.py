@@ -9,7 +9,7 @@ import pytest
 from tests.chaos.reloads.runs import play, shortest
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 60
+COST = 110
 RELOADS = 4
 SHORTEN = 120
 """Seconds to find the shortest sequence after a failure."""

@@ -26,7 +26,7 @@ from tests.topology.helpers.lab import instance
 from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 25
+COST = 35
 
 INSIDE6 = "fd71::1"
 

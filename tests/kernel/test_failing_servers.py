@@ -15,7 +15,7 @@ from tests.topology.helpers.net import inside
 from tests.waiting import stretched
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 85
+COST = 65
 SERVERS = ("rs1", "rs2")
 
 

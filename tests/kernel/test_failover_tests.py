@@ -23,7 +23,7 @@ from tests.topology.helpers.net import inside
 from tests.unit.config.helpers.files import source
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 55
+COST = 120
 
 GATEWAY = "10.71.12.1"
 

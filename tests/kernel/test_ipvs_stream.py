@@ -32,7 +32,7 @@ from tests.topology.helpers.net import Host, inside
 from tests.unit.daemon.connections.helpers.simulated_ipvs import record
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 85
+COST = 45
 
 GROUP = "224.0.0.82"
 CUSTOM = {"threshold": "2\t10", "refresh_period": "0", "persist_mode": "1", "version": "0", "ports": "1"}

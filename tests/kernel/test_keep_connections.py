@@ -15,7 +15,7 @@ from tests.kernel.helpers.traffic_bed import CLIENT, VIP, TrafficBed
 from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 65
+COST = 190
 
 FORGED = 5555
 """The client's port in a copy that another user makes."""

@@ -14,7 +14,7 @@ from tests.topology.helpers.net import Host, Net
 from tests.waiting import WITHIN, until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 15
+COST = 25
 
 ROOT = Path(__file__).resolve().parents[2]
 SCRIPTS = ROOT / "vagrant" / "provision"
