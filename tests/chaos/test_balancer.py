@@ -9,7 +9,7 @@ import pytest
 from tests.chaos.helpers.sequences import explore, replay, shorten
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 75
+COST = 60
 SECONDS = 30
 """For each random sequence."""
 SHORTEN = 120
@@ -23,7 +23,7 @@ FOUND = {
 """Corrected faults, by what went wrong."""
 
 
-@pytest.mark.parametrize("seed", range(1, 3))
+@pytest.mark.parametrize("seed", [1, pytest.param(2, marks=pytest.mark.release)])
 def test_random_sequence(seed: int) -> None:
     _, failure = explore("balancer", seed, time.monotonic() + SECONDS)
     if failure is not None:

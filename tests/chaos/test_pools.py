@@ -26,7 +26,8 @@ SETUPS = [generate(seed) for seed in range(100, 300)]
 @pytest.mark.parametrize(
     "setups",
     [
-        pytest.param([*FOUND, *EXAMPLES], id="known"),
+        pytest.param([*FOUND], id="known"),
+        pytest.param([*EXAMPLES], id="examples", marks=pytest.mark.release),
         pytest.param([str(generate(seed)) for seed in SEEDS], id="generated", marks=pytest.mark.release),
     ],
 )

@@ -10,6 +10,7 @@ import pytest
 from tests.chaos.pools.guest import ROOT, python_command
 
 
+@pytest.mark.release
 @pytest.mark.root
 @pytest.mark.timeout(1000)
 @pytest.mark.skipif(not shutil.which("linux.uml"), reason="needs linux.uml (Debian's package user-mode-linux)")

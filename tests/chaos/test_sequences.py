@@ -53,9 +53,7 @@ FOUND = {
 
 
 @pytest.mark.root
-@pytest.mark.parametrize(
-    "seed", [1, 2, pytest.param(3, marks=pytest.mark.release), pytest.param(4, marks=pytest.mark.release)]
-)
+@pytest.mark.parametrize("seed", [1, *(pytest.param(seed, marks=pytest.mark.release) for seed in (2, 3, 4))])
 def test_random_sequence(seed: int) -> None:
     _, failure = explore("directors", seed, time.monotonic() + SECONDS)
     if failure is not None:

@@ -1,7 +1,7 @@
 """Pairs of programs: each test runs with pyvrrpd and pyvrrpd, and with pyvrrpd and keepalived in both roles.
 
 The first program of a pair runs on d1, the second on d2. PYVRRP_CONTROL=1 adds two keepalived: a test that fails with
-them is wrong.
+them is wrong. The two mixed pairs show pyvrrpd in both roles, so two pyvrrpd run only before a release.
 """
 
 from __future__ import annotations
@@ -29,16 +29,18 @@ class Pair(NamedTuple):
     d2: str
 
 
+def _parameter(pair: Pair, *marks: pytest.MarkDecorator) -> object:
+    return pytest.param(pair, id="-".join(pair), marks=marks)
+
+
 def _pairs(*, since: tuple[int, ...] = ()) -> list[object]:
-    pairs = [Pair(OURS, OURS)]
-    if keepalived_version() >= since:
-        pairs += [Pair(OURS, KEEPALIVED), Pair(KEEPALIVED, OURS)]
-        if os.environ.get("PYVRRP_CONTROL"):
-            pairs.append(Pair(KEEPALIVED, KEEPALIVED))
-    return [
-        pytest.param(pair, id="-".join(pair), marks=[pytest.mark.keepalived] if KEEPALIVED in pair else [])
-        for pair in pairs
-    ]
+    if keepalived_version() < since:
+        return [_parameter(Pair(OURS, OURS))]
+    pairs = [Pair(OURS, KEEPALIVED), Pair(KEEPALIVED, OURS)]
+    if os.environ.get("PYVRRP_CONTROL"):
+        pairs.append(Pair(KEEPALIVED, KEEPALIVED))
+    with_keepalived = [_parameter(pair, pytest.mark.keepalived) for pair in pairs]
+    return [_parameter(Pair(OURS, OURS), pytest.mark.release), *with_keepalived]
 
 
 @pytest.fixture(params=_pairs())

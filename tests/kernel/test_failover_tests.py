@@ -23,7 +23,7 @@ from tests.topology.helpers.net import inside
 from tests.unit.config.helpers.files import source
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 120
+COST = 80
 
 GATEWAY = "10.71.12.1"
 
@@ -97,6 +97,7 @@ def test_nat_with_the_gateway_of_the_real_servers(bed: TrafficBed, capsys: pytes
     assert "default gateway of this real server" in " ".join(output.split())
 
 
+@pytest.mark.release
 def test_a_check_counts_only_connections_to_its_vips(bed: TrafficBed) -> None:
     bed.answer_through("DR")
     text = virtual(pool(method="DR"), method="DR")
@@ -115,6 +116,7 @@ def test_a_check_counts_only_connections_to_its_vips(bed: TrafficBed) -> None:
             assert ("IPVS" in seen) == (tested == used), (tested, used)
 
 
+@pytest.mark.release
 def test_the_probes_leave_room_below_uthreshold(bed: TrafficBed, capsys: pytest.CaptureFixture[str]) -> None:
     bed.answer_through("DR")
     weights = {"rs1": 17, "rs2": 15}

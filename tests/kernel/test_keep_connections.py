@@ -15,7 +15,7 @@ from tests.kernel.helpers.traffic_bed import CLIENT, VIP, TrafficBed
 from tests.topology.helpers.net import inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 190
+COST = 125
 
 FORGED = 5555
 """The client's port in a copy that another user makes."""
@@ -53,6 +53,7 @@ def test_connections_continue_after_a_takeover(tmp_path: Path) -> None:
             bed.until(lambda: active(bed, "d2") == 4, what="all connections are active")
 
 
+@pytest.mark.release
 def test_a_short_persistence_is_short_after_a_takeover(tmp_path: Path) -> None:
     persistent = "persistence_timeout 120"
     with contextlib.closing(TrafficBed(tmp_path, directors=2)) as bed:
@@ -79,7 +80,7 @@ def lines(bed: TrafficBed, client_port: int) -> list[list[str]]:
     return [line for line in found if int(line[2], 16) == client_port]
 
 
-@pytest.mark.parametrize("other_daemon", [False, True])
+@pytest.mark.parametrize("other_daemon", [False, pytest.param(True, marks=pytest.mark.release)])
 def test_a_backup_has_the_persistence_and_no_copies_of_other_users(tmp_path: Path, other_daemon: bool) -> None:
     persistent = "persistence_timeout 3600"
     backup = configuration(100, persistent, adverts=100)  # it must not get the client, not even for a moment

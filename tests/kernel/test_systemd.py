@@ -20,7 +20,7 @@ from tests.topology.helpers.net import Net, monitored
 from tests.waiting import until
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
-COST = 220
+COST = 185
 
 ROOT = Path(__file__).resolve().parents[2]
 CONF = Path("/etc/keepalived/keepalived.conf")
@@ -346,6 +346,7 @@ def test_jobs_of_the_master(systemd: Systemd, device: str) -> None:
             (UNITS / name).unlink()
 
 
+@pytest.mark.release
 def test_units_that_never_start(systemd: Systemd, device: str) -> None:
     """Each attempt takes some seconds. One unit is started again by pyvrrpd, the other one by systemd."""
     service = (

@@ -76,7 +76,9 @@ def has_ipv6(host: Host) -> bool:
     return settings(host)[0] == "0"
 
 
-@pytest.mark.parametrize("program", SERVERS)
+@pytest.mark.parametrize(
+    "program", [name if name == "dnsmasq" else pytest.param(name, marks=pytest.mark.release) for name in SERVERS]
+)
 def test_a_takeover_keeps_the_address_and_the_connections(lab: Lab, provider: Provider, program: str) -> None:
     provider.serve(program, seconds=20)  # so it is also renewed all the time
     for host in lab.hosts.values():
@@ -136,6 +138,7 @@ def test_the_provider_gives_another_address_and_the_first_director_returns(lab: 
     lab.until(lambda: reaches(lab.hosts["d2"]), what="d2 reaches the Internet through d1")
 
 
+@pytest.mark.release
 def test_the_provider_changes_its_router(lab: Lab, provider: Provider) -> None:
     provider.serve("dnsmasq", seconds=20)
     provider.start("d1")
@@ -243,6 +246,7 @@ def test_rules_that_were_saved_on_a_backup_can_be_loaded(lab: Lab, provider: Pro
         assert sorted(host.run("nft", "list", "tables").splitlines()) == tables
 
 
+@pytest.mark.release
 @pytest.mark.normal_priority
 def test_an_upgrade_keeps_the_address_and_ipv6(
     lab: Lab, provider: Provider, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -275,6 +279,7 @@ def test_an_upgrade_keeps_the_address_and_ipv6(
     assert MAC not in settings(lab.hosts["d2"])[3]
 
 
+@pytest.mark.release
 def test_a_firewall_of_an_earlier_release(lab: Lab, provider: Provider) -> None:
     """It names a device above the interface, which then has the address, until the rules are corrected."""
     provider.serve("dnsmasq")
@@ -310,6 +315,7 @@ def test_a_silent_provider_ends_nothing(lab: Lab, provider: Provider) -> None:
     assert provider.state("d2")["end"] == end
 
 
+@pytest.mark.release
 def test_an_address_alone_in_its_network(lab: Lab, provider: Provider) -> None:
     """A lease with a mask of 32 bits, classless routes, an MTU, and a short time."""
     router = "cb:00:71:01"
@@ -333,6 +339,7 @@ def test_an_address_alone_in_its_network(lab: Lab, provider: Provider) -> None:
     assert reaches(host)
 
 
+@pytest.mark.release
 def test_a_dead_line_behind_the_switch(lab: Lab, provider: Provider) -> None:
     provider.serve("dnsmasq")
     provider.start("d1")
@@ -346,6 +353,7 @@ def test_a_dead_line_behind_the_switch(lab: Lab, provider: Provider) -> None:
     lab.until(lambda: not provider.state("d1")["problem"], within=60, what="the line works again")
 
 
+@pytest.mark.release
 def test_the_page_of_the_modem_and_ipv6(lab: Lab, provider: Provider) -> None:
     """Both work on the master only. No route of the time as backup remains there."""
     provider.host.run_ip("address add 192.168.100.1/24 dev eth0")

@@ -214,6 +214,7 @@ def test_a_backup_without_power_has_no_copies(lab: Lab, gateways: Gateways) -> N
     lab.until(lambda: not directors(), within=40, what="d1 notices that d2 is gone")
 
 
+@pytest.mark.release
 def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> None:
     lab.start("d1", OURS, instance(priority=190, vips=(f"{GATEWAY}/24",)))
     until_master(lab, "d1")
@@ -230,6 +231,7 @@ def test_a_master_without_the_keyword_is_named(lab: Lab, gateways: Gateways) -> 
     assert "keep_connections copies nothing from 192.0.2.1: it refuses the connection" in found.stdout
 
 
+@pytest.mark.release
 def test_the_first_line_says_whether_somebody_would_take_over(lab: Lab, gateways: Gateways) -> None:
     def until_first_line(name: str, text: str) -> None:
         def first_line() -> str:

@@ -143,6 +143,7 @@ def test_the_file_of_init_with_doctor_and_a_failover_test(site: ConfinedSite) ->
     assert site.refusals() == []
 
 
+@pytest.mark.release
 @columns("guide")
 def test_the_file_of_init_for_a_service(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
@@ -208,6 +209,7 @@ def test_the_file_of_init_for_an_uplink(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
+@pytest.mark.release
 @columns("four")
 def test_a_script_of_another_user_with_a_failover_test_and_a_service_that_hangs(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
@@ -242,6 +244,7 @@ def test_a_reload_a_restart_and_a_drain(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
+@pytest.mark.release
 @columns("guide")
 def test_use_vmac_with_a_drain(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
@@ -323,6 +326,7 @@ def test_keep_connections(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
+@pytest.mark.release
 @columns("hardened")
 def test_a_priority_names_its_capability(site: ConfinedSite) -> None:
     """With hardened.conf, doctor itself has the right that the daemon lacks."""

@@ -85,7 +85,7 @@ def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, v
         pair.until_clean(name, before[name])
 
 
-@pytest.mark.parametrize(("vip", "more"), [(VIP, "vmac_xmit_base"), (VIP_6, "")])
+@pytest.mark.parametrize(("vip", "more"), [(VIP, "vmac_xmit_base"), pytest.param(VIP_6, "", marks=pytest.mark.release)])
 def test_a_switch_floods_the_frames_for_the_virtual_mac(pair: Pair, lab: Lab, vip: str, more: str) -> None:
     for host in lab.hosts.values():
         lab.net.switch.run_ip(f"link set dev {lab.net.port(host, 'eth0')} type bridge_slave learning off")
@@ -320,6 +320,7 @@ def test_a_third_director_waits_for_the_end_of_a_drain(pair: Pair, lab: Lab) -> 
     assert works(connection)
 
 
+@pytest.mark.release
 @pytest.mark.normal_priority
 def test_an_older_director_is_refused(pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch) -> None:
     add_release("0.2.0", lab.directory, monkeypatch)

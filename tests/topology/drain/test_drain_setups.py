@@ -65,6 +65,7 @@ def refusal(pair: Pair, *words: str) -> str:
     return " ".join(output.split())
 
 
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("vip", "inner"),
     [(VIP, "203.0.113.{}/24"), pytest.param(VIP_6, "2001:db8:c::{}/64 nodad", marks=pytest.mark.release)],
@@ -208,6 +209,7 @@ def test_answers_that_need_a_virtual_rule(pair: Pair, *, vip: str, router: str, 
     assert works(connection)
 
 
+@pytest.mark.release
 def test_a_program_that_stops_after_a_notify_script(pair: Pair, lab: Lab, stack: ExitStack) -> None:
     echo = pair.start("nopreempt\nnotify_backup /bin/true root")
     server, _ = (listen(stack, host, 81) for host in lab.hosts.values())
@@ -221,6 +223,7 @@ def test_a_program_that_stops_after_a_notify_script(pair: Pair, lab: Lab, stack:
     assert "closed its listener and all its connections after notify_backup ran" in " ".join(output.split())
 
 
+@pytest.mark.release
 def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stack: ExitStack) -> None:
     lab.hosts["d1"].run_ip("route add local 192.0.2.224/28 dev lo")
     unchanged = traces(lab.hosts["d1"])
@@ -236,6 +239,7 @@ def test_the_old_master_answers_arp_for_a_local_range(pair: Pair, lab: Lab, stac
     pair.until_clean("d1", unchanged)
 
 
+@pytest.mark.release
 @pytest.mark.normal_priority
 def test_both_directions_with_a_director_without_the_path_test(
     pair: Pair, lab: Lab, monkeypatch: pytest.MonkeyPatch

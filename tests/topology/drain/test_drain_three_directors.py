@@ -62,6 +62,7 @@ def site(lab: Lab) -> Iterator[ThreeDirectors]:
         yield ThreeDirectors(lab, stack)
 
 
+@pytest.mark.release
 def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")
@@ -81,6 +82,7 @@ def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: ThreeDirec
     site.finish(connections)
 
 
+@pytest.mark.release
 def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")
@@ -90,6 +92,7 @@ def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(sit
     site.finish(connections)
 
 
+@pytest.mark.release
 def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
     connections = site.connect("d1")

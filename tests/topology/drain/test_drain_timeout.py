@@ -120,6 +120,7 @@ def test_a_stop_keeps_the_connections_that_it_can(pair: Pair, lab: Lab) -> None:
         until_stopped(lab, "d1", "the client runs on the next master")
 
 
+@pytest.mark.release
 def test_a_preemption_that_waits_for_health_checks_drains_too(pair: Pair, lab: Lab) -> None:
     server = 'real_server 192.0.2.21 81 {\nMISC_CHECK {\nmisc_path "/bin/sleep 3"\nmisc_timeout 20\nwarmup 0\n}\n}'
     add_blocks(pair, f"virtual_server {VIP} 81 {{\nprotocol TCP\nlb_algo rr\nlb_kind DR\n{server}\n}}\n")
@@ -191,6 +192,7 @@ def test_two_directors_that_stop_together_do_not_wait(pair: Pair, lab: Lab, is_d
     assert (lab.holders(), lab.daemons["d1"].log().count("Entering MASTER")) == ([], 1)
 
 
+@pytest.mark.release
 def test_two_masters_that_stop_together_do_not_wait(pair: Pair, lab: Lab) -> None:
     pair.start(LONG).connect("d1")
     vip = pair.echo.vip = "192.0.2.102"
@@ -234,6 +236,7 @@ def test_a_path_that_fails_its_test_delays_neither_stop_nor_preemption(pair: Pai
     lab.until_master("d1")
 
 
+@pytest.mark.release
 def test_a_master_with_a_failed_tracker_is_not_drained(pair: Pair, lab: Lab) -> None:
     for host in lab.hosts.values():
         host.run_ip("link add uplink up type veth peer name modem")

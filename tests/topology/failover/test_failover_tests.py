@@ -213,6 +213,7 @@ def test_no_split_brain_if_the_advertisements_of_the_other_director_are_dropped(
     until_unchanged(lab, 90)
 
 
+@pytest.mark.release
 def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     """A router passes, but not a service that nothing tracks, or an address that the other director lacks."""
     vips = (f"{VIP}/24", f"{VIP_2}/32")
@@ -235,6 +236,7 @@ def test_without_known_ports(lab: Lab, run: Run, listeners: Listeners) -> None:
     assert (status, rows(output)) == (1, [f"{VIP}|ARP|here|answers", f"{VIP_2}|ARP|here|no answer"])
 
 
+@pytest.mark.release
 def test_notify_scripts_start_and_stop_the_service(lab: Lab, run: Run, listeners: Listeners) -> None:
     """The firewall stands for the service: the scripts open and close its port."""
 

@@ -104,6 +104,7 @@ def test_the_step_starts_a_router_with_an_uplink(machines: Machines) -> None:
     until(lambda: "192.0.2.10/" in machines.run("a", "ip address"), "a is master")
 
 
+@pytest.mark.release
 def test_doctor_finds_the_missing_peer_of_a_backup(machines: Machines, tmp_path: Path) -> None:
     machines.run("a", "pyvrrp init a b c --interface eth0 --vip 192.0.2.10/24")
     for name, peers in {"a": "bc", "b": "a", "c": "ab"}.items():
@@ -118,6 +119,7 @@ def test_doctor_finds_the_missing_peer_of_a_backup(machines: Machines, tmp_path:
     until(lambda: not findings(machines, "b", "unicast_peer"), "a retired director is not missing")
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("lab", [{"directors": 3, "segments": 2}], indirect=True)
 def test_three_directors_share_an_uplink(lab: Lab, tmp_path: Path) -> None:
     files = {name: tmp_path / f"{name}.init" for name in lab.hosts}

@@ -13,7 +13,7 @@ from tests.topology.helpers.lab import VIP, Lab, instance
 from tests.topology.helpers.net import monitored
 
 pytestmark = [pytest.mark.root, pytest.mark.uml]
-COST = 60
+COST = 40
 
 VRID = 51
 NAME = f"vrrp.{VRID}"
@@ -41,6 +41,7 @@ def test_an_ipvlan_advertises_from_its_own_address(lab: Lab) -> None:
     assert "192.0.2.21/24" not in lab.hosts["d1"].addresses()
 
 
+@pytest.mark.release
 def test_ipvlans_with_one_id_keep_their_names_at_a_restart(lab: Lab) -> None:
     """Unlike VMACs, they do not differ in their MAC addresses."""
     host = lab.hosts["d1"]
