@@ -300,6 +300,8 @@ def test_the_first_release_keeps_the_vip_if_it_stalls_after_an_upgrade(lab: Lab,
     replace_files(site, unpack("8a9fe8d", tmp_path / "release"))
     lab.start("d1", OURS, instance())
     lab.until_master("d1")
+    # That worker reports a new state with a delay. Its successor continues with the state that the supervisor knows.
+    lab.until(lambda: lab.daemons["d1"].instance("VI_1")["state"] == "MASTER", what="the supervisor knows the state")
     with watched_address(lab):
         os.kill(lab.daemons["d1"].vrrp_worker(), signal.SIGSTOP)  # its successor needs all files
         replace_files(site, ROOT)
