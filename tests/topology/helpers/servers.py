@@ -15,6 +15,7 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -71,17 +72,17 @@ TLS = """\
 def reserve_port(stack: ExitStack) -> int:
     """A port that stays free while its server is down, until the stack is closed.
 
-    It is no ephemeral port: a health check could get that as its source port, and then the server could not start
-    again. The name of an abstract Unix socket keeps other test processes from choosing the same port.
+    If the machine has other ports, it is no ephemeral port: a health check could get that as its source port, and then
+    the server could not start again. The name of an abstract Unix socket keeps other tests from choosing the same port.
     """
     first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    for port in range(first_ephemeral - 1, 1024, -1):
+    for port in chain(range(first_ephemeral - 1, 1024, -1), range(65535, first_ephemeral, -1)):
         lock = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         with suppress(OSError):  # another test has the name
             lock.bind(f"\0pyvrrp-test-port-{port}")
             if is_free(port):
                 return port
-    raise AssertionError(f"no port below {first_ephemeral} is free: see net.ipv4.ip_local_port_range")
+    raise AssertionError("no port is free")
 
 
 def users_of(port: int) -> str:

@@ -324,6 +324,7 @@ def test_pings(hosts: tuple[Host, Host], address: str) -> None:
 
 def test_no_client_and_no_other_test_can_get_the_port_of_a_stopped_server(servers: Servers) -> None:
     first_ephemeral = int(Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
-    assert servers.names.port < first_ephemeral
+    if first_ephemeral > 2000:  # some machines use all ports as ephemeral ports
+        assert servers.names.port < first_ephemeral
     with ExitStack() as stack:
         assert reserve_port(stack) != servers.closed
