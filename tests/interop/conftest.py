@@ -1,7 +1,7 @@
 """Pairs of programs: each test runs with pyvrrpd and pyvrrpd, and with pyvrrpd and keepalived in both roles.
 
 The first program of a pair runs on d1, the second on d2. PYVRRP_CONTROL=1 adds two keepalived: a test that fails with
-them is wrong. The two mixed pairs show pyvrrpd in both roles, so two pyvrrpd run only before a release.
+them is wrong. The mixed pairs show pyvrrpd in both roles, so where they can run, two pyvrrpd run only before a release.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ def _parameter(pair: Pair, *marks: pytest.MarkDecorator) -> object:
 
 
 def _pairs(*, since: tuple[int, ...] = ()) -> list[object]:
-    if keepalived_version() < since:
+    if not keepalived_version() or keepalived_version() < since:
         return [_parameter(Pair(OURS, OURS))]
     pairs = [Pair(OURS, KEEPALIVED), Pair(KEEPALIVED, OURS)]
     if os.environ.get("PYVRRP_CONTROL"):

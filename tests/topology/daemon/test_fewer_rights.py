@@ -143,8 +143,7 @@ def test_the_file_of_init_with_doctor_and_a_failover_test(site: ConfinedSite) ->
     assert site.refusals() == []
 
 
-@pytest.mark.release
-@columns("guide")
+@columns()
 def test_the_file_of_init_for_a_service(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     init(site, "--service nginx")
@@ -209,8 +208,7 @@ def test_the_file_of_init_for_an_uplink(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
-@pytest.mark.release
-@columns("four")
+@columns()
 def test_a_script_of_another_user_with_a_failover_test_and_a_service_that_hangs(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     configure(site, CHECK + web(TRACK))
@@ -244,8 +242,7 @@ def test_a_reload_a_restart_and_a_drain(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
-@pytest.mark.release
-@columns("guide")
+@columns()
 def test_use_vmac_with_a_drain(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     text = instance("four", interval=1, vips=(f"{VIP}/24",), more="use_vmac\n keep_connections")
@@ -326,8 +323,7 @@ def test_keep_connections(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
-@pytest.mark.release
-@columns("hardened")
+@columns()
 def test_a_priority_names_its_capability(site: ConfinedSite) -> None:
     """With hardened.conf, doctor itself has the right that the daemon lacks."""
     site.start_nginx(FIRST)

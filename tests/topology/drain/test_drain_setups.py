@@ -66,10 +66,7 @@ def refusal(pair: Pair, *words: str) -> str:
 
 
 @pytest.mark.release
-@pytest.mark.parametrize(
-    ("vip", "inner"),
-    [(VIP, "203.0.113.{}/24"), pytest.param(VIP_6, "2001:db8:c::{}/64 nodad", marks=pytest.mark.release)],
-)
+@pytest.mark.parametrize(("vip", "inner"), [(VIP, "203.0.113.{}/24"), (VIP_6, "2001:db8:c::{}/64 nodad")])
 def test_containers_and_redirect_there_and_back(pair: Pair, lab: Lab, stack: ExitStack, vip: str, inner: str) -> None:
     gateway, target = (inner.format(number).partition("/")[0] for number in (1, 2))
     servers = {}

@@ -155,7 +155,7 @@ def test_unless_last_lets_one_of_two_jobs_pass(site: SharingSite) -> None:
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("old", ["d1", pytest.param("d2", marks=pytest.mark.release)], ids=["master", "backup"])
+@pytest.mark.parametrize("old", ["d1", "d2"], ids=["master", "backup"])
 def test_unless_last_beside_a_director_with_0_10_0(
     site: SharingSite, monkeypatch: pytest.MonkeyPatch, old: str
 ) -> None:
