@@ -1,10 +1,13 @@
 """The parts of the failover lab that need neither root nor a kernel."""
 
+import asyncio
 import io
 import json
 import os
 import subprocess
 import sys
+import time
+from collections import Counter
 from pathlib import Path
 
 import pytest
@@ -19,13 +22,20 @@ LAB = Path(__file__).resolve().parents[3] / "examples" / "lab"
 
 
 @pytest.fixture
-def view(monkeypatch):
-    """examples/lab/view.py, which finds its neighbours as a program does."""
+def lab_modules(monkeypatch):
+    """Lets a test import the modules of the lab, whose names are too common to stay."""
     monkeypatch.syspath_prepend(str(LAB))
+    yield
+    for path in LAB.glob("*.py"):
+        sys.modules.pop(path.stem, None)
+
+
+@pytest.fixture
+def view(lab_modules):
+    """examples/lab/view.py, which finds its neighbours as a program does."""
     import view
 
-    yield view
-    del sys.modules["view"]
+    return view
 
 
 @pytest.mark.slow
@@ -159,3 +169,28 @@ def test_a_traceback_fails_the_lab_although_all_acts_succeed(tmp_path):
     done = subprocess.run([sys.executable, "-c", program, "--uml"], cwd=LAB, capture_output=True, text=True)
     assert done.returncode == 1
     assert "director1 logged a traceback:\nTraceback (most recent call last):\nasyncio.exc" in done.stderr
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("lost", [0, 1])
+async def test_late_answers_pass_and_lost_ones_fail(lab_modules, monkeypatch, lost):
+    """On a busy machine, the client opens few connections in its first seconds."""
+    from control import RATE, Request
+    from ecmp_control import EcmpControl
+    from ecmp_scenario import EcmpScenario
+
+    lab = EcmpControl(["pyvrrpd"], fast=True, kind="bird", patient=True)
+
+    async def start_client():
+        lab.open, lab.answered = lab.crowd, float("inf")
+
+    def answer():
+        now = time.monotonic()
+        lab.requests += [Request(now, now, name) for name in ["rs1"] * 2 * RATE + [None] * lost]
+
+    monkeypatch.setattr(lab, "start_client", start_client)
+    monkeypatch.setattr(lab, "shares", Counter)
+    asyncio.get_running_loop().call_later(2.5, answer)
+    result = await EcmpScenario(lab).traffic()
+    assert result.text.endswith(f"{2 * RATE} new ones answered, {lost} lost")
+    assert result.ok == (not lost)
