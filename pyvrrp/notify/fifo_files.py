@@ -5,11 +5,8 @@ A function that takes a path uses a disk, so a child process calls it.
 
 from __future__ import annotations
 
-import fcntl
 import os
 import stat
-import sys
-import termios
 from collections.abc import Callable, Container
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final
@@ -115,7 +112,3 @@ def read_lines(descriptor: int) -> list[bytes]:
         return os.read(descriptor, _PIPE_MAX).splitlines(keepends=True)
     except BlockingIOError:
         return []
-
-
-def unread_bytes(descriptor: int) -> int:
-    return int.from_bytes(fcntl.ioctl(descriptor, termios.FIONREAD, bytes(4)), sys.byteorder)
