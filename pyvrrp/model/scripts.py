@@ -69,7 +69,7 @@ class VrrpScript:
     fall: int = 1
     """Number of failures in a row until the script is down."""
     init_fail: bool = False
-    """The script is down until its first success."""
+    """Has no effect, as in keepalived."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

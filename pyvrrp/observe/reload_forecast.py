@@ -7,7 +7,6 @@ from dataclasses import dataclass, replace
 from ipaddress import ip_interface
 from typing import Any
 
-from pyvrrp.core.tracking.script import ScriptMachine
 from pyvrrp.core.vrrp.conditions import TRACKER_STATES, Interfaces, without_virtual
 from pyvrrp.core.vrrp.index import Index
 from pyvrrp.core.vrrp.machine import Machine
@@ -126,8 +125,6 @@ def _new_results(now: Situation, new: Config, results: _Results) -> tuple[_Resul
                 found[tracker] = result
                 continue
             untested.add(tracker)
-            if kind is Tracker.SCRIPT and tracker not in results and ScriptMachine(definition).is_up is False:
-                found[tracker] = False  # init_fail
     return found, untested
 
 

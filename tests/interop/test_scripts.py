@@ -7,7 +7,6 @@ from pathlib import Path
 import pytest
 
 from tests.interop.conftest import Pair
-from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import CALM, Lab, instance
 
 pytestmark = pytest.mark.root
@@ -50,10 +49,11 @@ def test_the_weight_of_a_script_changes_the_priority(lab: Lab, pair: Pair, tmp_p
 
 
 @pytest.mark.parametrize("init", ["init_fail", ""], ids=["init_fail", "plain"])
-def test_the_initial_state_of_a_script(lab: Lab, init: str) -> None:
-    """With init_fail, a script counts as failed until it has succeeded `rise` times. Otherwise once is enough."""
-    # With init_fail, the fifth success must follow the first advertisement, otherwise the first success precede it.
-    text, advert_int = SECURE, 0.1 if init else CALM
+def test_the_initial_state_of_a_script(lab: Lab, program: str, init: str, tmp_path: Path) -> None:
+    """The first success counts at once, and nothing reports FAULT before it: notify_fault may shut a database down."""
+    notes = tmp_path / "notes"
+    notify = f"notify \"/bin/sh -c 'echo $2 >> {notes}'\"\n"
+    text = "global_defs {\n    script_user root\n}\n"
     for number, weight in enumerate((0, -50, 50), start=1):
         name, vrid = f"s{number}", 50 + number
         text += (
@@ -62,21 +62,20 @@ def test_the_initial_state_of_a_script(lab: Lab, init: str) -> None:
         text += instance(
             f"V{number}",
             priority=150,
-            interval=advert_int,
+            interval=CALM,  # the first success must precede the first advertisement
             vrid=vrid,
             vips=(f"192.0.2.{vrid}/24",),
-            more=f"track_script {{\n{name}\n}}\n",
+            more=f"track_script {{\n{name}\n}}\n{notify}",
         )
-    began = lab.start("d1", OURS, text)
+    lab.start("d1", program, text)
 
     def priorities(vrid: int) -> list[int]:
         return list(dict.fromkeys(advert.priority for advert in lab.adverts("d1", vrid=vrid)))
 
-    wanted = {51: [150], 52: [100, 150], 53: [150, 200]} if init else {51: [150], 52: [150], 53: [200]}
+    wanted = {51: [150], 52: [150], 53: [200]}
     lab.until(lambda: {vrid: priorities(vrid) for vrid in wanted} == wanted, what=f"{wanted}")
-    faulty = "V1) Entering FAULT STATE" in lab.daemons["d1"].log()
-    assert faulty is bool(init)
-    assert (lab.adverts("d1", vrid=51)[0].at - began > 4) or not init, "four more runs, a second apart"
+    lab.until(lambda: notes.exists() and notes.read_text().count("MASTER") == 3, what="all scripts have run")
+    assert "FAULT" not in notes.read_text()
 
 
 def test_notify_scripts_have_the_arguments_of_keepalived(lab: Lab, program: str, tmp_path: Path) -> None:

@@ -74,13 +74,17 @@ def effects(old: str, new: str, *, backups: str = "") -> dict[str, str]:
         (instance(DOWN), "tracked interface down: down"),
         (instance().replace("/24", "/24 dev down"), "interface down: down, which carries a virtual address"),
         (instance("unicast_fault_no_peer\nunicast_src_ip 192.0.2.1"), "no unicast peer: unicast_peer is empty"),
-        (script("new", "init_fail") + instance(tracks("new")), "tracked script failed: new"),
         ("track_file f {\nfile /number\nweight 0\n}\n" + instance("track_file {\nf\n}"), "tracked file: f is 3"),
         (instance(interface="bare"), "no source address: bare has no address of its own to advertise from"),
     ],
 )
 def test_a_master_goes_to_fault(new: str, reason: str) -> None:
     assert effects(instance(), new)["a"].startswith(f"it is MASTER now, and goes to FAULT ({reason}): {LEAVE}")
+
+
+def test_init_fail_changes_no_forecast() -> None:
+    plain, with_init_fail = (script("new", more) + instance(tracks("new")) for more in ("", "init_fail"))
+    assert effects(instance(), with_init_fail) == effects(instance(), plain)
 
 
 def test_a_failed_script_loses_its_weight() -> None:

@@ -42,13 +42,10 @@ def test_rise_and_fall(rise: int, fall: int, results: str, states: str) -> None:
     assert play(machine(rise=rise, fall=fall), results) == states
 
 
-def test_unknown_until_the_first_result_unless_init_fail() -> None:
-    assert machine().is_up is None
-    assert machine(init_fail=True).is_up is False
-
-
-def test_with_init_fail_rise_successes_are_needed() -> None:
-    assert play(machine(init_fail=True, rise=2), "+-++") == "DDDU"
+@pytest.mark.parametrize("init_fail", [False, True])
+def test_unknown_until_the_first_result_which_counts_at_once(init_fail: bool) -> None:
+    assert machine(init_fail=init_fail).is_up is None
+    assert play(machine(init_fail=init_fail, rise=2), "+-++") == "UDDU"
 
 
 def test_it_runs_at_once_and_every_interval() -> None:
