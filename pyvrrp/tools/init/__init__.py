@@ -5,6 +5,7 @@
 | writes the files; checks the options, and asks for missing ones | `command`, `options` |
 | the configuration of each director | `pair` |
 | --server: the virtual servers; what is known about the service behind a port | `pool`, `ports` |
+| --server: which ports form one pool | `port_groups` |
 | --service: the tracker for a service that runs on each director | `service` |
 | the notes and the next steps that it prints | `steps` |
 """

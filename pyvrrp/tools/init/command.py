@@ -107,7 +107,7 @@ def _only_master_reaches_pool(pair: Pair) -> bool:
         return False
     own = read_network().own_addresses - {gateway.ip}
     return (
-        all(server.address in gateway.network for server in pair.pool.servers)
+        all(server.address in gateway.network for pool in pair.pools for server in pool.servers)
         and any(address in pair.vip.network for address in own)
         and not any(address in gateway.network for address in own)
     )

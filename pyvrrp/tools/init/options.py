@@ -6,7 +6,7 @@ import re
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_interface
 from typing import TypeVar
 
@@ -21,6 +21,7 @@ from pyvrrp.tools.diagnosis.gather import has_director
 from pyvrrp.tools.diagnosis.own_network import find_mac, find_route, read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import METHODS, Pool, parse_server
+from pyvrrp.tools.init.port_groups import group_ports, service_of
 from pyvrrp.tools.init.ports import find_profile
 from pyvrrp.tools.init.service import LocalService, parse_service
 
@@ -37,11 +38,16 @@ class Options:
     password: str | None = None
     preempt: bool | None = None
     servers: Sequence[str] = ()
-    port: int | None = None
+    port: int | Sequence[int] | None = None
     method: str | None = None
     gateway: str | None = None
     uplink: str | None = None
     services: Sequence[str] = ()
+    virtualhost: str | None = None
+
+    @property
+    def vip_ports(self) -> Sequence[int]:
+        return [self.port] if isinstance(self.port, int) else self.port or ()
 
 
 def choose(options: Options) -> Pair:
@@ -89,13 +95,20 @@ def choose(options: Options) -> Pair:
     preempt = options.preempt
     if preempt is None:
         preempt = asks and typer.confirm("Does the first director take over again when it comes back?", default=False)
-    pool = choose_pool(options, vip) if options.servers or options.port or options.method or options.gateway else None
+    wants_pool = options.servers or options.port or options.method or options.gateway
+    pools = choose_pools(options, vip) if wants_pool else []
     uplink = value(options.uplink, "--uplink", "", parse_uplink, None) if options.uplink is not None else None
     if uplink is not None and uplink.interface == interface:
         raise typer.BadParameter(f"{interface} connects the directors", param_hint="--uplink")
     services = [value(name, "--service", "", parse_service, None) for name in options.services]
     if asks and not services:
         services = _ask_for_service()
+    site_name = None
+    if options.virtualhost is not None:
+        site_name = value(options.virtualhost, "--virtualhost", "", parse_site_name, None)
+    elif asks and any(pool.profile.is_web for pool in pools):
+        site_name = _ask_optional("Name of the web site (virtualhost), such as www.example.com", parse_site_name)
+    pools = _with_site_name(pools, site_name)
     return Pair(
         vip=vip,
         more_vips=tuple(more_vips),
@@ -103,7 +116,8 @@ def choose(options: Options) -> Pair:
         router_id=router_id,
         password=password,
         preempt=preempt,
-        pool=pool,
+        pool=pools[0] if pools else None,
+        more_pools=tuple(pools[1:]),
         uplink=uplink,
         services=tuple({service.name: service for service in services}.values()),
     )
@@ -136,42 +150,88 @@ def _check_vips(vips: Sequence[Interface], options: Options) -> None:
     raise typer.BadParameter(reason, param_hint="--vip")
 
 
-def _ask_for_service() -> list[LocalService]:
-    def parsed(answer: str) -> list[LocalService]:
+def _ask_optional(question: str, parse: Callable[[str], T]) -> T | None:
+    """Ask for a value that the operator can leave out."""
+
+    def parsed(answer: str) -> list[T]:  # with None, typer would ask again
         try:
-            return [] if answer.strip().lower() in ("none", "no", "n", "") else [parse_service(answer)]
+            return [] if answer.strip().lower() in ("none", "no", "n", "") else [parse(answer)]
         except ValueError as error:
             raise typer.BadParameter(str(error)) from error
 
-    question = "Service on the directors that the address follows, such as haproxy"
     try:
-        services: list[LocalService] = typer.prompt(question, default="none", value_proc=parsed)
+        values: list[T] = typer.prompt(question, default="none", value_proc=parsed)
     except typer.Abort:
         if sys.stdin.isatty():  # Ctrl-C
             raise
         typer.echo()  # a script may answer only the other questions
-        return []
-    return services
+        return None
+    return values[0] if values else None
 
 
-def choose_pool(options: Options, vip: Interface) -> Pool:
-    """The virtual server of the command line. Raises typer.BadParameter."""
+def _ask_for_service() -> list[LocalService]:
+    service = _ask_optional("Service on the directors that the address follows, such as haproxy", parse_service)
+    return [] if service is None else [service]
+
+
+def _with_site_name(pools: Sequence[Pool], name: str | None) -> list[Pool]:
+    """Give the name to the pools of the web site. Raises typer.BadParameter if there are none."""
+    if name is None:
+        return list(pools)
+    of_site = [pool for pool in pools if pool.profile.is_web]
+    if not of_site:  # then the name shows what an unknown port is for
+        of_site = [pool for pool in pools if _may_be_web(pool)]
+    if not of_site:
+        reason = "only the checks of web servers use it: add one, such as --server 192.0.2.21:443"
+        raise typer.BadParameter(reason, param_hint="--virtualhost")
+    return [replace(pool, virtualhost=name) if pool in of_site else pool for pool in pools]
+
+
+def _may_be_web(pool: Pool) -> bool:
+    services = {service_of(port) for port in (pool.port, *pool.server_ports)}
+    return pool.protocol is not Protocol.UDP and services <= {None, "HTTP", "HTTPS"}
+
+
+def choose_pools(options: Options, vip: Interface) -> list[Pool]:
+    """The pools of the command line: one for each protocol of the servers' ports. Raises typer.BadParameter."""
+    servers = [server for server, _ in _parse_servers(options)]
+    try:
+        groups = group_ports([server.port for server in servers], options.vip_ports)
+    except ValueError as error:
+        raise typer.BadParameter(str(error), param_hint="--port") from error
+    method = options.method or _usual_method(servers, vip)
+    pools = []
+    for group in groups:
+        texts = [
+            text for text, server in zip(options.servers, servers, strict=True) if server.port in group.server_ports
+        ]
+        pools.append(choose_pool(replace(options, servers=texts, port=group.vip_port, method=method), vip))
+    return pools
+
+
+def _parse_servers(options: Options) -> list[tuple[Endpoint, Protocol | None]]:
     if not options.servers:
         raise typer.BadParameter("--port, --method and --gateway need --server")
     try:
-        parsed = [parse_server(text) for text in options.servers]
+        return [parse_server(text) for text in options.servers]
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--server") from error
+
+
+def _usual_method(servers: Sequence[Endpoint], vip: Interface) -> str:
+    return "DR" if all(server.address in vip.network for server in servers) else "NAT"
+
+
+def choose_pool(options: Options, vip: Interface) -> Pool:
+    """One pool with all servers of these options. Raises typer.BadParameter."""
+    parsed = _parse_servers(options)
     servers = tuple(server for server, _ in parsed)
-    near = all(server.address in vip.network for server in servers)
-    method = (options.method or ("DR" if near else "NAT")).upper()
-    port = options.port or servers[0].port
+    method = (options.method or _usual_method(servers, vip)).upper()
+    port = options.vip_ports[0] if options.vip_ports else servers[0].port
     if method not in METHODS:
         raise typer.BadParameter(f"{method}: write NAT, DR or TUN", param_hint="--method")
     if method != "TUN" and any(server.address.version != vip.version for server in servers):
         raise typer.BadParameter(f"{method} needs real servers with IPv{vip.version}", param_hint="--server")
-    if method != "NAT" and any(server.port != port for server in servers):
-        raise typer.BadParameter(f"{method} cannot change the port: use --method NAT", param_hint="--port")
     gateway = device = None
     if options.gateway is not None:
         if method != "NAT":
@@ -182,13 +242,31 @@ def choose_pool(options: Options, vip: Interface) -> Pool:
             raise typer.BadParameter(str(error), param_hint="--gateway") from error
         device = _device(gateway, direct=True)
         device = None if device == options.interface else device
-    return Pool(
+    pool = Pool(
         port=port,
         method=method,
         servers=servers,
         gateway=gateway,
         gateway_device=device,
         protocol=_common_protocol(parsed, port),
+    )
+    _check_ports(pool)
+    return pool
+
+
+def _check_ports(pool: Pool) -> None:
+    """Raise typer.BadParameter if the method cannot forward the port of the VIP to those of the servers."""
+    if pool.method == "NAT" or pool.server_ports == [pool.port]:
+        return
+    reason = f"{pool.method} cannot change the port"
+    if pool.tls_warning:  # NAT would not help
+        raise typer.BadParameter(f"{reason}. {pool.tls_warning}", param_hint="--port")
+    if len(pool.server_ports) == 1:
+        raise typer.BadParameter(f"{reason}: use --method NAT", param_hint="--port")
+    raise typer.BadParameter(
+        f"{reason}, but the ports {listing(map(str, pool.server_ports))} would form one pool. For that, use"
+        " --method NAT. If they are different services, write only one of them, and copy its block in the files",
+        param_hint="--server",
     )
 
 
@@ -264,6 +342,16 @@ def parse_password(text: str) -> str:
     if re.fullmatch(r"[\w.-]{1,8}", text, re.ASCII):
         return text
     raise ValueError("write up to eight letters, digits, dots, hyphens or underscores")
+
+
+def parse_site_name(text: str) -> str:
+    """The name as a browser sends it. The TLS handshake allows neither a port nor a final dot."""
+    name = text.strip().lower().removesuffix(".")
+    if not name.isascii():
+        raise ValueError(f"{text}: write the name in its ASCII form (Punycode), which contains xn--")
+    if len(name) > 253 or not all(re.fullmatch(r"\w[\w-]{0,62}", label) for label in name.split(".")):
+        raise ValueError(f"{text}: write one host name, such as www.example.com, without https://, a port or a path")
+    return name
 
 
 def _device(vip: Interface, *, direct: bool = False) -> str | None:

@@ -32,11 +32,18 @@ class Pair:
     """For auth_hmac. Without it, each machine in the network can connect to a director with keep_connections."""
     tracks_pool: bool = False
     more_vips: tuple[Interface, ...] = ()
+    more_pools: tuple[Pool, ...] = ()
+    """They have the method and the gateway of `pool`."""
 
     @property
     def vips(self) -> tuple[Interface, ...]:
         """All shared addresses. The first one has the family of the instance."""
         return self.vip, *self.more_vips
+
+    @property
+    def pools(self) -> tuple[Pool, ...]:
+        """One pool for each balanced port of the VIP."""
+        return () if self.pool is None else (self.pool, *self.more_pools)
 
     def text(self, priority: int) -> str:
         """Write the configuration for the director with this priority."""
@@ -55,8 +62,8 @@ class Pair:
             *self._tracking_lines(),
             ("}", ""),
         ]
-        if self.pool is not None:
-            lines += self.pool.lines(self.vip)
+        for pool in self.pools:
+            lines += pool.lines(self.vip)
         return "".join(_format_line(text, comment) for text, comment in lines)
 
     def _takeover_lines(self) -> list[tuple[str, str]]:

@@ -13,10 +13,11 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Interface
+from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Host, Service
 from pyvrrp.tools.diagnosis.real_server import real_server
-from pyvrrp.tools.init.ports import Profile, find_profile
+from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, Profile, find_profile, web_profile
 
 METHODS: Final = {
     "NAT": "each needs the shared gateway as its default gateway",
@@ -57,10 +58,38 @@ class Pool:
     """None: the device of the instance."""
     protocol: Protocol | None = None
     """None: the command line names no protocol, so the port decides."""
+    virtualhost: str | None = None
+    """The name of the web site. A pool with a name gets web checks, even on an unknown port."""
 
     @property
     def profile(self) -> Profile:
-        return find_profile(self.port, self.servers[0].port, self.protocol)
+        profile = find_profile(self.port, self.servers[0].port, self.protocol)
+        if self.virtualhost is not None and not profile.is_web:
+            return web_profile(self.port, self.servers[0].port)
+        return profile
+
+    @property
+    def server_ports(self) -> list[int]:
+        return list(dict.fromkeys(server.port for server in self.servers))
+
+    @property
+    def tls_warning(self) -> str:
+        """Says so if only one side of the director has TLS, judging by the ports. Otherwise it is empty."""
+        if not self.profile.is_web:
+            return ""
+        for port in self.server_ports:
+            if self.port in HTTPS_PORTS and port in HTTP_PORTS:
+                return (
+                    f"Directors do not end TLS: they only forward packets. Clients of port {self.port} speak HTTPS,"
+                    f" but port {port} of the servers usually speaks plain HTTP."
+                    " Give the web servers the certificate, and write their HTTPS port in --server."
+                )
+            if self.port in HTTP_PORTS and port in HTTPS_PORTS:
+                return (
+                    f"Directors do not add TLS: they only forward packets. Clients of port {self.port} speak plain"
+                    f" HTTP, but port {port} of the servers usually speaks HTTPS. Write their HTTP port in --server."
+                )
+        return ""
 
     @property
     def is_persistent(self) -> bool:
@@ -91,6 +120,8 @@ class Pool:
         else:
             yield "    lb_algo wlc", "new connections go to the server with the fewest"
         yield f"    protocol {protocol.name}", ""
+        if self.virtualhost is not None:
+            yield f"    virtualhost {self.virtualhost}", "the site that the checks ask for"
         # With inhibit_on_failure, a persistent client would never leave a failed server.
         # Neither would a UDP client that keeps its port.
         if self.is_persistent:
@@ -109,6 +140,10 @@ class Pool:
         for check in profile.checks:
             yield f"        {check} {{", _CHECK_COMMENTS.get(check, "")
             yield from _REQUEST_LINES.get(check, ())
+            if self.virtualhost is not None:
+                yield "            http_protocol 1.1", "some servers refuse HTTP/1.0"
+                if check == "SSL_GET":
+                    yield "            enable_sni", "the TLS handshake names the site too"
             yield f"            connect_timeout {profile.connect_timeout}", profile.timeout_comment
             yield "            retry 1", ""
             yield "            delay_before_retry 1", ""
@@ -118,6 +153,11 @@ class Pool:
     def hints(self) -> Iterator[str]:
         """Paragraphs about what the operator must know of this service."""
         profile = self.profile
+        if len(self.server_ports) > 1:
+            ports = listing(map(str, self.server_ports))
+            yield f"The ports {ports} of the servers form one pool, behind port {self.port} of the VIP."
+        if self.tls_warning:
+            yield self.tls_warning
         if profile.protocol_hint:
             yield profile.protocol_hint.format(port=self.servers[0].port)
         if profile.hint:

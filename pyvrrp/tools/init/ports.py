@@ -111,6 +111,14 @@ PROFILES: Final = {
     51820: _usually_udp("WireGuard"),
 }
 """The well-known ports."""
+HTTP_PORTS: Final = frozenset(port for port, profile in PROFILES.items() if profile is _HTTP)
+HTTPS_PORTS: Final = frozenset(port for port, profile in PROFILES.items() if profile is _HTTPS)
+
+
+def web_profile(vip_port: int, server_port: int) -> Profile:
+    """The profile of a web site on an unknown port. Ports such as 9443 are usual for HTTPS."""
+    is_https = any(port % 1000 == 443 for port in (vip_port, server_port))
+    return _HTTPS if is_https else _HTTP
 
 
 def _profile_of_ports(vip_port: int, server_port: int) -> Profile:

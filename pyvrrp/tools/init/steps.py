@@ -38,8 +38,31 @@ def service_notes(pair: Pair) -> Iterator[str]:
         )
     for service in pair.services:
         yield from service.warnings
-    if pair.pool is not None:
-        yield from pair.pool.hints()
+    if pair.more_pools:
+        ports = listing(str(pool.port) for pool in pair.pools)
+        yield (
+            f"The ports {ports} of the VIP each have their own virtual server."
+            " In `pyvrrp drain` and `pyvrrp server`, an address without a port means all ports of that machine."
+        )
+    yield from dict.fromkeys(hint for pool in pair.pools for hint in pool.hints())
+    yield from _web_notes([pool for pool in pair.pools if pool.profile.is_web])
+
+
+def _web_notes(pools: Sequence[Pool]) -> Iterator[str]:
+    """Say how the checks of these web pools can pass although the application is dead."""
+    if not pools:
+        return
+    if pools[0].virtualhost is None:
+        yield (
+            "The checks name no site, so they ask each server for its default site. That site can answer while"
+            " your application is dead, or refuse the check while the application works."
+            " If your site has a name, run init again with --force and --virtualhost NAME."
+        )
+    if not any("SSL_GET" in pool.profile.checks for pool in pools):
+        yield (
+            "The checks use plain HTTP, and a redirect to HTTPS passes them even if the application is dead."
+            " If your site has HTTPS, also write each server with port 443."
+        )
 
 
 def _paragraph(text: str, *commands: str) -> str:
@@ -55,8 +78,8 @@ def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     if not is_in_image:  # the next container may not have these paths
         files = "files" if is_pair else "file"
         yield _paragraph(f"Try the {files} without a network:", f"pyvrrp simulate {join(paths)}")
-    if pair.pool is not None:
-        yield from _pool_steps(pair.pool, pair.vip)
+    if pair.pools:
+        yield from _pool_steps(pair.pools, pair.vip)
     if copies := _copy_instructions(paths, pair):
         yield "".join(map(_paragraph, copies))
     where = "each director" if is_pair else "the director"
@@ -90,19 +113,21 @@ def _copy_instructions(paths: Sequence[str], pair: Pair) -> list[str]:
     return sentences
 
 
-def _pool_steps(pool: Pool, vip: Interface) -> Iterator[str]:
-    commands = pool.commands(vip)
+def _pool_steps(pools: Sequence[Pool], vip: Interface) -> Iterator[str]:
+    commands = pools[0].commands(vip)  # a real server needs the same setup for all ports
     check = ""
-    if pool.method != "NAT":
-        check = _paragraph("Real servers do not need pyvrrp. If one has it, you can check its setup:", commands.pop())
+    if pools[0].method != "NAT":
+        commands.pop()
+        doctors = (pool.commands(vip)[-1] for pool in pools)
+        check = _paragraph("Real servers do not need pyvrrp. If one has it, you can check its setup:", *doctors)
     yield _paragraph("On each real server, run as root:", *commands) + check
     own = read_network().own_addresses
-    if any(server.address in own for server in pool.servers):
+    if any(server.address in own for pool in pools for server in pool.servers):
         return  # on such a director, expire_nodest_conn would break connections at a failover
-    if pool.is_persistent:
+    if any(pool.is_persistent for pool in pools):
         return  # without inhibit_on_failure, it would break them at each failed check
     purpose = "Let clients that are connecting to a dead server reach another one."
-    if Protocol.UDP in pool.profile.protocols:
+    if any(Protocol.UDP in pool.profile.protocols for pool in pools):
         purpose = "Let the clients of a dead server reach another one."
     # This machine may not be a director, and the address of the other director is unknown.
     yield _paragraph(
