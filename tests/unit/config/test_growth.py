@@ -88,7 +88,7 @@ def work(text: str) -> int:
 @pytest.mark.parametrize("kind", KINDS)
 def test_four_times_the_lines_need_four_times_the_work(kind: str) -> None:
     make = KINDS[kind]
-    work(make(2))  # the first use imports modules
+    work(make(MANY))  # the first use imports modules, and fills caches
     fixed = work(make(1))
     assert work(make(MANY)) - fixed < 1.2 * MANY / FEW * (work(make(FEW)) - fixed)
 
