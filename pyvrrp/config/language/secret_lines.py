@@ -3,7 +3,7 @@
 The option ``secret`` of a keyword declares them (`schema`). Such a line usually has a mistake, so a keyword also counts
 if it is misspelled, is in the wrong block, or has ``=`` before its value. A key is also recognized by its form, because
 its keyword is too short for that, and because an editor can wrap its long line. A secret without any keyword is
-recognized by the word before it.
+recognized by the word before it. A parameter may have a password as its value, or may stand for its keyword.
 """
 
 from __future__ import annotations
@@ -19,6 +19,12 @@ from pyvrrp.url_passwords import hide_url_passwords
 _KEYWORD: Final = r"""(?:^\s*["'+>-]|(?<![^\s{}=]))([A-Za-z_][\w-]*+)(?:[=:]\s*|\s+|(?=["{]\S))"""
 _VALUE: Final = r'(?:[#!](?=\S)|\{\s+(?=[^\s}#!]))?(?:"[^"]*"?|[^{}#!"]|(?<!\s)[#!]|[{}]++(?=\S))*'
 """The text up to a brace or a comment. A brace, ``#`` or ``!`` in a word was probably meant as a part of the value."""
+_NO_ADDRESS: Final = r"(?![0-9A-Fa-f:./]++(?!\S))"
+_NAME: Final = r"[$%]++[({\s]?[\w-]++[)}]?"
+_DEFINITION: Final = rf"(?:export\s+)?(?:{_NAME}\s*+(?::?=|:{_NO_ADDRESS})|[A-Z][A-Z0-9_]*+\s*+=)\s*+"
+"""``$NAME=``, also with a typing mistake, or as a shell has it. ``${PREFIX}::1`` is an address."""
+_LEADING_PARAMETER: Final = r"\$\{?\w++\}?\s++"
+_HOST: Final = r"\s*+(?:@\S++\s++)?"
 _SHORT: Final = 5
 """A keyword of up to this length must be spelled correctly, because too many words are similar to it."""
 _OTHER_NAMES: Final = frozenset({"pass", "_pass", "pwd", "auth_pwd", "auth_key"})
@@ -65,11 +71,27 @@ def _secrets(line: str) -> tuple[re.Match[str], ...]:
             value = re.compile(_VALUE).match(line, keyword.end())
             if value is not None and (is_declared or not _begins_with_known_word(value[0])):
                 values.append(value)
+    if (value := _text_after_parameter(line)) is not None:
+        values.append(value)
     keys = list(re.finditer(_LIKE_A_KEY, line))
     keys += (word for word in re.finditer(_BASE64_KEY, line) if _looks_random(word[0]))
     if keys and _is_about_something_else(line.split(maxsplit=1)[0]):
         keys = []
     return (*values, *keys)
+
+
+def _text_after_parameter(line: str) -> re.Match[str] | None:
+    """The rest of a line that defines a parameter, or begins with one. ``$VIP dev eth0`` has no secret."""
+    rest = re.compile(r".+")
+    if definition := re.match(_HOST + _DEFINITION, line):
+        return rest.match(line, definition.end())
+    parameter = re.match(_HOST + _LEADING_PARAMETER, line)
+    if parameter is None:
+        return None
+    words = line[parameter.end() :].split()
+    if not words or words[0] in ("{", "}", "#", "!") or (len(words) > 1 and blocks_of(words[0])):
+        return None
+    return rest.match(line, parameter.end())
 
 
 def _begins_with_known_word(text: str) -> bool:

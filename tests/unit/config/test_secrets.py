@@ -115,6 +115,45 @@ def test_a_line_with_a_mistake_shows_no_secret(path: str, word: str, line: str, 
 
 
 @pytest.mark.parametrize(
+    "line",
+    [
+        "$PW = VALUE",
+        "$PW =VALUE",
+        "$PW VALUE",
+        "$ PW=VALUE",
+        "$$PW=VALUE",
+        "${PW}=VALUE",
+        "$(PW)=VALUE",
+        "$MY-PW=VALUE",
+        "$PW: VALUE",
+        "$PW:VALUE",
+        "$PW:=VALUE",
+        "$PW\u00a0=VALUE",
+        '$PW = "a VALUE"',
+        "$PW = a{VALUE}",
+        "$PW = a#VALUE",
+        "$PW = a$VALUE",
+        "PW=VALUE",
+        "export PW=VALUE",
+        "@^other $PW = VALUE",
+    ],
+)
+def test_a_mistyped_definition_of_a_parameter_shows_no_secret(line: str) -> None:
+    text = line.replace("VALUE", MARKER) + "\n" + PLACES["vrrp_instance/authentication"] % "auth_pass $PW"
+    problems = loaded(text).problems
+    assert 1 in [problem.span.line for problem in problems]
+    assert leaks({"check": repr(problems), "config": render(source(text), origins=True)}) == {}
+
+
+@pytest.mark.parametrize("line", ["$K VALUE", "${K} VALUE", "$UNDEFINED VALUE", '$K "VALUE', "$K VALUE VALUE"])
+def test_a_parameter_in_the_place_of_the_keyword_shows_no_secret(line: str) -> None:
+    text = "$K=auth_pass\n" + PLACES["vrrp_instance/authentication"] % line.replace("VALUE", secret())
+    problems = loaded(text).problems
+    assert problems
+    assert leaks({"check": repr(problems), "config": render(source(text), origins=True)}) == {}
+
+
+@pytest.mark.parametrize(
     "word",
     ["auth_password", "auth_passwd", "authpass", "auth-pass", "AUTH_PASS", "pasword", "auth pass", "pass", "auth_pwd"],
 )
@@ -151,6 +190,12 @@ def test_a_short_secret_is_recognized_by_its_place(block: str) -> None:
         "authentication {",
         "authentication { auth_type PASS }",
         "auth_type AH # old",
+        "$VIP dev eth0",
+        "$VIP/24 label eth0:1",
+        "$BLOCK {",
+        "${PREFIX}::1/64 dev eth0",
+        "FE80::1/64",
+        "priorty=100",
         "include /etc/keepalived/sites/Frontend2/main_instance",
     ],
 )
