@@ -1,6 +1,7 @@
 """The drains of real servers. `commands.drain` has the commands, and `core.lvs.drain_orders` makes the decisions.
 
 lookup               finds the real servers that a command names
+new_servers          finds the virtual servers and the ports for `pyvrrp server add`
 drains               reads and saves which of them are drained
 pools                reads the health of the pools, and says how one fares without a server
 orders               turns a command into orders, and puts them into effect
