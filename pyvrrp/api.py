@@ -24,6 +24,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
 from datetime import timedelta
+from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
@@ -35,7 +36,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.daemon.commands.failover import Outcome
 from pyvrrp.daemon.commands.names import name_problem
-from pyvrrp.daemon.commands.table import COMMANDS
+from pyvrrp.daemon.commands.table import ALLOW_DATABASE, COMMANDS
 from pyvrrp.daemon.configuration import format_problem
 from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
@@ -68,7 +69,7 @@ from pyvrrp.observe.status import DrainSnapshot, Status
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.drain_wait import follow_drain
-from pyvrrp.tools.failover_client import run_test
+from pyvrrp.tools.failover_client import run_test, send_to_any_release
 from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
 from pyvrrp.tools.replay.replay import Decision
@@ -271,6 +272,7 @@ def failover(
     *,
     force: bool = False,
     drain: Micros | timedelta | None = None,
+    allow_database: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> FailoverResult:
@@ -280,9 +282,11 @@ def failover(
     With `force`, it gives up the VIPs in any case.
 
     With `drain`, the open TCP connections of this director continue for this long at most. The function returns after
-    the handover: `wait_for_drain` waits for the connections.
+    the handover: `wait_for_drain` waits for the connections. A drain in front of a database can lose writes, so it
+    raises RefusedError, unless `allow_database` is true.
     """
-    result = _read(FailoverResult, _run("failover", _with_drain({"name": name, "force": force}, drain), socket, netns))
+    arguments = _with_drain({"name": name, "force": force}, drain, allow_database)
+    result = _read(FailoverResult, _run("failover", arguments, socket, netns))
     if result.outcome is Outcome.RETURNED:
         refused = f"; advertisements of {result.refused} were refused" if result.refused else ""
         raise RefusedError(f"no other director took over {name}, so this one is master again{refused}")
@@ -297,13 +301,15 @@ def failover_test(
     check: str | None = None,
     force: bool = False,
     drain: Micros | timedelta | None = None,
+    allow_database: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
 ) -> Report:
     """Hand `name` over, test the new master, and take the VIPs back, as `pyvrrp failover --test` does.
 
     A failed test raises no error: compare the `ending` of the result with `Ending.PASSED`. The notify scripts run as in
-    a real failover, so do not test a database that they promote.
+    a real failover. In front of a database, the test can lose writes, so it raises RefusedError, unless
+    `allow_database` is true.
 
     `ports`, such as ``["443", "53/udp"]``, replaces the ports that the daemon finds. The new master has the time
     `timeout` to answer. `check` is a shell command that must succeed. This process runs it before the handover, while
@@ -312,20 +318,30 @@ def failover_test(
     """
     timeout, drain = _micros("timeout", timeout), _micros("drain", drain)
     _check("failover-test", {"name": name, "ports": ports, "timeout": timeout, "check": check, "drain": drain})
-    _check("failover", {"name": name, "force": force})
+    _check("failover", {"name": name, "force": force, ALLOW_DATABASE: allow_database})
     if check is not None and not check.strip():
         raise RefusedError("the check is empty. Nothing was changed")
     daemon = _find(socket, netns, part=OVERVIEW)
     if not force:
         check_successor(daemon.status, name)
     check_release(daemon, "test a failover")
-    return run_test(daemon.path, name, ports=ports, timeout=timeout, check=check, drain=drain, force=force)
+    return run_test(
+        daemon.path,
+        name,
+        ports=ports,
+        timeout=timeout,
+        check=check,
+        drain=drain,
+        force=force,
+        allow_database=allow_database,
+    )
 
 
 def resume(
     name: str,
     *,
     drain: Micros | timedelta | None = None,
+    allow_database: bool = False,
     force: bool = False,
     socket: StrPath | None = None,
     netns: str | None = None,
@@ -334,11 +350,10 @@ def resume(
 
     With `drain`, it returns after this director has preempted, if it does. The open TCP connections of the other
     director then continue for this long at most: see `wait_for_drain`. With `force`, the drain begins even if it
-    cannot keep all of them, or if a port is closed here.
+    cannot keep all of them, or if a port is closed here. For `allow_database`, see `failover`.
     """
-    result = _run(
-        "resume", _with_drain({"name": name, "force": True} if force else {"name": name}, drain), socket, netns
-    )
+    arguments = _with_drain({"name": name, "force": True} if force else {"name": name}, drain, allow_database)
+    result = _run("resume", arguments, socket, netns)
     return _read(bool, result.get("resumed") if isinstance(result, dict) else result)
 
 
@@ -363,7 +378,9 @@ def wait_for_drain(name: str, *, socket: StrPath | None = None, netns: str | Non
     return None
 
 
-def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None) -> dict[str, Any]:
+def _with_drain(arguments: dict[str, Any], drain: Micros | timedelta | None, allow_database: bool) -> dict[str, Any]:
+    if allow_database is not False:  # `_check` refuses a value of another type
+        arguments = {**arguments, ALLOW_DATABASE: allow_database}
     return arguments if drain is None else {**arguments, "drain": drain}
 
 
@@ -511,9 +528,10 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
         check_release(daemon, "run this command")
     if arguments.get(UNLESS_LAST):
         check_unless_last(daemon.status)
-    partial: list[str] = []
-    result = run_command(daemon.path, name, arguments, COMMAND_TIMEOUT_SECONDS, partial.append)
-    for text in partial:
+    problems: list[str] = []
+    send = partial(run_command, daemon.path, name, timeout=COMMAND_TIMEOUT_SECONDS, warn=problems.append)
+    result = send_to_any_release(send, arguments)
+    for text in problems:
         warnings.warn(text, RuntimeWarning, stacklevel=3)
     return result
 

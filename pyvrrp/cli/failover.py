@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from functools import partial
 from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
@@ -12,14 +13,15 @@ from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
 from pyvrrp.daemon.commands.names import describe_known
+from pyvrrp.daemon.commands.table import ALLOW_DATABASE
 from pyvrrp.errors import UsageError
-from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError
 from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
-from pyvrrp.tools.failover_client import end_test, run_test
+from pyvrrp.tools.failover_client import end_test, run_test, send_to_any_release
 from pyvrrp.units import Micros, seconds
 
 
@@ -73,6 +75,7 @@ def failover(
     *,
     force: bool = False,
     drain: Micros | None = None,
+    allow_database: bool = False,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
@@ -87,7 +90,10 @@ def failover(
     elif name:  # --force does not wait for the status of a worker that hangs
         _warn_of_differences(find_daemon(path=socket, netns=netns, part=DAEMON).status)
     warned = () if drain is None else _warn_of_scripts(name, socket, netns)
-    result = call("failover", {"name": name, "force": force, "drain": drain}, socket=socket, netns=netns)
+    arguments: dict[str, JSON] = {"name": name, "force": force, "drain": drain}
+    if allow_database:
+        arguments[ALLOW_DATABASE] = True
+    result = send_to_any_release(partial(call, "failover", socket=socket, netns=netns), arguments)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
@@ -148,6 +154,7 @@ def try_failover(
     check: str | None = None,
     force: bool = False,
     drain: Micros | None = None,
+    allow_database: bool = False,
     socket: str | None = None,
     netns: str | None = None,
 ) -> int:
@@ -173,7 +180,16 @@ def try_failover(
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     warned = () if drain is None else _warn_of_scripts(name, daemon.path, None)
     try:
-        report = run_test(daemon.path, name, ports=named, timeout=timeout, check=check, drain=drain, force=force)
+        report = run_test(
+            daemon.path,
+            name,
+            ports=named,
+            timeout=timeout,
+            check=check,
+            drain=drain,
+            force=force,
+            allow_database=allow_database,
+        )
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:
@@ -205,6 +221,7 @@ def resume(
     name: str | None = None,
     *,
     drain: Micros | None = None,
+    allow_database: bool = False,
     force: bool = False,
     socket: str | None = None,
     netns: str | None = None,
@@ -214,9 +231,12 @@ def resume(
     if force and drain is None:
         raise UsageError("--force needs --drain")
     name = _only_name(_status(socket, netns)) if name is None else name
-    result = call(
-        "resume", {"name": name, "drain": drain, **({"force": True} if force else {})}, socket=socket, netns=netns
-    )
+    arguments: dict[str, JSON] = {"name": name, "drain": drain}
+    if force:
+        arguments["force"] = True
+    if allow_database:
+        arguments[ALLOW_DATABASE] = True
+    result = send_to_any_release(partial(call, "resume", socket=socket, netns=netns), arguments)
     ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
     if ended and drain is not None and drain_id is None:

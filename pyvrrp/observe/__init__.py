@@ -31,6 +31,7 @@
 | which ports of the master would be closed here after a takeover | `port_comparison` |
 | the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |
 | what a new master starts or reloads; reading the user's scripts | `master_actions`, `script_texts` |
+| signs of a database, which the failover test and drains refuse | `databases` |
 | the result of pyvrrp failover and of its test | `failover_report` |
 | what pyvrrp drain and undrain learn about a real server | `server_report` |
 | the drain that a restart would end; a new Python that needs a restart | `restart_obstacle`, `replaced_python` |

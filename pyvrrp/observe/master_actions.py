@@ -11,7 +11,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.program_settings import Binding
-from pyvrrp.observe.script_texts import SHELLS, Read, command_text, texts_of
+from pyvrrp.observe.script_texts import SHELLS, Read, texts_of, with_called_scripts
 
 _HARMLESS: Final = frozenset(
     {
@@ -35,8 +35,6 @@ _PREFIX: Final = 5
 """Number of letters that the names of a program and its unit have in common: mysqld and mysql."""
 _RELOADS: Final = ("HUP", "SIGHUP", "USR2", "SIGUSR2", "docker", "podman", "pg")
 """Words with which a script can reload a program without its name. `_words` splits pg_ctl into pg and ctl."""
-_MAX_NESTED: Final = 20
-"""Maximum number of other scripts that are read for a script."""
 
 
 class Start(IntEnum):
@@ -106,10 +104,7 @@ def _of_script(command: Command, read: Read) -> MasterActions:
     programs = {word for script in scripts for word in _programs(script)} if scripts else words[:1]
     if all(program.rpartition("/")[2] in _HARMLESS for program in programs):
         return MasterActions(may_start=False, words=frozenset())
-    text = command_text(command, read)
-    paths = list(dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run)/[\w./-]+", text)))[:_MAX_NESTED]
-    nested = (script for script in map(read, paths) if script and script.startswith("#!"))
-    return MasterActions(may_start=True, words=_words("\n".join([text, *nested])))
+    return MasterActions(may_start=True, words=_words(with_called_scripts(command, read)))
 
 
 def _programs(script: str) -> set[str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import stat
 from collections.abc import Callable, Iterator
 from shutil import which
@@ -18,6 +19,8 @@ Read: TypeAlias = Callable[[str], str | None]
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
 _TEXT_MAX: Final = 256 * 1024
 """Maximum number of bytes that are read of a script."""
+_MAX_NESTED: Final = 20
+"""Maximum number of other scripts that are read for a script."""
 
 
 def read_script(program: str) -> str | None:
@@ -59,3 +62,13 @@ def command_text(command: Command, read: Read) -> str:
     for path, text in texts_of(words, read):
         texts.append(with_values(without_comments(text), words[words.index(path) + 1 :] if path else ()))
     return "\n".join(dict.fromkeys(texts))
+
+
+def with_called_scripts(command: Command, read: Read) -> str:
+    """The `command_text`, followed by the texts of the scripts whose paths it has."""
+    text = command_text(command, read)
+    paths = list(dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run|var|mnt|data)/[\w./-]+", text)))[
+        :_MAX_NESTED
+    ]
+    nested = (script for script in map(read, paths) if script and script.startswith("#!"))
+    return "\n".join([text, *nested])

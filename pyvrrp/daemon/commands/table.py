@@ -21,6 +21,8 @@ if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON
 
 Arguments: TypeAlias = "Mapping[str, JSON]"
+ALLOW_DATABASE: Final = "allow-database"
+"""The argument that lets a failover test or a drain go on in front of a database."""
 
 
 class Daemon(Protocol):
@@ -82,7 +84,9 @@ def _test_line(name: str, arguments: Arguments) -> str:
     ports = arguments.get("ports")
     options = (f" --port {port}" for port in ports or ["none"]) if isinstance(ports, list) else ()
     check = " --check COMMAND" if arguments.get("check") else ""  # only the caller knows the command
-    return f"pyvrrp failover {arguments.get('name')} --test{''.join(options)}{check}{_drain_option(arguments)}"
+    allowed = f" --{ALLOW_DATABASE}" if arguments.get(ALLOW_DATABASE) else ""
+    line = f"pyvrrp failover {arguments.get('name')} --test{''.join(options)}{check}{allowed}"
+    return line + _drain_option(arguments)
 
 
 def _always(arguments: Arguments) -> bool:
@@ -138,7 +142,12 @@ async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
     return await report.run(daemon.running, arguments, shared.queries.read if shared else None)
 
 
-@_command("failover", {"name": str, "force": bool, "drain": int}, is_volatile=_always, disturbs_stop=_always)
+@_command(
+    "failover",
+    {"name": str, "force": bool, "drain": int, ALLOW_DATABASE: bool},
+    is_volatile=_always,
+    disturbs_stop=_always,
+)
 async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
         from pyvrrp.daemon.failover import drain as failover_drain
@@ -158,7 +167,7 @@ async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command(
     "resume",
-    {"name": str, "force": bool, "drain": int},
+    {"name": str, "force": bool, "drain": int, ALLOW_DATABASE: bool},
     is_volatile=lambda given: given.get("drain") is not None,
     disturbs_stop=_always,
 )
@@ -174,15 +183,27 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command(
     "failover-test",
-    {"name": str, "ports": list, "timeout": int, "check": str, "drain": int, "force": bool, "end": bool},
+    {
+        "name": str,
+        "ports": list,
+        "timeout": int,
+        "check": str,
+        "drain": int,
+        "force": bool,
+        "end": bool,
+        ALLOW_DATABASE: bool,
+    },
     is_volatile=_always,
     disturbs_stop=lambda given: not given.get("end"),
     is_event=lambda given: not given.get("end"),
     describe=_test_line,
 )
 async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
+    from pyvrrp.daemon.commands import databases
     from pyvrrp.daemon.failover import testing
 
+    if not arguments.get("end"):
+        await databases.check_this_director(daemon.running.config, arguments, databases.TEST)
     return await testing.run(daemon, arguments)
 
 

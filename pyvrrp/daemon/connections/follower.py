@@ -15,7 +15,15 @@ from typing import TYPE_CHECKING, Any, Final
 from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.daemon.connections.binding_pools import binding_pools
-from pyvrrp.daemon.connections.messages import ANSWERS, DIRECTOR, DRAINS, QUESTIONS, updated
+from pyvrrp.daemon.connections.messages import (
+    ANSWERS,
+    DATABASE_ANSWERS,
+    DATABASE_QUESTIONS,
+    DIRECTOR,
+    DRAINS,
+    QUESTIONS,
+    updated,
+)
 from pyvrrp.daemon.connections.other_directors import Peer, may_have_released_vips
 from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.daemon.connections.place import (
@@ -37,6 +45,7 @@ from pyvrrp.observe.status import ConnectionsSnapshot, DrainSnapshot, InternetSn
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros
 
 if TYPE_CHECKING:
+    from pyvrrp.daemon.commands.databases import DatabaseQuestions
     from pyvrrp.daemon.connections.questions import Questions
     from pyvrrp.daemon.drain.deprecation import Deprecate
     from pyvrrp.daemon.drain.drains import Drains
@@ -94,6 +103,8 @@ class ConnectionsProcess(StateFollower):
         self._config: Config
         self.listeners |= self._pair.listeners
         self.listeners |= {topic: partial(self._receive_question, topic) for topic in (QUESTIONS, ANSWERS)}
+        for topic in (DATABASE_QUESTIONS, DATABASE_ANSWERS):
+            self.listeners[topic] = partial(self._receive_database_message, topic)
         self.listeners[DRAINS] = lambda peer, text: self.drains.receive(peer, text)
         self._drains: Drains | None = None
 
@@ -192,6 +203,16 @@ class ConnectionsProcess(StateFollower):
     def _receive_question(self, topic: str, peer: str, text: str) -> None:
         if text:
             self._questions.receive(topic, peer, text)
+
+    @cached_property
+    def database_questions(self) -> DatabaseQuestions:
+        from pyvrrp.daemon.commands.databases import DatabaseQuestions  # only a failover test or a drain needs it
+
+        return DatabaseQuestions(self)
+
+    def _receive_database_message(self, topic: str, peer: str, text: str) -> None:
+        if text:
+            self.database_questions.receive(topic, peer, text)
 
     @property
     def reports(self) -> dict[str, object]:

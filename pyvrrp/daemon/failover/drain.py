@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from pyvrrp.core.drain.machines import connect_timeout, describe_action
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION, describe_count
 from pyvrrp.core.drain.rules import sample_table
-from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.commands import databases, failover
 from pyvrrp.daemon.drain.requirements import unmet_requirement
 from pyvrrp.daemon.drain.survey import backup_actions, check_instances
 from pyvrrp.daemon.processes.helper_process import shielded
@@ -170,6 +170,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     name, duration = str(arguments["name"]), read_duration(arguments)
+    await databases.check_this_director(daemon.running.config, arguments, databases.DRAIN)
     instances, states = await _find(daemon.running, name)
     if all(state.state != "MASTER" for state in states):  # a second command follows the drain of the first one
         result = await failover.run(daemon.running, arguments)
@@ -178,6 +179,8 @@ async def _hand_over(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         return {**result, "drain": None if link is None else link.drains.find_own(name)}
     with refusing():
         drains = await connected_drains(daemon, instances, wait_for_all=True)
+    await databases.check_other_directors(daemon.services.link, arguments, databases.DRAIN)
+    with refusing():
         drain = await drains.hand_over(instances, duration, force=arguments.get("force") is True)
     try:
         result = await failover.run(daemon.running, arguments)
@@ -198,6 +201,7 @@ async def resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     running, duration = daemon.running, read_duration(arguments)
+    await databases.check_this_director(running.config, arguments, databases.DRAIN)
     instances, states = await _find(running, str(arguments["name"]))
     loop = asyncio.get_running_loop()
     end = loop.time() + _RECOVERY_SECONDS
@@ -210,6 +214,8 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         if obstacle:
             raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
+    await databases.check_other_directors(daemon.services.link, arguments, databases.DRAIN)
+    with refusing():
         drain = await drains.take_over(instances, duration, force=arguments.get("force") is True)
     try:
         resumed = await failover.resume(running, arguments)

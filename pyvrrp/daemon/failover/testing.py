@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Membership
 from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY, OWNER_PRIORITY, handover_time
-from pyvrrp.daemon.commands import failover
+from pyvrrp.daemon.commands import databases, failover
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
 from pyvrrp.daemon.failover import drain as failover_drain
 from pyvrrp.daemon.failover.checks import CallerSilentError, Check
@@ -92,6 +92,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
             connected = await failover_drain.connected_drains(daemon, instances, wait_for_all=True)
             drains = failover_drain.RoundTrip(connected, duration, force=arguments.get("force") is True)
             failover_drain.check_way_back()
+    await databases.check_other_directors(daemon.services.link, arguments, databases.TEST)
     _refuse(running, name, await failover.read_states(running, names))
     if running.test is not None:
         raise BadRequestError(f"the failover test of {running.test.name} is still running")

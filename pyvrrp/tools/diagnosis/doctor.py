@@ -55,6 +55,7 @@ from pyvrrp.tools.diagnosis.director import (
     own_devices,
     return_paths,
 )
+from pyvrrp.tools.diagnosis.drain_timeout import drained_databases
 from pyvrrp.tools.diagnosis.evidence import Finding
 from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagnose, read_case
 from pyvrrp.tools.diagnosis.expiry_sysctls import tcp_expiry
@@ -497,6 +498,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     firewall,
     local_services,
     stop_order,
+    drained_databases,
     neighbor_routes,
     other_prefixes,
     hidden_own_addresses,

@@ -1,12 +1,13 @@
-"""Finds settings with which `drain_timeout` cannot work."""
+"""Finds settings with which `drain_timeout` cannot work, or loses writes of a database."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from typing import Final
 
-from pyvrrp.daemon.drain_timeout.groups import draining_groups, refusal
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.config.language.source import Line
+from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups, refusal
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.units import MINUTE, Micros, format_seconds
 
@@ -17,7 +18,7 @@ _LONGEST: Final[Micros] = 28 * MINUTE
 def impossible_drains(case: Case) -> Iterator[ConfigProblem]:
     is_connected = any(instance.options and instance.options.keep_connections for instance in case.instances)
     for group in draining_groups(case.config):
-        line = case.line(max(group.instances, key=lambda instance: instance.drain_timeout or 0), "drain_timeout")
+        line = _timeout_line(case, group)
         effect = "a stop breaks the open connections"
         if not is_connected:
             fix = "write `keep_connections` into the instance, on all directors"
@@ -28,3 +29,29 @@ def impossible_drains(case: Case) -> Iterator[ConfigProblem]:
             message = "drain_timeout is too long for a reboot, which systemd forces after 30 minutes"
             effect = "the services that wait for the drain may not stop cleanly"
             yield case.problem(line, message, effect, f"write at most {format_seconds(_LONGEST)}", word=1, minor=True)
+
+
+def drained_databases(case: Case) -> Iterator[ConfigProblem]:
+    """The daemon obeys `drain_timeout` in front of a database too, because no keyword could allow that for Galera."""
+    groups = draining_groups(case.config)
+    if not groups:
+        return
+    from pyvrrp.observe.databases import MANUAL, find_signs
+
+    signs = find_signs(case.written or case.config, case.host.listeners, case.programs.read, case.host.own_addresses)
+    for group in groups:
+        sign = next((signs[name] for name in group.names if name in signs), None)
+        if sign is None:
+            continue
+        message = f"drain_timeout drains a database: {sign.text}"
+        effect = "at a stop, clients write to the databases of both directors, so writes can be lost"
+        fix = f"delete this line on all directors: {MANUAL}"
+        severity = Severity.WARNING
+        if sign.is_galera:
+            fix = "keep this line only if the database is a node of Galera, as its port 4567 suggests"
+            severity = Severity.NOTICE
+        yield case.problem(_timeout_line(case, group), message, effect, fix, severity, check="drained-database")
+
+
+def _timeout_line(case: Case, group: Group) -> Line:
+    return case.line(max(group.instances, key=lambda instance: instance.drain_timeout or 0), "drain_timeout")

@@ -1,49 +1,34 @@
-"""Whatever recommends `failover --test` also warns about databases that notify scripts promote."""
+"""One page has the warnings about databases, and the pages whose steps can harm a database link to it."""
 
 from __future__ import annotations
 
-import re
 from pathlib import Path
 
 import pytest
 
-from tests.unit.cli.helpers.commands import VIP, init, run
-from tests.unit.docs.helpers.pages import FENCE
+from pyvrrp.observe.databases import MANUAL
+from tests.unit.cli.helpers.commands import run
 
 ROOT = Path(__file__).parents[3]
-PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md"))]
-ONLY_DESCRIBE = {"compatibility.md", "keep-connections.md", "reliability.md", "security.md"}
-"""These pages may name the test in their text without the warning, because they do not advise to run it."""
-TEST = re.compile(r"pyvrrp failover[^`\n]* --test")
-WARNING = "promotes a database replica, do not use `--test`"
-LINK = "daily-use.md#test-a-failover)"
+PAGE = (ROOT / "docs/databases.md").read_text()
 
 
-def warns(text: str) -> bool:
-    return "do not test a database that they promote" in " ".join(text.split())
+@pytest.mark.parametrize("page", ["README.md", "docs/daily-use.md", "docs/drain.md", "docs/api.md"])
+def test_the_pages_about_the_test_and_drains_link_to_the_page(page: str) -> None:
+    assert "databases.md" in (ROOT / page).read_text()
 
 
-def test_the_manual_has_the_warning_once() -> None:
-    assert [page.name for page in PAGES if WARNING in page.read_text()] == ["daily-use.md"]
+def test_the_replacement_warns_before_its_first_step() -> None:
+    introduction = (ROOT / "docs/replace-keepalived.md").read_text().partition("```")[0]
+    assert "(databases.md#replace-keepalived)" in introduction
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_the_manual_links_to_the_warning_before_the_command(page: Path) -> None:
-    text = page.read_text()
-    if TEST.search(text) and page.name not in ONLY_DESCRIBE:
-        assert WARNING in text or LINK in text
-    for section in text.split("\n## "):
-        for block in FENCE.finditer(section):
-            if TEST.search(block[0]):
-                before = section[: block.start()]
-                assert WARNING in before or LINK in before, section.splitlines()[0]
+def test_messages_name_the_page_by_its_title() -> None:
+    title = PAGE.splitlines()[0].removeprefix("# ")
+    assert f'"{title}" in databases.md' in MANUAL
 
 
-def test_the_help_warns() -> None:
-    assert warns(run("failover", "--help").stdout)
-
-
-def test_init_warns(tmp_path: Path) -> None:
-    said = init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP).stdout
-    assert TEST.search(said)
-    assert warns(said)
+@pytest.mark.parametrize("command", ["failover", "resume"])
+def test_the_help_has_the_option_of_the_page(command: str) -> None:
+    assert "--allow-database" in PAGE
+    assert "--allow-database" in run(command, "--help").stdout

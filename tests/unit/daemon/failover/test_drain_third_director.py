@@ -79,7 +79,7 @@ async def test_each_command_waits_for_a_director_that_restarts(
     daemon.mock.services.link.drains.hand_over = next_step
     monkeypatch.setattr(failover_drain, "check_way_back", next_step)
     with pytest.raises(BadRequestError, match="the wait is over"):
-        await daemon.run(command.run(daemon.mock, {"name": "a", "drain": 60 * SECOND}), 99)
+        await daemon.run(command.run(daemon.mock, {"name": "a", "drain": 60 * SECOND, "allow-database": True}), 99)
     assert daemon.second == 2
 
 

@@ -24,7 +24,7 @@ def daemon(monkeypatch: pytest.MonkeyPatch) -> Mock:
     monkeypatch.setattr(failover_tests, "FailoverTest", Mock(side_effect=BadRequestError("the test begins")))
     running = Mock(config=load(source(web())).config, test=None, overrides=Mock(values={}))
     running.workers.read_instances = AsyncMock(return_value=(HEALTHY,))
-    return Mock(["running"], running=running)
+    return Mock(["running", "services"], running=running, services=Mock(["link"], link=None))
 
 
 async def answer(daemon: Mock, **arguments: Any) -> str:

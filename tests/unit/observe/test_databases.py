@@ -1,0 +1,157 @@
+"""Which sockets and notify scripts are signs of a database behind a VIP."""
+
+from __future__ import annotations
+
+from ipaddress import ip_address
+
+import pytest
+
+from pyvrrp.config import load
+from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.observe.databases import find_signs
+from tests.unit.config.helpers.files import source
+from tests.unit.tools.diagnosis.helpers.hosts import web
+
+VIP = "192.0.2.10"
+POOL = f"virtual_server {VIP} 3306 {{\nprotocol TCP\nreal_server 192.0.2.21 3306 {{\n}}\n}}\n"
+MARKED_POOL = POOL.replace(f"{VIP} 3306", "fwmark 1")
+
+
+def listener(text: str) -> Listener:
+    """Read `PROGRAM PORT` or `PROGRAM ADDRESS PORT`. The owner of `? PORT` is unknown."""
+    program, *address, port = text.split()
+    owners = () if program == "?" else (Process(name=program, pid=1, command=program),)
+    return Listener(protocol="tcp", address=ip_address(*address or ["0.0.0.0"]), port=int(port), owners=owners)
+
+
+def socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> str:
+    conf = more + web()
+    if check:
+        conf = more + 'vrrp_script check {\nscript "/check"\n}\n' + web(more="track_script {\ncheck\n}")
+    listeners = [listener(text) for text in sockets.split(", ")]
+    signs = find_signs(load(source(conf)).config, listeners, {"/check": check}.get, (), {(ip_address(VIP), in_use)})
+    return signs["web"].text if signs else ""
+
+
+def script_sign(conf: str, files: dict[str, str]) -> str:
+    signs = find_signs(load(source(conf)).config, (), files.get)
+    return signs["web"].text if signs else ""
+
+
+@pytest.mark.parametrize(
+    ("check", "sockets", "sign"),
+    [
+        ("pidof postgres", "postgres 5432", "postgres serves port 5432"),
+        ("redis-cli ping", "redis-server 6379, nginx 80", "redis-server serves port 6379"),
+        ("pidof valkey-server", "valkey-server 7000", "valkey-server serves port 7000"),
+        ("pidof nginx; pidof mariadbd", "nginx 80, mariadbd 3306", "mariadbd serves port 3306"),
+        ("pidof nginx", f"nginx 80, redis-server {VIP} 6379, redis-server 127.0.0.1 6379", "redis-server serves"),
+        ("", "mysqld 3306, sshd 22, node_exporter 9100", "mysqld serves port 3306"),
+        ("curl -f localhost:8008/primary", "patroni 8008, postgres 5432", "postgres serves port 5432"),
+        ("pidof pgbouncer", "pgbouncer 6432, postgres 127.0.0.1 5432", "pgbouncer serves port 6432"),
+        ("", "docker-proxy 5432", "docker-proxy serves port 5432"),
+        ("pidof mysqld", "? 3306", "a program serves port 3306"),
+    ],
+)
+def test_a_database_that_serves_the_vip(check: str, sockets: str, sign: str) -> None:
+    assert socket_sign(check, sockets).startswith(sign)
+
+
+@pytest.mark.parametrize(
+    ("check", "sockets"),
+    [
+        ("pidof nginx", "nginx 80, redis-server 6379"),
+        ("pidof nginx; redis-cli ping", "nginx 80, redis-server 6379"),
+        ("", "nginx 80, redis-server 6379"),
+        ("pidof pdns_server", "pdns_server 53, mariadbd 3306"),
+        ("pidof mariadbd", "mariadbd 127.0.0.1 3306"),
+        ("pidof haproxy", "haproxy 3306"),
+        ("mysqladmin ping", f"haproxy {VIP} 3306"),
+        ("", "haproxy 5000, postgres 5432, patroni 8008"),
+        ("pidof pgbouncer", "pgbouncer 5432"),
+    ],
+)
+def test_a_cache_or_a_pool_behind_a_proxy_is_no_sign(check: str, sockets: str) -> None:
+    assert socket_sign(check, sockets) == ""
+
+
+@pytest.mark.parametrize(("pool", "in_use"), [(POOL, 0), (POOL, 3306), (MARKED_POOL, 0)])
+def test_a_pool_behind_ipvs_is_no_sign_even_with_a_server_on_the_director(pool: str, in_use: int) -> None:
+    assert socket_sign("", "mariadbd 3306", more=pool, in_use=in_use) == ""
+
+
+def test_a_client_at_the_vip_shows_that_it_is_more_than_a_local_cache() -> None:
+    sign = socket_sign("pidof nginx", "nginx 80, redis-server 6379", in_use=6379)
+    assert sign == f"redis-server serves port 6379 of {VIP}"
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "redis-cli -a secret replicaof no one",
+        'CLI="/usr/bin/redis-cli"\n$CLI SLAVEOF 192.0.2.2 6379 >> $LOG',
+        "valkey-cli replicaof $PEER $PORT",
+        "echo 'slaveof no one' | nc localhost 6379",
+        "echo promoting; redis-cli slaveof no one",
+        'echo "result: $(redis-cli slaveof no one)"',
+        "redis.Redis().slaveof()",
+        "run(['redis-cli', 'replicaof', 'no', 'one'])",
+        "redis-cli -p 26379 sentinel failover shop",
+        'su - postgres -c "/usr/lib/postgresql/15/bin/pg_ctl -D $DATA promote"',
+        "$PG_CTL promote",
+        "pg_ctlcluster 15 main \\\n promote",
+        "psql -c 'SELECT pg_promote()'",
+        "touch /var/lib/postgresql/15/main/trigger",
+        "repmgr -f /etc/repmgr.conf standby promote",
+        "patronictl switchover --force",
+        'mysql -psecret -e "STOP SLAVE; RESET SLAVE ALL"',
+        "mysql <<END\nstop replica;\nEND",
+        "mariadb -e 'set global read_only=0'",
+        "mysql -e 'SET @@global.super_read_only = ON'",
+        "mysql -e \"CHANGE MASTER TO MASTER_HOST='a', MASTER_PASSWORD='secret'\"",
+    ],
+)
+def test_a_script_that_changes_a_role(line: str) -> None:
+    sign = script_sign(web(more='notify_master "/notify secret"'), {"/notify": f"#!/bin/sh\n{line}\n"})
+    assert sign.startswith("notify_master /notify changes the role of a database with ")
+    assert "secret" not in sign
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "# redis-cli replicaof no one",
+        "redis-cli del pages  # no pg_ctl promote here",
+        "echo redistribute connected > /run/routes",
+        'logger "somebody must run pg_ctl promote" || true',
+        "redis-cli config get replicaof\nsleep 1",
+        "mysql -e 'SHOW SLAVE STATUS; SELECT @@global.read_only'",
+        "psql -c 'select pg_is_in_recovery()'",
+        "systemctl start replica",
+        "touch /run/failover",
+        "sysctl -w net.ipv4.conf.eth0.promote_secondaries=1",
+    ],
+)
+def test_a_script_that_only_mentions_a_database(line: str) -> None:
+    assert script_sign(web(more="notify_master /notify"), {"/notify": f"#!/bin/sh\n{line}\n"}) == ""
+
+
+@pytest.mark.parametrize(
+    ("conf", "beginning"),
+    [
+        (web(more="notify_backup /etc/promote"), "notify_backup /etc/promote"),
+        (web(more="notify /etc/wrapper"), "notify /etc/wrapper"),
+        (web(more='notify_master "/usr/bin/redis-cli slaveof no one"'), "notify_master /usr/bin/redis-cli"),
+        (web() + "vrrp_sync_group all {\ngroup {\nweb\n}\nnotify_master /etc/promote\n}\n", "notify_master /etc/"),
+        ("global_defs {\nnotify_fifo /run/f\nnotify_fifo_script /etc/promote\n}\n" + web(), "notify_fifo_script"),
+    ],
+)
+def test_each_kind_of_notify_script_counts(conf: str, beginning: str) -> None:
+    files = {"/etc/promote": "#!/bin/sh\npg_ctl promote\n", "/etc/wrapper": "#!/bin/sh\n/etc/promote &\n"}
+    assert script_sign(conf, files).startswith(beginning)
+
+
+def test_the_sign_of_another_instance_does_not_count() -> None:
+    other = web("192.0.2.11/24", 'notify_master "/usr/bin/pg_ctl promote"').replace("web", "db")
+    config = load(source(web() + other.replace("virtual_router_id ", "virtual_router_id 1"))).config
+    assert list(find_signs(config, (), lambda path: None)) == ["db"]
