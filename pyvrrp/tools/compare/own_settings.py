@@ -10,8 +10,10 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import State, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.tools.compare.difference import Pair, difference
-from pyvrrp.tools.diagnosis.failover import GIVES_UP, always_wins, deciding_sessions, priority_range
+from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.failover import GIVES_UP, always_wins, deciding_sessions, priority_range, tracked_weights
 from pyvrrp.tools.diagnosis.machine import own_addresses
+from pyvrrp.tools.diagnosis.scripts import scripts_that_give_up
 
 _NOT_REACHED: Final = "one director gets no advertisements from the other, and both become master (split brain)"
 
@@ -41,11 +43,16 @@ def _preferences(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterato
         yield differs(Severity.NOTICE, "both have state MASTER", effect, "state")
     first, second = (left, right) if priority_range(left)[1] > priority_range(right)[1] else (right, left)
     best, worst = priority_range(first), priority_range(second)
-    if always_wins(best, worst[1]):
+    if always_wins(best, worst[1]) and not _gives_up(pair.left if first is left else pair.right, first):
         where = "here" if first is left else "there"
         message = f"the weights {where} lower the priority from {best[1]} to {best[0]}, not below {worst[1]}"
         effect = "the weights are too small: a failed tracker cannot cause a failover"
         yield differs(Severity.WARNING, message, effect, "track_interface", "track_script")
+
+
+def _gives_up(case: Case, instance: VrrpInstance) -> bool:
+    """Whether all its weighted trackers are scripts that stop the daemon, so that their weights do not matter."""
+    return scripts_that_give_up(case).issuperset(name for name, weight in tracked_weights(instance) if weight)
 
 
 def _senders(pair: Pair, left: VrrpInstance, right: VrrpInstance) -> Iterator[ConfigProblem]:

@@ -17,6 +17,7 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
+from pyvrrp.tools.diagnosis.scripts import scripts_that_give_up
 from pyvrrp.units import SECOND, format_seconds
 
 GIVES_UP: Final = "if that director fails, this one changes to FAULT, and no director has the addresses"
@@ -82,8 +83,10 @@ def always_wins(priorities: tuple[int, int], other: int) -> bool:
 
 
 def useless_weights(case: Case) -> Iterator[ConfigProblem]:
+    """Finds weights that cause no failover. A script that stops the daemon causes one by itself."""
+    giving_up = scripts_that_give_up(case)
     for instance in case.instances:
-        weights = [(name, weight) for name, weight in tracked_weights(instance) if weight]
+        weights = [(name, weight) for name, weight in tracked_weights(instance) if weight and name not in giving_up]
         names = listing(name for name, _ in weights) if weights else ""
         effect, fix = f"{instance.name} stays MASTER if the tracker fails", None
         if not weights:
