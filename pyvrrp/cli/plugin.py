@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
+from pyvrrp import __version__
 from pyvrrp.cli.show import needed_part
 from pyvrrp.observe.control import GROUP, SOCKET_DIRECTORY, ControlError, NoDaemonError, NotAllowedError, read_status
 from pyvrrp.observe.selection import UnknownNameError, as_shown, find_daemon, select_part
@@ -21,6 +22,7 @@ from pyvrrp.observe.summary import installation_problems, summarize
 from pyvrrp.observe.summary_lvs import hidden_failures
 from pyvrrp.observe.verdicts import Sentence, Verdict, worst_first, worst_verdict
 from pyvrrp.terminal import printable
+from pyvrrp.version import describe, own_commit
 
 DEFAULT_TIMEOUT_SECONDS: Final = 8.0
 """check_nrpe gives up after 10 s."""
@@ -65,6 +67,12 @@ def check(
         return _report(Verdict.UNKNOWN, f"The name {name} selects no instance, server or BFD session.")
     text = " ".join(f"{sentence.text.removesuffix('.')}." for sentence in worst_first(sentences))
     return _report(worst_verdict(sentences), text or "pyvrrpd reports no fault.", " ".join(_performance_data(shown)))
+
+
+def print_version() -> int:
+    """Print the version. Returns the exit status, which the guidelines demand: nothing was checked."""
+    sys.stdout.write(f"pyvrrp {describe(__version__, own_commit())}\n")
+    return Verdict.UNKNOWN.value
 
 
 def run_guarded(command: Callable[[], object]) -> int:

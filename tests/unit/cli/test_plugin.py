@@ -11,6 +11,7 @@ from unittest.mock import Mock
 
 import pytest
 
+from pyvrrp import __version__
 from pyvrrp.cli import plugin
 from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.observe.control import NotAllowedError, status_line
@@ -95,6 +96,22 @@ def test_a_stopped_daemon_is_critical(tmp_path: Path) -> None:
 )
 def test_a_wrong_call_is_unknown(words: str) -> None:
     assert checked(run(*words.split())).startswith("PYVRRP UNKNOWN - The command line is wrong: ")
+
+
+def test_a_replaced_python_is_a_warning(tmp_path: Path) -> None:
+    (tmp_path / "pid").touch()
+    status = of(ALONE)
+    daemon = replace(status.daemon, python=str(tmp_path / "python3"), pid_file=str(tmp_path / "pid"))
+    line = line_of(replace(status, daemon=daemon), tmp_path)
+    assert line.startswith("PYVRRP WARNING - pyvrrpd cannot send mail or replace a crashed worker")
+    assert "Run: pyvrrp restart." in line
+
+
+@pytest.mark.parametrize("words", ["--plugin -V", "-V --plugin", "--plugin --version"])
+def test_the_version_needs_no_daemon_and_is_no_success(words: str) -> None:
+    done = run("status", *words.split(), "--socket", "/nonexistent")
+    assert done.stdout.startswith(f"pyvrrp {__version__}")
+    assert done.returncode == 3
 
 
 def test_help_is_no_success_and_other_commands_keep_their_status() -> None:
