@@ -60,6 +60,8 @@ class GatewayTracker:
         self.sides = sides
         self.router: Address | None = None
         self.router_answers: bool | None = None
+        self.last_answer: Micros | None = None
+        """The last round in which `router_answers` was true. Only the status uses it."""
         self.fault = ""
         """Why the instance is cut off; empty if it is not."""
         self.is_urgent = False
@@ -223,6 +225,7 @@ class GatewayTracker:
             interface=self.interface,
             router=None if self.router is None else str(self.router),
             router_answers=self.router_answers,
+            router_silent_since=self.last_answer if self.router_answers is False else None,
             is_cut_off=bool(self.fault),
             is_armed=self.is_armed or bool(self.fault),
             detail=self.fault,
@@ -235,6 +238,7 @@ class GatewayTracker:
             return
         self.router = self.router or ip_address(previous.router)
         self.router_answers = previous.router_answers
+        self.last_answer = previous.router_silent_since
         self.fault = previous.detail
         self._ignored = set(previous.ignored_macs)
         if previous.router_answers is False:

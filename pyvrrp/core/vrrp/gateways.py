@@ -79,6 +79,8 @@ class Gateways:
                 self._update_router(machine, tracker, event.addresses)
             elif tracker.update(event.answers, event.announced, _situation(machine, tracker, event.began)):
                 outcome.announcers.append(machine)
+            if isinstance(event, NeighborsProbed) and tracker.router_answers:
+                tracker.last_answer = event.at
             if tracker.router_answers is not router_answered:
                 outcome.logs.extend(_log_router(event.at, machine.config.name, tracker, router_answered))
             if tracker.fault != fault:
