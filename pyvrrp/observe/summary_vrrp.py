@@ -6,7 +6,14 @@ from collections.abc import Iterable, Iterator, Sequence
 from shlex import quote
 from typing import Final
 
-from pyvrrp.core.vrrp.snapshot import AddressSnapshot, Cause, InstanceSnapshot, InstanceTracker, Membership
+from pyvrrp.core.vrrp.snapshot import (
+    AddressSnapshot,
+    Cause,
+    GatewaySnapshot,
+    InstanceSnapshot,
+    InstanceTracker,
+    Membership,
+)
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.net import OWNER_PRIORITY
@@ -26,6 +33,7 @@ from pyvrrp.observe.others import (
     tracked,
 )
 from pyvrrp.observe.pool_tracker import describe_takeover
+from pyvrrp.observe.role_scripts import RoleScripts
 from pyvrrp.observe.status import CloudState, Status
 from pyvrrp.observe.summary_lvs import balancing_problem, disabled_forwarding
 from pyvrrp.observe.verdicts import MAX_SENTENCES, Sentence, caution, outage_style
@@ -35,6 +43,7 @@ from pyvrrp.units import MINUTE, Micros
 _ORDER: Final = (Style.BAD, Style.WARN, Style.GOOD, Style.CALM)
 _MAX_WARNINGS: Final = 2
 _LAST_RESULT: Final = "this shows the last result"
+_ONLY_CHOOSES: Final = "This only lowers the priority: another script shows that the service works."
 _INDIRECT_TRACKERS: Final = (Tracker.FILE, Tracker.INTERFACE, Tracker.BFD)
 """Their failure does not show that clients suffer: a file may only adjust the priority, and a link may have a spare."""
 _FLAPPING_MINUTES: Final = 15
@@ -49,18 +58,23 @@ def addresses(status: Status, whole: Status) -> list[Sentence]:
     found: dict[Sentence, list[str]] = {}
     successors, earlier, unheard = status.successors, status.earlier_backups, status.unheard_masters
     failures, groups, closed = status.other_failures, _split_groups(whole), closed_port_failures(status.closed_ports)
-    without_master = whole.faults_without_master
+    without_master, cut_off = whole.faults_without_master, whole.cut_off_masters
+    roles = RoleScripts(whole.instances)
     without_ipv6 = {(vip.instance, vip.address): vip.cause for vip in whole.disabled_ipv6}
     for instance in status.instances:
         there = failures.get(instance.name)
         if instance.state == "FAULT":
             usual = _in_fault(instance, is_abandoned=instance.name in without_master)
+        elif instance.is_master and not (instance.second_master_address or instance.second_master):
+            usual = _master(instance, whole, successors.get(instance.name), there, roles)
+            if instance.name in cut_off:
+                usual = _cut_off_master(cut_off[instance.name])
         else:
-            usual = _situation(instance, whole, successors.get(instance.name), earlier.get(instance.name), there)
+            usual = _situation(instance, whole, earlier.get(instance.name))
         if instance.state == "BACKUP" and instance.sync_group in groups and instance.failover != "forced":
             usual = _in_split_group(instance, status.taken, groups[instance.sync_group])
         elif instance.state == "BACKUP" and has_master(instance, status.taken) and not instance.second_master:
-            problem = _backup_problem(instance, there, whole)
+            problem = _backup_problem(instance, there, whole, roles)
             if problem is not None:
                 usual = problem
             if instance.name in closed and (problem is None or problem.style is Style.CALM):
@@ -142,21 +156,17 @@ def _without_ipv6(instance: InstanceSnapshot, cause: str) -> Sentence | None:
     return None
 
 
-def _situation(
-    instance: InstanceSnapshot, status: Status, successor: Successor | None, earlier: str | None, there: Failures | None
-) -> Sentence:
+def _situation(instance: InstanceSnapshot, status: Status, earlier: str | None) -> Sentence:
     """A sentence in which the first ``{}`` stands for the addresses. `earlier`: another backup that would take over."""
     resume = f"pyvrrp resume {quote(instance.sync_group or instance.name)}"
     match instance.state:
-        case "MASTER" if instance.second_master_address or instance.second_master:
+        case "MASTER":
             other = instance.second_master_address or "another director"
             reason = f": {instance.second_master_reason}" if instance.second_master_reason else ""
             text = f"Two masters: this machine and {other} both have {{}} (split brain){reason}."
             if instance.second_master_has_other_vips:
                 text = f"Two masters: this machine has {{}}, and {other} has other addresses{reason}."
             return Sentence(text, Style.BAD)
-        case "MASTER":
-            return _master(instance, status, successor, there)
         case "BACKUP" if instance.second_master and has_master(instance, status.taken):
             both = f"{instance.master_address} and {instance.second_master_address} both have {{}}"
             return Sentence(f"Two masters: {both} (split brain): {instance.second_master_reason}.", Style.BAD)
@@ -190,6 +200,12 @@ def _in_fault(instance: InstanceSnapshot, *, is_abandoned: bool) -> Sentence:
     return Sentence(text, style, "tracker", f"pyvrrp show {quote(tracker)}", _LAST_RESULT, backup_checks=names)
 
 
+def _cut_off_master(gateway: GatewaySnapshot) -> Sentence:
+    text = f"This machine has {{}}, but neither the router {gateway.router} nor another director answers"
+    text += f" on {gateway.interface}, so clients are probably not served. Check the switch of that network."
+    return Sentence(text, Style.BAD)
+
+
 def _style_on_master(failed: Iterable[InstanceTracker], whole: Status) -> Style:
     """The style for trackers that fail on the director that has the VIPs."""
     kinds = {tracker.kind for tracker in failed}
@@ -200,9 +216,15 @@ def _style_on_master(failed: Iterable[InstanceTracker], whole: Status) -> Style:
 
 
 def _master(
-    instance: InstanceSnapshot, status: Status, successor: Successor | None, there: Failures | None
+    instance: InstanceSnapshot, status: Status, successor: Successor | None, there: Failures | None, roles: RoleScripts
 ) -> Sentence:
-    if failed := instance.failed_trackers:
+    failed = instance.failed_trackers
+    if not roles.are_usual(instance, failed):
+        if roles.all_harmless(instance, failed):
+            text = f"This machine has {{}}, although {describe_failures(failed)}. {_ONLY_CHOOSES}"
+            return _about_trackers(instance, text, Style.WARN, can_be_meant=True)
+        harmless = roles.harmless(instance, failed)
+        style = _style_on_master((tracker for tracker in failed if tracker not in harmless), status)
         is_weighted = any(tracker.weight for tracker in failed)
         ending = f". {successor.text}." if successor else "."
         if successor and successor.address:
@@ -212,13 +234,14 @@ def _master(
         if is_weighted and (reason := _why_it_stays_master(instance, status, there)):
             text += f" {reason}."
         is_number = all(tracker.kind == Tracker.FILE for tracker in failed)  # a file may only adjust the priority
-        return _about_trackers(instance, text, _style_on_master(failed, status), can_be_meant=is_number)
+        return _about_trackers(instance, text, style, can_be_meant=is_number)
     text = f"This machine has {{}}{successor.ending if successor else '.'}"
     if successor is None or successor.address:
         return Sentence(text, Style.GOOD)
     if there is not None:
         names = tuple(tracker.name for tracker in there.trackers)
-        return Sentence(text, Style.WARN, "takeover", "pyvrrp doctor", "", there.address, bool(there.evidence), names)
+        can_be_meant = bool(there.evidence) or roles.all_harmless(instance, there.trackers)
+        return Sentence(text, Style.WARN, "takeover", "pyvrrp doctor", "", there.address, can_be_meant, names)
     return Sentence(text, Style.WARN, "takeover", "pyvrrp doctor", _how_to_connect(status), "the other director")
 
 
@@ -246,12 +269,18 @@ def _why_it_stays_backup(instance: InstanceSnapshot, there: Failures) -> str:
     return "" if instance.preempt else " With nopreempt on this machine, a weight causes no failover."
 
 
-def _backup_problem(instance: InstanceSnapshot, there: Failures | None, status: Status) -> Sentence | None:
+def _backup_problem(
+    instance: InstanceSnapshot, there: Failures | None, status: Status, roles: RoleScripts
+) -> Sentence | None:
     """What is wrong on a backup that hears its master, or on this master. A tracker may fail on each backup, as the
     check for the primary of a database does."""
     start, failed = f"{instance.master_address} has {{}}", instance.failed_trackers
-    if there is not None:
-        text, style = f"{start}, but {there.text}.", _style_on_master(there.trackers, status)
+    if there is not None and not roles.are_usual(instance, there.trackers):
+        if roles.all_harmless(instance, there.trackers):
+            return caution(f"{start}, although {there.text}. {_ONLY_CHOOSES}")
+        harmless = roles.harmless(instance, there.trackers)
+        style = _style_on_master((tracker for tracker in there.trackers if tracker not in harmless), status)
+        text = f"{start}, but {there.text}."
         if failed:
             text += f" On this machine, {describe_failures(failed)}."
             if not there.evidence and [tracker.title for tracker in there.trackers] == [

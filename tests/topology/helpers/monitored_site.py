@@ -33,9 +33,10 @@ GLOBALS = "global_defs {\n metrics_address :9165\n vrrp_rt_priority 50\n vrrp_rl
 INIT = {
     "init": "",
     "service": "--service nginx",
+    "gateway": "",
     "pool": "--gateway 10.0.0.254/24 --server 10.0.0.21:80 --server 10.0.0.22:80",
 }
-"""The options of `pyvrrp init` for each kind of site."""
+"""The options of `pyvrrp init` for each kind of site. The directors of a gateway and a pool have a second network."""
 TRACKERS = {
     "script": 'vrrp_script web {\n script "/usr/bin/test -e /run/nginx.pid"\n user root\n timeout 30\n weight -20\n}\n',
     "process": "vrrp_track_process web {\n process nginx\n weight -20\n}\n",
@@ -85,9 +86,10 @@ class MonitoredSite:
         self.counts_late_timers = False
         """A busy test machine is no incident."""
         self.addresses = {name: [f"192.0.2.{number}"] for number, name in enumerate(setup.directors, 1)}
-        if setup.kind == "pool":
+        if setup.kind in ("gateway", "pool"):
             for number, own in enumerate(self.addresses.values(), 1):
                 own.append(f"10.0.0.{number}")
+        if setup.kind == "pool":
             self.addresses |= {"s1": ["10.0.0.21"], "s2": ["10.0.0.22"]}
         self.machines = Machines(folder, {**self.addresses, "client": [CLIENT]}, stack)
         self.run = self.machines.run

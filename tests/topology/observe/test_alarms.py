@@ -1,7 +1,8 @@
 """The table of incidents and planned actions: what a real client, the alerts, the tiles and the plugin make of each.
 
 Critical: clients are not served, or two machines have a VIP. Warning: the next fault would cause that. Planned work
-pages nobody. Each row begins with ten healthy minutes in which director a is master.
+pages nobody. The worst alert and the worst result of the plugin have the same severity, unless the row says why one
+of them cannot know. Each row begins with ten healthy minutes in which director a is master.
 """
 
 from __future__ import annotations
@@ -44,6 +45,8 @@ class Row:
     changes: str = ""
     """States that the panel "Changes of state" must show."""
     ci: bool = False
+    unknown: str = ""
+    """What Prometheus or the plugin cannot know, if their severities differ."""
 
 
 TITLES = {
@@ -61,7 +64,39 @@ BESIDE_KEEPALIVED = replace(SCRIPT, keepalived="a")
 OTHER_NAMES = replace(SCRIPT, edits=(("b", "instance main", "instance other"),))
 TWO_VIPS = replace(SCRIPT, edits=(("ab", f"{VIP}/24", f"{VIP}/24\n192.0.2.11/24"),))
 TWO_PAIRS = Setup("script", "abcd", second_pair="cd")
+GATEWAY_LINES = "nopreempt\ntrack_gateway\nvirtual_ipaddress_excluded {\n10.0.0.254/24 dev eth1\n}"
+UNCONNECTED_GATEWAY = Setup("gateway", edits=(("ab", "nopreempt", GATEWAY_LINES),))
+GATEWAY = Setup("gateway", edits=(("ab", "nopreempt", f"{GATEWAY_LINES}\nkeep_connections"),))
+SILENT_ROUTER = replace(GATEWAY, edits=(*GATEWAY.edits, ("ab", "track_gateway", "track_gateway 192.0.2.99")))
 
+
+def writer_and_reader(lines: str = "") -> Setup:
+    """nginx stands for a database. Director a has the primary, and b has the replica and the VIP for readers."""
+    works = "/usr/bin/test -e /run/nginx.pid"
+    edits = [("ab", "weight -20", ""), ("ab", r"priority \d+", f"priority 100\n{lines}")]
+    for director, primary, replica in (("a", works, "/bin/false"), ("b", "/bin/false", works)):
+        checks = {"replica": replica, "alive": works}
+        scripts = (
+            f'vrrp_script {name} {{\nscript "{run}"\nuser root\ntimeout 30\n}}\n' for name, run in checks.items()
+        )
+        edits += [(director, works, primary), (director, r"\Z", "".join(scripts) + READER)]
+    return replace(SCRIPT, edits=tuple(edits))
+
+
+READER = """vrrp_instance reader {
+interface eth0
+virtual_router_id 11
+virtual_ipaddress {
+192.0.2.11/24
+}
+track_script {
+web weight 5
+replica weight 10
+alive
+}
+}
+"""
+READER_ON_REPLICA = do.until_metric("b", 'keepalived_vrrp_state{iname="reader', 2)
 DROP_VRRP = do.firewall("a b", "ip protocol 112 drop")
 TYPO = ("virtual_ipaddress ", "virtual_ipadress ")
 DRAIN = on("a", "pyvrrp drain 10.0.0.21")
@@ -71,6 +106,15 @@ IPV6_VIP = "state BACKUP\nvirtual_ipaddress_excluded {\nfd00::10/64\n}"
 NO_SPARE = "VrrpNobodyWouldTakeOver"
 NO_QUORUM = "VirtualServerWithoutQuorum! VirtualServerWithoutQuorum"
 HALF_A_DAY = 13 * 60
+CONNECTED = do.until_metric("a", "pyvrrp_vrrp_takeover_possible")
+SWITCH_FAILS = [do.unplug(port) for port in ("b-0", "a-0", "client-0")]
+SERVERS_UNPLUGGED = on("switches", "ip link set b-1 down; ip link set a-1 down")
+ROUTER_DIES = on("client", "sysctl -w net.ipv4.conf.eth0.arp_ignore=8")  # as a client, it still works
+
+NO_MACHINE = "the plugin cannot run on a dead machine"
+NO_DAEMON = "without a running instance, the plugin cannot know whether another director serves"
+NO_HISTORY = "the plugin judges one moment, and cannot know when this began or happened"
+NO_CONNECTION = "without keep_connections, the plugin cannot know the state of the other director"
 
 
 def pool_with(lines: str) -> Setup:
@@ -84,31 +128,31 @@ TABLE = [
     Row("backup loses power", SERVICE, [power_off("b")],
         "all", f"DirectorDown {NO_SPARE}", "directors", "1-"),
     Row("master loses power", SCRIPT, [power_off("a")],
-        "all", "DirectorDown", "directors", "-0", changes="MASTER", ci=True),
+        "all", "DirectorDown", "directors", "-0", changes="MASTER", ci=True, unknown=NO_CONNECTION),
     Row("both lose power", SERVICE, [power_off("b"), hold(6), power_off("a")],
-        "none", "AllDirectorsDown! DirectorDown", "all", "--", ci=True),
+        "none", "AllDirectorsDown! DirectorDown", "all", "--", ci=True, unknown=NO_MACHINE),
     Row("both stay dead for over a day", SCRIPT, [power_off("ab")],
-        "none", "AllDirectorsDown! DirectorDown", "all", "--", minutes=26 * 60),
+        "none", "AllDirectorsDown! DirectorDown", "all", "--", minutes=26 * 60, unknown=NO_MACHINE),
     Row("both lose power with Prometheus", SCRIPT, [power_off("ab"), do.stop_prometheus],
-        "none", "AllDirectorsDown! DirectorDown", "all", "--"),
+        "none", "AllDirectorsDown! DirectorDown", "all", "--", unknown=NO_MACHINE),
     Row("both have never answered", INIT, [power_off("ab"), do.start_monitoring_now],
-        "none", "AllDirectorsDown! DirectorDown", "all", "--"),
+        "none", "AllDirectorsDown! DirectorDown", "all", "--", unknown=NO_MACHINE),
     Row("daemon of backup stopped", INIT, [on("b", STOP)],
-        "all", "DirectorDown", "directors", "02"),
+        "all", "DirectorDown", "directors", "02", unknown=NO_DAEMON),
     Row("both daemons stopped", SCRIPT, [on("b a", STOP)],
         "none", "AllDirectorsDown! DirectorDown", "all", "22"),
     Row("one of three stopped", Setup("service", "abc"), [on("c", STOP)],
-        "all", "", "directors", "002"),
+        "all", "", "directors", "002", unknown=NO_DAEMON),
     Row("one of three forgotten", Setup("init", "abc"), [on("c", STOP)],
-        "all", "DirectorDownForgotten", "directors", "002", minutes=HALF_A_DAY),
+        "all", "DirectorDownForgotten", "directors", "002", minutes=HALF_A_DAY, unknown=NO_DAEMON),
     Row("metrics of master missing", SCRIPT, [do.firewall("a", "tcp dport 9165 reject with tcp reset")],
-        "all", "DirectorDown", "directors", "00"),
+        "all", "DirectorDown", "directors", "00", unknown="Prometheus cannot know that the director is healthy"),
     Row("worker crashes", INIT, [do.kill_worker],
-        "all", "DirectorWorkerRestarted", "", "00"),
+        "all", "DirectorWorkerRestarted", "", "00", unknown=NO_HISTORY),
     Row("worker keeps crashing", INIT, [do.keep_killing_worker],
-        "all", "DirectorIncomplete DirectorWorkerRestarted", "directors", "02"),
+        "all", "DirectorIncomplete DirectorWorkerRestarted", "directors", "02", unknown=NO_DAEMON),
     Row("master pauses", INIT, [do.pause_master],
-        "all", "VrrpTimersLate", "", "00"),
+        "all", "VrrpTimersLate", "", "00", unknown=NO_HISTORY),
 
     # Trackers.
     Row("nginx dead on master", SERVICE, [on("a", STOP_NGINX)],
@@ -122,13 +166,13 @@ TABLE = [
     Row("script repaired", SCRIPT,
         [on("a", STOP_NGINX), until_master("b"), on("b", STOP_NGINX), until_master("a"), hold(8),
          on("a b", START_NGINX)],
-        "all", "", "", "10", minutes=1, earlier="TrackedServiceFailsOnMaster!"),  # a cannot see the repair of b
+        "all", "", "", "10", minutes=1, earlier="TrackedServiceFailsOnMaster!", unknown=NO_CONNECTION),
     Row("process dead on backup", PROCESS, [on("b", STOP_NGINX)],
         "all", "TrackerFails", "", "01"),
     Row("process dead on both", PROCESS, [on("b a", STOP_NGINX)],
         "none", "TrackedServiceFailsOnMaster! TrackerFails", "", "22"),
     Row("process runs only on master", PROCESS, [on("b", STOP_NGINX), do.start_monitoring_now],
-        "all", "", "", "01"),
+        "all", "", "", "01", unknown="the plugin cannot know that the process has never run on a backup"),
     Row("flapping", SCRIPT, [do.flap],
         "all", "VrrpFlapping", "", "11"),
     Row("BFD neighbor silent", INIT, [reload("b", "vrrp_instance", BFD)],
@@ -155,23 +199,51 @@ TABLE = [
         [on("a b", "umask 077; echo test >/run/token"), reload("ba", "nopreempt", "cloud hetzner /run/token")],
         "all", "VrrpNotInCloud! VrrpNotInCloud", "", "21"),
 
+    # A gateway with track_gateway.
+    Row("switch of clients fails", GATEWAY, [CONNECTED, *SWITCH_FAILS],
+        "none", "VrrpMasterCutOff!", "", "21", ci=True),
+    Row("switch fails without keep_connections", UNCONNECTED_GATEWAY, SWITCH_FAILS,
+        "none", "VrrpMasterCutOff!", "", "01", unknown=NO_CONNECTION),
+    Row("router dies", GATEWAY, [CONNECTED, ROUTER_DIES, do.until_metric("a", "pyvrrp_vrrp_router_silent")],
+        "all", "", "", "00"),
+    Row("backup reboots beside a router that never answered", SILENT_ROUTER, [CONNECTED, power_off("b")],
+        "all", f"DirectorDown {NO_SPARE}", "directors", "1-"),
+    Row("backup loses the servers", UNCONNECTED_GATEWAY, [on("switches", "ip link set b-1 down")],
+        "all", "VrrpFault", "", "01"),
+    Row("both lose the servers", GATEWAY, [CONNECTED, SERVERS_UNPLUGGED],
+        "none", "VrrpNoMaster! VrrpFault", "no-master", "22"),
+    Row("both lose the servers without keep_connections", UNCONNECTED_GATEWAY, [SERVERS_UNPLUGGED],
+        "none", "VrrpNoMaster! VrrpFault", "no-master", "22", ci=True),
+
+    # A database with a VIP for writers, which the client uses, and one for readers.
+    Row("writer and reader", writer_and_reader(), [READER_ON_REPLICA],
+        "all", "VrrpFault TrackedScriptFails", "", "11"),
+    Row("connected writer and reader", writer_and_reader("keep_connections"), [READER_ON_REPLICA],
+        "all", f"VrrpFault TrackedScriptFails {NO_SPARE}", "", "11"),
+    Row("reader falls back to the primary", writer_and_reader(), [READER_ON_REPLICA, on("b", STOP_NGINX)],
+        "all", "VrrpFault TrackedScriptFails", "", "11"),
+    Row("both databases down", writer_and_reader(), [READER_ON_REPLICA, on("b a", STOP_NGINX)],
+        "none", "VrrpNoMaster! VrrpFault TrackedScriptFails", "no-master", "22"),
+
     # Mistakes.
     Row("refused reload", SERVICE, [reload("a", r"(?s).+", "")],
         "all", "DirectorReloadFailed", "", "10"),
     Row("typo on both", SCRIPT, [reload("ba", *TYPO)],
         "none", "ConfigErrorRemovedAddress!", "no-master", "21", ci=True),
     Row("typo on backup", SCRIPT, [reload("b", "vrrp_instance", "vrrp_instanse")],
-        "all", "ConfigErrorRemovedAddress", "", "02"),  # without an instance, b cannot hear the master
+        "all", "ConfigErrorRemovedAddress", "", "02", unknown=NO_DAEMON),
     Row("typo undone", INIT,
         [reload("ba", "vrrp_instance", "vrrp_instanse"), hold(5), on("a b", "pyvrrp reload --previous")],
         "all", "", "", "00", earlier="ConfigErrorRemovedAddress!"),
     Row("typo outlasts a restart", SCRIPT,
         [reload("ba", *TYPO), hold(5), on("b a", STOP), do.start("a"), do.start("b")],
-        "none", "ConfigErrorRemovedAddress!", "no-master", "00", minutes=90),  # only Prometheus remembers the VIP
+        "none", "ConfigErrorRemovedAddress!", "no-master", "00", minutes=90,
+        unknown="a new daemon cannot know that the file had this VIP"),
     Row("VIP deleted on master", TWO_VIPS, [reload("a", f"{VIP}/24", "")],
-        "none", "VrrpNoMaster!", "no-master", "01"),
+        "none", "VrrpNoMaster!", "no-master", "01",
+        unknown="the plugin cannot know whether this VIP is new, or has had clients"),
     Row("forgotten failover", SERVICE, [on("a", "pyvrrp failover")],
-        "all", "VrrpFailoverForgotten", "", "00", minutes=HALF_A_DAY),
+        "all", "VrrpFailoverForgotten", "", "00", minutes=HALF_A_DAY, unknown=NO_HISTORY),
 
     # Planned work.
     Row("reload and restart", SERVICE, [on("a", "pyvrrp reload"), hold(1), on("a", "pyvrrp restart"), hold(1)],
@@ -195,7 +267,7 @@ TABLE = [
     Row("keepalived is master", BESIDE_KEEPALIVED, [],
         "all", "", "", "-0", ci=True),
     Row("stopped beside keepalived", BESIDE_KEEPALIVED, [on("b", STOP)],
-        "all", "DirectorDown", "all", "-2"),
+        "all", "DirectorDown", "all", "-2", unknown=NO_DAEMON),
     Row("fault beside keepalived", BESIDE_KEEPALIVED, [reload("b", "weight -20", ""), on("b", STOP_NGINX)],
         "all", "VrrpFault TrackedScriptFails", "", "-1"),
     Row("cable pulled beside keepalived", BESIDE_KEEPALIVED, [on("switches", "ip link set b-0 down")],
@@ -212,15 +284,15 @@ TABLE = [
     Row("two pairs", TWO_PAIRS, [],
         "all", "", "", "0000"),
     Row("two pairs without the label cluster", replace(TWO_PAIRS, job="old"), [],
-        "all", "VrrpTwoClusters", "", "0000"),
+        "all", "VrrpTwoClusters", "", "0000", unknown="Prometheus cannot know that the pairs are unrelated"),
     Row("one of two pairs dead", replace(TWO_PAIRS, job="old", edits=(("cd", "id 10", "id 11"),)), [power_off("ab")],
-        "none", "AllDirectorsDown! DirectorDown", "no-master directors", "--00"),
+        "none", "AllDirectorsDown! DirectorDown", "no-master directors", "--00", unknown=NO_MACHINE),
 
     # A NAT pool on real IPVS.
     Row("deployment", POOL, [DRAIN, on("s1", STOP_NGINX), do.until_metric("a", "pyvrrp_real_server_up", 0)],
         "all", "", "", "00"),
     Row("forgotten drain on one director", replace(POOL, edits=(("ab", "share_drains", ""),)), [DRAIN],
-        "all", "RealServerDrainForgotten RealServerOnSomeDirectors", "", "00", minutes=HALF_A_DAY),
+        "all", "RealServerDrainForgotten RealServerOnSomeDirectors", "", "00", minutes=HALF_A_DAY, unknown=NO_HISTORY),
     Row("one server down", POOL, [on("s1", STOP_NGINX)],
         "all", "RealServerDown", "servers", "11"),
     Row("all servers down", POOL, [on("s1 s2", STOP_NGINX)],
@@ -246,13 +318,13 @@ TABLE = [
     Row("servers are full", POOL, [reload("ba", "HTTP_GET", "uthreshold 1\nHTTP_GET")],
         "none", "VirtualServerFull!", "", "20"),
     Row("kernel refuses a scheduler", POOL, [reload("b", "lb_algo wrr", "lb_algo twos")],
-        "all", "IpvsTableDiffers", "", "00"),  # only the plugin sees that the former scheduler still serves
+        "all", "IpvsTableDiffers", "", "00", unknown="Prometheus cannot know that the former scheduler still serves"),
     Row("kernel lacks IPVS", POOL, [do.remove_ipvs],
         "none", "LoadBalancingImpossible! LoadBalancingImpossible", "", "21"),
     Row("backup is cut off", POOL, [do.unplug("b-0")],
-        "all", f"DirectorCutOff VrrpFault {NO_SPARE}", "", "11"),
+        "all", f"VrrpFault {NO_SPARE}", "", "11"),
     Row("master is cut off", POOL, [do.unplug("a-0")],
-        "all", f"DirectorCutOff VrrpFault {NO_SPARE}", "", "11", changes="FAULT MASTER"),
+        "all", f"VrrpFault {NO_SPARE}", "", "11", changes="FAULT MASTER"),
 ]
 # fmt: on
 
@@ -308,6 +380,16 @@ def test_row(row: Row, site: MonitoredSite) -> None:
     assert alarms.changes >= set(row.changes.split())
     if not row.steps:
         assert alarms.changes == set()
+
+
+@pytest.mark.parametrize("row", TABLE, ids=lambda row: row.name.replace(" ", "_"))
+def test_prometheus_and_the_plugin_agree_unless_one_cannot_know(row: Row) -> None:
+    of_alerts = max((2 if name.endswith("!") else 1 for name in row.alerts.split()), default=0)
+    of_plugin = max((int(status) for status in row.plugin if status != "-"), default=0)
+    if of_alerts == of_plugin:
+        assert not row.unknown
+    else:
+        assert "cannot" in row.unknown
 
 
 def test_each_alert_fires_in_some_row() -> None:

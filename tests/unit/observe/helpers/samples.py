@@ -37,6 +37,8 @@ def complete_text() -> str:
         interface="eth0", router="192.0.2.254", router_answers=False, is_cut_off=True, is_armed=True
     )
     instances += (replace(ALONE, **HEARD, master_lacks=("192.0.2.10",), trackers=(tracker,), track_gateway=gateway),)
+    role = replace(tracker, weight=5, failure="fails")
+    instances += (replace(ALONE, name="reader", trackers=(role, replace(tracker, name="alive"))),)
     daemon = replace(WORST.daemon, workers=workers, reloads=(("complete", 2),), dropped=("192.0.2.11",))
     status = replace(WORST, daemon=daemon, lvs=lvs, vrrp=replace(WORST.vrrp, instances=instances), other_directors=())
     status = replace(status, conflicts=(ConflictSnapshot(instance="NC-MAIN-API-PUB", text="another machine has it"),))
