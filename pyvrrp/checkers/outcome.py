@@ -25,6 +25,13 @@ class WrongAnswer(CheckFailed):
     """The server answered, but not as the check requires. `fail_open` prefers such a server to a silent one."""
 
 
+class Unavailable(WrongAnswer):
+    """The server is broken or overloaded: it has answered with a status such as 503, or only in part.
+
+    No change of the check would help.
+    """
+
+
 class CannotCheck(Exception):  # noqa: N818
     """The check could not be made, so the state of the server does not change. The text has the reason."""
 

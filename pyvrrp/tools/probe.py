@@ -89,15 +89,19 @@ def _probes(config: Config) -> Iterator[Probe]:
         for server in virtual.real_servers:
             for checker in server.checkers:
                 kind = BY_CLASS[type(checker)].keyword
-                plain = replace(checker, timing=CheckTiming())
-                if isinstance(plain, HttpCheck):
-                    for url in plain.urls:
-                        target = f"{plain.connect.target} {url.label}"
-                        question = replace(plain, urls=(url,), fast_recovery=False)
+                if isinstance(checker, HttpCheck):
+                    for question in single_requests(checker):
+                        target = f"{question.connect.target} {question.urls[0].label}"
                         yield Probe(str(virtual.key), str(server.endpoint), kind, target, question)
                 else:
+                    plain = replace(checker, timing=CheckTiming())
                     target = str(plain.command if isinstance(plain, MiscCheck) else plain.connect.target)
                     yield Probe(str(virtual.key), str(server.endpoint), kind, target, plain)
+
+
+def single_requests(checker: HttpCheck) -> list[HttpCheck]:
+    """A check for each url. Those that send the same request and expect the same answer are equal."""
+    return [replace(checker, timing=CheckTiming(), urls=(url,), fast_recovery=False) for url in checker.urls]
 
 
 def _is_address(text: str) -> bool:

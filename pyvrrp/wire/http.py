@@ -23,6 +23,8 @@ _LENGTH: Final = re.compile(rb"^Content-Length:[ \t]*([0-9]+)", re.MULTILINE)
 """For the body, only this spelling counts, as in keepalived's genhash, which computes the digests."""
 _ANY_LENGTH: Final = re.compile(_LENGTH.pattern, re.MULTILINE | re.IGNORECASE)
 _CHUNKED: Final = re.compile(rb"^Transfer-Encoding:.*\bchunked[ \t]*\r?$", re.MULTILINE | re.IGNORECASE)
+_HTTP2: Final = re.compile(rb"\x00..[\x04\x07]\x00{5}", re.DOTALL)
+"""The header of a SETTINGS or GOAWAY frame (RFC 9113, section 4.1)."""
 _CHUNK: Final = re.compile(rb"([0-9a-fA-F]+)[^\n]*\n")
 
 
@@ -80,11 +82,18 @@ class Response:
     @property
     def missing(self) -> str:
         """What was received instead of a response, if `body_at` is None."""
+        if self.is_http2:
+            return "HTTP/2 frames received"
         if self.interim_size > INTERIM_MAX:
             return f"more than {INTERIM_MAX} bytes of interim responses (status 1xx) received"
         if len(self.data) > HEADERS_MAX:
             return f"headers of more than {HEADERS_MAX} bytes received"
-        return "no data received"
+        return "no complete HTTP headers received" if self.data else "no data received"
+
+    @property
+    def is_http2(self) -> bool:
+        """Whether the server has answered with frames of HTTP/2."""
+        return _HTTP2.match(self.data) is not None
 
     @property
     def status(self) -> int:

@@ -119,7 +119,7 @@ def _has_link(case: Case, vip: Vip) -> bool:
     return vip.is_here or all(device is None or device.carrier or device.kind == "macvlan" for device in devices)
 
 
-def _master(case: Case, instance: VrrpInstance) -> str | None:
+def other_master(case: Case, instance: VrrpInstance) -> str | None:
     """The address of another director that is master now."""
     for source, sender in case.host.heard.senders.get(instance.name, {}).items():
         if not is_stranger(instance, source, sender):
@@ -135,7 +135,7 @@ def _master(case: Case, instance: VrrpInstance) -> str | None:
 
 def _addresses_of_master(case: Case, instance: VrrpInstance) -> set[Address]:
     """The VIPs that another director has. One that it does not advertise is a difference of the configurations."""
-    if _master(case, instance) is None:
+    if other_master(case, instance) is None:
         return set()
     senders = case.host.heard.senders.get(instance.name, {}).values()
     advertised = {address for sender in senders for address in sender.addresses}
@@ -165,7 +165,7 @@ class _Failed(NamedTuple):
 def failures(case: Case, seen: Seen) -> Iterator[ConfigProblem]:
     """Yields one finding for all VIPs, or all ports, that fail in the same way."""
     instances = {vip.address: instance for instance in case.instances for vip in instance.addresses}
-    masters = {instance.name: _master(case, instance) or _UNKNOWN for instance in case.instances}
+    masters = {instance.name: other_master(case, instance) or _UNKNOWN for instance in case.instances}
     vips: dict[_Unreachable, list[VipAnswer]] = {}
     ports: dict[_Failed, list[tuple[VipAnswer, PortAnswer]]] = {}
     for answer in filter(_has_failed, seen.answers):

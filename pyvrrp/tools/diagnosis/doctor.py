@@ -38,7 +38,16 @@ from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.deliveries import GatewayAnswer
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import enable_colors, protect, unprotect
-from pyvrrp.tools.diagnosis import gateway, ipvs_buckets, load_balancing, network, pool_ftp, pool_nat, pool_traffic
+from pyvrrp.tools.diagnosis import (
+    gateway,
+    ipvs_buckets,
+    load_balancing,
+    network,
+    pool_ftp,
+    pool_nat,
+    pool_traffic,
+    web_checks,
+)
 from pyvrrp.tools.diagnosis.answers import judge_answers, judge_return_path
 from pyvrrp.tools.diagnosis.asking import Seen, as_rows, ask_vips, describe, failures, has_failures
 from pyvrrp.tools.diagnosis.cables import hidden_cables
@@ -186,7 +195,13 @@ def _examine_director(
     if case.status is not None and all(_LABELS[problem.severity] != PROBLEM for problem in found):
         found += unexplained(case.status)
     found += refused_clusters(case)  # last, because another cluster explains no split brain
+    found = list(web_checks.with_reasons(case, found))
     not_tested = tuple(seen.not_tested)
+    if case.before_start and listen != 0:
+        with _progress("Running the web checks …"):
+            checks = web_checks.run(case)
+        found += web_checks.failing_pools(case, checks)
+        not_tested += tuple(web_checks.untested(case, checks))
     if case.before_start:
         found += network.unchecked_addresses(neighborhood)
     else:

@@ -48,6 +48,8 @@ pytestmark = pytest.mark.root
 SHORT = SECOND
 LONG = 10 * SECOND
 FOREVER = 3600 * SECOND
+NAME = "if the server needs the name of the site, write virtualhost into HTTP_GET"
+REDIRECT = "check a path without a redirect, or accept the redirect with status_code 302"
 
 
 @pytest.fixture(scope="module")
@@ -101,10 +103,10 @@ def test_a_page(servers: Servers, version: HttpVersion) -> None:
 @pytest.mark.parametrize(
     ("path", "options", "end"),
     [
-        ("/nosuch", {}, "HTTP status code 404 from url(/nosuch)"),
+        ("/nosuch", {}, f"HTTP status code 404 from url(/nosuch) ({NAME})"),
         ("/broken", {}, "HTTP status code 500 from url(/broken)"),
         ("/broken", {"status": ((100, 199), (500, 599))}, None),
-        ("/moved", {"status": ((200, 200),)}, "HTTP status code 302 from url(/moved)"),
+        ("/moved", {"status": ((200, 200),)}, f"HTTP status code 302 from url(/moved) ({NAME}; or {REDIRECT})"),
         ("/moved", {"status": ((301, 302),)}, None),
         ("/", says("all is w"), None),
         ("/", says("all was w"), "url(/) does not match the regex"),
