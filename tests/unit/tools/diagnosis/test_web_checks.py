@@ -94,7 +94,7 @@ def test_a_healthy_pool_has_no_finding(answer: Answer) -> None:
     assert findings(case_of(instance() + pool())) == []
 
 
-@pytest.mark.parametrize("line", ["fail_open", "sorry_server 10.0.1.1 80", "announce {\n192.0.2.10\n}"])
+@pytest.mark.parametrize("line", ["fail_open", "sorry_server 10.0.1.1 80", "announce dev lo"])
 def test_a_pool_that_is_prepared_for_failed_checks_is_a_notice(answer: Answer, line: str) -> None:
     answer(WRONG)
     assert severities(case_of(pool(more=line))) == [Severity.NOTICE]
