@@ -24,7 +24,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, is_dataclass, replace
 from datetime import timedelta
-from functools import partial
 from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
@@ -529,7 +528,10 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
     if arguments.get(UNLESS_LAST):
         check_unless_last(daemon.status)
     problems: list[str] = []
-    send = partial(run_command, daemon.path, name, timeout=COMMAND_TIMEOUT_SECONDS, warn=problems.append)
+
+    def send(given: Mapping[str, Any]) -> Any:
+        return run_command(daemon.path, name, given, COMMAND_TIMEOUT_SECONDS, problems.append)
+
     result = send_to_any_release(send, arguments)
     for text in problems:
         warnings.warn(text, RuntimeWarning, stacklevel=3)

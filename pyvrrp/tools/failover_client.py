@@ -15,7 +15,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
-from functools import partial
 from secrets import token_hex
 from typing import IO, Final
 
@@ -61,7 +60,10 @@ def run_test(
         arguments |= {"drain": drain, "force": force}
     if allow_database:
         arguments[ALLOW_DATABASE] = True
-    send = partial(run_command, path, COMMAND, timeout=_SILENCE_SECONDS)
+
+    def send(given: Mapping[str, JSON]) -> JSON:
+        return run_command(path, COMMAND, given, _SILENCE_SECONDS)
+
     if check is None:
         return _read_report(send_to_any_release(send, arguments))
     if not check.strip():
