@@ -1,0 +1,268 @@
+"""In front of a real database, each command refuses, or loses no more writes than stopping keepalived does.
+
+Each layout runs the whole table on one site, while a client writes to the VIP.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack
+from enum import Enum
+from pathlib import Path
+from shlex import quote
+from typing import Any
+
+import pytest
+
+from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
+from tests.topology.helpers.databases import Database, MariaDB, PostgreSQL, Redis
+from tests.topology.helpers.machines import Machines
+from tests.topology.helpers.writer import Writer
+from tests.waiting import until
+
+pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.normal_priority]
+
+VIP = "192.0.2.10"
+ADDRESSES = {"director1": "192.0.2.1", "director2": "192.0.2.2", "client": "192.0.2.100"}
+FILE = "/etc/keepalived/keepalived.conf"
+GUIDE = (Path(__file__).parents[3] / "docs/replace-keepalived.md").read_text()
+DATABASE = "in front of a database"
+NO_SUCCESSOR = "would not take over"
+"""The texts of refusals."""
+
+
+class Layout(Enum):
+    FOLLOWS = "follows"
+    """The VIP follows the primary, with the files of `pyvrrp init --service`."""
+    DUAL = "dual"
+    """Two masters, with the same files."""
+    PROMOTES = "promotes"
+    """`notify_master` promotes the replica."""
+
+
+class Site:
+    """Two directors with a database each, and a client. `master` is the director that should have the VIP."""
+
+    def __init__(self, kind: type[Database], layout: Layout, directory: Path, stack: ExitStack) -> None:
+        self.layout, self._directory = layout, directory
+        self.machines = Machines(directory, {name: [address] for name, address in ADDRESSES.items()}, stack)
+        self.master, self.backup, self.client = (kind(self.machines, name) for name in ADDRESSES)
+        self.master.create()
+        self.backup.create(primary=ADDRESSES[self.master.name])
+        if layout is Layout.DUAL:
+            assert isinstance(self.master, MariaDB)
+            assert isinstance(self.backup, MariaDB)
+            self.master.make_dual_master(self.backup, ADDRESSES[self.backup.name])
+        self._write_files()
+        self.writer = stack.enter_context(Writer(self.client, VIP))
+        self._lost: set[int] = set()
+
+    def _write_files(self) -> None:
+        files = f"{FILE} {self._directory / self.backup.name}/keepalived.conf"
+        self.master.run(f"pyvrrp init {files} --interface eth0 --vip {VIP}/24 --service {self.master.service}")
+        (remove_keywords,) = re.findall(r"(sed -i -E .*auth_hmac.*) keepalived.conf.new", GUIDE)
+        for director in (self.master, self.backup):
+            director.run(f"{remove_keywords} {FILE}")
+            if self.layout is Layout.PROMOTES:
+                script = f"#!/bin/sh\nPATH=$PATH:/usr/sbin\n{director.promote_command}"
+                director.run(f"echo {quote(script)} > /var/lib/promote; chmod 755 /var/lib /var/lib/promote")
+                director.run(rf"sed -i '/^vrrp_script/,/^}}/d; /track_script {{/,/}}/d' {FILE}")
+                director.run(f"sed -i '/nopreempt/a notify_master /var/lib/promote' {FILE}")
+
+    # ---- what the test sees
+
+    def holders(self) -> list[str]:
+        return [one.name for one in (self.master, self.backup) if f" {VIP}/" in one.run("ip -o address")]
+
+    def until_served(self) -> None:
+        name = self.master.name
+        until(lambda: self.holders() == [name], f"only {name} has the VIP", within=60, describe=self.logs)
+        self.writer.until_writing()
+
+    def count_lost(self) -> int:
+        """Wait until the client writes again. Returns how many writes were lost since the last call."""
+        self.until_served()
+        if self.layout is Layout.DUAL:  # the last writes of the old master may still be on their way
+            assert isinstance(self.master, MariaDB)
+            assert isinstance(self.backup, MariaDB)
+            position = self.backup.sql("select @@gtid_binlog_pos")
+            self.master.sql(f"select master_gtid_wait('{position}', 30)")
+        lost = self.writer.missing() - self._lost
+        self._lost |= lost
+        return len(lost)
+
+    def until_connected(self) -> None:
+        def is_known() -> bool:
+            return '"is_there": true' in self.master.run("pyvrrp show vrrp --json").replace('":true', '": true')
+
+        until(is_known, "the master knows the backup", within=60, describe=self.logs)
+
+    def logs(self) -> str:
+        return "".join(f"\n{log.name}:\n{log.read_text()}" for log in self._directory.glob("*.log"))
+
+    # ---- steps
+
+    def start_keepalived(self, director: Database) -> None:
+        log = self._directory / f"keepalived-{director.name}.log"
+        director.run(f"{PROGRAMS[KEEPALIVED]} -n -l > {log} 2>&1 &")
+        until(lambda: "Entering" in log.read_text(), f"keepalived runs on {director.name}", describe=self.logs)
+
+    def expect_takeover(self) -> None:
+        self.master, self.backup = self.backup, self.master
+
+    def rebuild_replica(self) -> None:
+        """After a promotion, the old primary must become a replica. It is down meanwhile."""
+        if self.layout is Layout.PROMOTES:
+            self.backup.stop()
+            self.backup.run(f"rm -rf /var/lib/dump.rdb {PostgreSQL.DATA}")
+            self.backup.create(primary=ADDRESSES[self.master.name])
+
+    def pyvrrp(self, director: Database, command: str, refusal: str = "") -> None:
+        """Run a command that must succeed, or refuse with this text."""
+        line = self.machines.command(director.name, f"pyvrrp {command}")
+        done = subprocess.run(line, capture_output=True, text=True, check=False, timeout=120)
+        assert done.returncode == (1 if refusal else 0), done.stdout + done.stderr + self.logs()
+        assert refusal in " ".join(done.stderr.split())
+
+
+def stop_keepalived(site: Site) -> None:
+    """The control. A VIP that follows the primary has no other place, so it returns with keepalived."""
+    stopped = site.master
+    stopped.run("systemctl stop keepalived")
+    if site.layout is not Layout.FOLLOWS:
+        site.expect_takeover()
+        site.until_served()
+        site.rebuild_replica()
+    site.start_keepalived(stopped)
+
+
+def replace_keepalived(site: Site) -> None:
+    """Use the commands of the guide, in the order of the page about databases if a script promotes."""
+    (line,) = re.findall(r"^pyvrrp doctor --before-start && systemctl disable --now keepalived.*", GUIDE, re.MULTILINE)
+    line = line.replace("disable --now", "stop")  # the machines have no systemd
+    if site.layout is Layout.PROMOTES:
+        site.backup.run("systemctl stop keepalived")
+        site.master.run(line)
+        site.until_served()
+        site.backup.run(line)
+        return
+    site.backup.run(line)
+    site.master.run(line)
+    if site.layout is Layout.DUAL:  # either one can win, if the start is quicker than the takeover
+        until(lambda: len(site.holders()) == 1, "one director has the VIP", lasting=4)
+        if site.holders() == [site.backup.name]:
+            site.expect_takeover()
+
+
+def reload(site: Site) -> None:
+    for director in (site.backup, site.master):
+        director.run(f"sed -i '/nopreempt/a keep_connections' {FILE}")
+        site.pyvrrp(director, "reload")
+
+
+def restart(site: Site) -> None:
+    site.pyvrrp(site.master, "restart")
+
+
+def start(site: Site) -> None:
+    site.backup.run("systemctl stop pyvrrp && systemctl start pyvrrp")
+    site.until_connected()
+
+
+def failover_test(site: Site) -> None:
+    site.pyvrrp(site.master, "failover --test --force", refusal=DATABASE)
+
+
+def drain(site: Site) -> None:
+    site.pyvrrp(site.master, "failover --drain 10s --force", refusal=DATABASE)
+
+
+def failover(site: Site) -> None:
+    if site.layout is Layout.FOLLOWS:
+        site.pyvrrp(site.master, "failover", refusal=NO_SUCCESSOR)
+    else:
+        site.pyvrrp(site.master, "failover")
+        site.expect_takeover()
+
+
+def resume_with_drain(site: Site) -> None:
+    site.pyvrrp(site.backup, "resume --drain 10s", refusal=DATABASE)
+
+
+def resume(site: Site) -> None:
+    site.pyvrrp(site.backup, "resume")
+
+
+COMMANDS: tuple[Callable[[Site], None], ...] = (
+    replace_keepalived,
+    reload,
+    restart,
+    start,
+    failover_test,
+    drain,
+    failover,
+    resume_with_drain,
+    resume,
+)
+
+
+def play_table(site: Site) -> None:
+    site.start_keepalived(site.master)
+    site.until_served()
+    site.start_keepalived(site.backup)
+    stop_keepalived(site)
+    control = site.count_lost()
+    for command in COMMANDS:
+        if site.layout is not Layout.DUAL and COMMANDS.index(command) <= COMMANDS.index(failover):
+            assert not site.backup.is_primary(), f"the replica was promoted before {command.__name__}"
+        command(site)
+        lost = site.count_lost()
+        print(f"{command.__name__}: {lost} lost, {len(site.writer.acknowledged)} written so far; control: {control}")
+        assert lost <= control, command.__name__
+
+
+@pytest.fixture
+def site(kind: type[Database], layout: Layout, tmp_path: Path) -> Iterator[Site]:
+    with ExitStack() as stack:
+        yield Site(kind, layout, tmp_path, stack)
+
+
+def before_release(*values: object) -> Any:
+    return pytest.param(*values, marks=pytest.mark.release)
+
+
+@pytest.mark.parametrize(
+    ("kind", "layout"),
+    [
+        (Redis, Layout.FOLLOWS),
+        (Redis, Layout.PROMOTES),
+        before_release(PostgreSQL, Layout.FOLLOWS),
+        before_release(PostgreSQL, Layout.PROMOTES),
+        before_release(MariaDB, Layout.FOLLOWS),
+        before_release(MariaDB, Layout.DUAL),
+    ],
+)
+def test_no_command_loses_more_writes_than_stopping_keepalived(site: Site) -> None:
+    play_table(site)
+    if site.layout is Layout.PROMOTES:  # this shows that the refusal is needed, and that the client notices a loss
+        site.rebuild_replica()
+        until(lambda: "would take over" in site.master.run("pyvrrp show"), "the backup is ready", within=60)
+        site.pyvrrp(site.master, "failover --drain 1s --allow-database", refusal="reset")
+        site.expect_takeover()
+        assert site.count_lost() > 0
+
+
+@pytest.mark.release
+@pytest.mark.parametrize(("kind", "layout"), [(Redis, Layout.FOLLOWS)])
+def test_the_same_with_sentinel_which_then_chooses_another_primary(site: Site) -> None:
+    settings = f"sentinel monitor shop {ADDRESSES[site.master.name]} 6379 1\nsentinel down-after-milliseconds shop 5000"
+    site.client.run(f"echo {quote(settings)} > sentinel.conf; redis-server sentinel.conf --sentinel --daemonize yes")
+    play_table(site)
+    site.master.stop()
+    site.expect_takeover()
+    assert site.count_lost() == 0
+    site.backup.start()  # as a primary, until Sentinel notices it
+    until(lambda: not site.backup.is_primary(), "Sentinel has made the old primary a replica", within=120)
+    assert site.count_lost() == 0
