@@ -35,6 +35,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | capabilities and sysctls that a container or service withholds | `rights` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
+| whether the check of `pyvrrp init` can ask a database | `database_logins` |
 | tracked processes in other containers | `tracked_containers` |
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |

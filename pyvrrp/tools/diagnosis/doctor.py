@@ -56,6 +56,7 @@ from pyvrrp.tools.diagnosis.causes import with_causes, without_symptoms
 from pyvrrp.tools.diagnosis.client_routes import CLIENT_ROUTE, neighbor_routes
 from pyvrrp.tools.diagnosis.clouds import clouds
 from pyvrrp.tools.diagnosis.compiler_format import UNLIMITED, paint, wrapped
+from pyvrrp.tools.diagnosis.database_logins import database_logins
 from pyvrrp.tools.diagnosis.director import (
     addresses,
     interfaces,
@@ -512,6 +513,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     own_devices,
     firewall,
     local_services,
+    database_logins,
     stop_order,
     drained_databases,
     neighbor_routes,

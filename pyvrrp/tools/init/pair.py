@@ -9,7 +9,7 @@ from typing import Final
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import Interface
 from pyvrrp.tools.init.pool import Pool
-from pyvrrp.tools.init.service import LocalService
+from pyvrrp.tools.init.service import LocalService, global_lines
 
 _COMMENT_COLUMN: Final = 32
 """Column in which comments begin."""
@@ -45,9 +45,13 @@ class Pair:
         """One pool for each balanced port of the VIP."""
         return () if self.pool is None else (self.pool, *self.more_pools)
 
+    @property
+    def has_database(self) -> bool:
+        return any(service.is_database for service in self.services)
+
     def text(self, priority: int) -> str:
         """Write the configuration for the director with this priority."""
-        lines: list[tuple[str, str]] = []
+        lines = global_lines(self.services)
         for service in self.services:
             lines += service.lines()
         lines += [
@@ -87,7 +91,7 @@ class Pair:
             lines.append(("    track_virtual_servers", "fail over if only the backup reaches servers"))
         if self.pool is not None and self.pool.gateway_device not in (None, "", self.interface):
             lines.append(("    track_gateway", "a director that is cut off leaves the gateway alone"))
-        if self.services and self.uplink is None:
+        if self.services and self.uplink is None and not self.has_database:
             lines.append(("    # drain_timeout 60", "a stop or reboot waits for open connections"))
         if not self.preempt:
             lines.append(("    nopreempt", "a director that comes back does not take over again"))
@@ -139,13 +143,14 @@ class Pair:
         return _block("virtual_ipaddress", advertised) + _block("virtual_ipaddress_excluded", excluded)
 
     def _tracking_lines(self) -> list[tuple[str, str]]:
-        tracked: dict[str, list[str]] = {"interface": [], "process": [], "unit": []}
+        tracked: dict[str, list[str]] = {"interface": [], "process": [], "unit": [], "script": []}
         if self.pool is not None and self.pool.gateway_device:
             tracked["interface"].append(self.pool.gateway_device)
         if self.uplink is not None:
             tracked["interface"].append(self.uplink.interface)
         for service in self.services:
-            tracked[service.kind].append(service.tracker)
+            for kind, name in service.trackers:
+                tracked[kind].append(name)
         lines = []
         for kind, names in tracked.items():
             # No weight: with nopreempt, a lower priority does not move the address.

@@ -2,7 +2,7 @@
 
 A well-known service is tracked by its process. That works with and without systemd, and also if its unit only starts
 other units, as postgresql.service does on Debian. Any other service is tracked by its unit if systemd has one, because
-its process can have any name.
+its process can have any name. A database also gets a check whether it accepts writes.
 """
 
 from __future__ import annotations
@@ -10,8 +10,8 @@ from __future__ import annotations
 import os
 import re
 import subprocess
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from importlib.util import find_spec
 from shutil import which
@@ -21,6 +21,7 @@ from pyvrrp.kernel import processlist
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
+from pyvrrp.tools.write_checks import BY_PROCESS, MARIADB, MYSQL, PAGE, Result, WriteCheck
 
 _PROXIES: Final = {
     **{name: (name,) for name in ("haproxy", "nginx", "caddy", "traefik", "envoy", "squid", "pgbouncer", "proxysql")},
@@ -40,12 +41,12 @@ _UDP_SERVERS: Final = {
     "knot-resolver": ("kresd",),
 }
 _DATABASES: Final = {
-    **dict.fromkeys(("postgres", "postgresql"), ("postgres", "postmaster")),
+    **dict.fromkeys(("postgres", "postgresql", "patroni"), ("postgres", "postmaster")),
     **dict.fromkeys(("mysql", "mysqld"), ("mysqld", "mariadbd")),
     **dict.fromkeys(("redis", "redis-server"), ("redis-server",)),
     **dict.fromkeys(("valkey", "valkey-server"), ("valkey-server",)),
     **dict.fromkeys(("mongod", "mongodb"), ("mongod",)),
-    "mariadb": ("mariadbd", "mysqld"),
+    **dict.fromkeys(("mariadb", "mariadbd"), ("mariadbd", "mysqld")),
 }
 PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _DATABASES
 """The names that the process of a well-known service can have, the most common one first."""
@@ -62,6 +63,8 @@ _PROCESS_NAME_MAX: Final = 15
 """The kernel truncates a process name to this many bytes."""
 _PODMAN_FILES: Final = (".container", ".kube", ".pod")
 """Podman generates units from such files (Quadlet). A generated unit cannot be enabled."""
+_DEBIAN_CLUSTER: Final = r"postgresql@(?P<version>[\d.]+)-(?P<name>[\w.-]+)"
+"""The unit of one of several PostgreSQL servers. Debian's psql finds its port."""
 _SYSTEM_BUS: Final = "/run/dbus/system_bus_socket"
 _SYSTEMCTL_TIMEOUT_SECONDS: Final = 10
 
@@ -77,6 +80,13 @@ class LocalService:
     warnings: tuple[str, ...] = ()
     is_in_container: bool = False
     """A container engine runs it, so `systemctl enable` would fail, or start a second copy."""
+    write_check: WriteCheck | None = None
+    """For a database: the VIP also needs this check to succeed."""
+
+    @property
+    def is_database(self) -> bool:
+        """A restart, a failover test or a drain could lose its writes."""
+        return _family(self.name) in _DATABASES or self.write_check is not None
 
     @property
     def kind(self) -> str:
@@ -87,8 +97,19 @@ class LocalService:
         """The name of the block. It stands alone on a line, where `include` would be a directive."""
         return f"chk_{self.name}" if self.name.startswith("include") else self.name
 
+    @property
+    def script(self) -> str:
+        """The name of the block with its `write_check`."""
+        return f"{self.tracker}_accepts_writes"
+
+    @property
+    def trackers(self) -> list[tuple[str, str]]:
+        """The kind and the name of each block that the instance tracks."""
+        scripts = [] if self.write_check is None else [("script", self.script)]
+        return [(self.kind, self.tracker), *scripts]
+
     def lines(self) -> list[tuple[str, str]]:
-        """The block that defines the tracker: each line with its comment."""
+        """The blocks that define the trackers: each line with its comment."""
         body = [(f"    unit {self.name}.service", "a reload or a quick restart moves nothing")]
         if self.process is not None:
             body = [
@@ -96,7 +117,69 @@ class LocalService:
                 ("    terminate_delay 0.8", "seconds; a quicker restart moves nothing"),
                 ("    fork_delay 1", "seconds; a start that fails does not count"),
             ]
-        return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", "")]
+        return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", ""), *self._script_lines()]
+
+    def _script_lines(self) -> list[tuple[str, str]]:
+        check = self.write_check
+        if check is None:
+            return []
+        text = check.shell_text(_client(check, self.name))
+        return [
+            (f"# The check succeeds only where {check.database} accepts writes.", ""),
+            (f"# Exit status {Result.READ_ONLY}: read-only. {Result.CANNOT_ASK}: cannot ask. {Result.DOWN}: down.", ""),
+            (f"# If it needs a password, the check reads {check.password_file}.", ""),
+            ("# Add no weight: a replica could then get the address.", ""),
+            (f"vrrp_script {self.script} {{", ""),
+            (f"    script \"/bin/sh -c '{text}'\"", ""),
+            (f"    user {check.user}", ""),
+            ("    interval 1", "seconds"),
+            ("    timeout 5", "seconds; a busy database can be slow"),
+            ("    fall 2", "one failure moves nothing"),
+            ("}", ""),
+            ("", ""),
+        ]
+
+
+def global_lines(services: Sequence[LocalService]) -> list[tuple[str, str]]:
+    """The settings that the scripts of these services need."""
+    if all(service.write_check is None for service in services):
+        return []
+    return [
+        ("global_defs {", ""),
+        ("    enable_script_security", "root runs no script that other users can change"),
+        ("    script_user root", "for scripts that name no user"),
+        ("}", ""),
+        ("", ""),
+    ]
+
+
+def database_notes(services: Sequence[LocalService], *, preempt: bool) -> Iterator[str]:
+    """What an operator must know before a VIP follows a database."""
+    if not any(service.is_database for service in services):
+        return
+    yield (
+        "pyvrrp promotes no database. While the primary is down, clients cannot write until it returns, or until"
+        " you or a cluster manager promote a replica. The steps below neither restart nor test the database."
+        f" Before you start, read {PAGE}."
+    )
+    if preempt:
+        yield (
+            "Preemption can lose writes: a former primary that returns takes the address back before it becomes"
+            " a replica. Unless you need preemption, add `nopreempt` to the vrrp_instance in each file."
+        )
+
+
+def _client(check: WriteCheck, unit: str) -> str:
+    """The client program of this machine, with the options that select the database of the unit."""
+    program = next(filter(which, check.clients), check.clients[0])
+    if cluster := re.fullmatch(_DEBIAN_CLUSTER, unit):
+        return f"{program} --cluster {cluster['version']}/{cluster['name']}"
+    return program
+
+
+def _family(name: str) -> str:
+    """The name without an instance or a version, as in postgresql@15-main, postgresql-15 and redis_6379."""
+    return re.sub(r"@.*|[-_][\d.]+$", "", name.lower())
 
 
 def parse_service(text: str) -> LocalService:
@@ -114,17 +197,26 @@ def parse_service(text: str) -> LocalService:
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
     if unit and known not in PROCESSES:
-        warnings = (*_unit_warnings(name, unit), *_advice(name))
+        warnings = tuple(_unit_warnings(name, unit))
         is_from_podman = unit.get("SourcePath", "").endswith(_PODMAN_FILES)
-        return LocalService(name=name, process=None, warnings=warnings, is_in_container=is_from_podman)
-    return _service_by_process(name, known)
+        service = LocalService(name=name, process=None, warnings=warnings, is_in_container=is_from_podman)
+    else:
+        service = _service_by_process(name, known)
+    service = replace(service, write_check=_write_check(service))
+    return replace(service, warnings=(*service.warnings, *_advice(service)))
+
+
+def _write_check(service: LocalService) -> WriteCheck | None:
+    processes = (service.process, *_DATABASES.get(_family(service.name), ()))
+    return next((BY_PROCESS[process] for process in processes if process in BY_PROCESS), None)
 
 
 def _service_by_process(name: str, known: str) -> LocalService:
     """`known`: the name that the user wrote, in lower case."""
     # An instance of a template, such as redis-server@cache, runs the program of the template.
     program = name.partition("@")[0]
-    candidates = PROCESSES.get(known) or PROCESSES.get(program) or (program[:_PROCESS_NAME_MAX],)
+    known_names = PROCESSES.get(known) or PROCESSES.get(program) or _DATABASES.get(_family(name))
+    candidates = known_names or (program[:_PROCESS_NAME_MAX],)
     names = {pid: processlist.process_name(pid) for pid in processlist.process_ids()}
     running = [process for process in candidates if process.encode() in names.values()]
     installed = [process for process in candidates if which(process) or which(process, path="/usr/sbin")]
@@ -141,7 +233,6 @@ def _service_by_process(name: str, known: str) -> LocalService:
             f" If your service stops, any other `{process}` on this machine keeps the address here."
             f" Track a request instead: {RECIPE}."
         )
-    warnings += _advice(name)
     return LocalService(name=name, process=process, warnings=tuple(warnings), is_in_container=is_in_container)
 
 
@@ -183,15 +274,32 @@ def _unit_warnings(name: str, unit: dict[str, str]) -> Iterator[str]:
         yield f"To track {name}.service, each director needs the Python package dbus-fast."
 
 
-def _advice(name: str) -> Iterator[str]:
-    family = re.sub(r"@.*|-[\d.]+$", "", name.lower())  # such as postgresql@15-main and postgresql-15
-    if family in _UDP_SERVERS:
+def _advice(service: LocalService) -> Iterator[str]:
+    name, check = service.name, service.write_check
+    if _family(name) in _UDP_SERVERS:
         yield (
             f"Let {name} listen on the shared address by name. If it listens on all addresses,"
             " its UDP answers can come from the director's own address, and clients drop them."
         )
-    if family in _DATABASES:
+    if check is not None:
+        yield from _check_advice(name, check)
+    elif service.is_database:
         yield (
-            f"The address can also move to a read-only replica of {name}: pyvrrp promotes no database."
-            " To follow the primary, add a vrrp_script that succeeds only there."
+            f"The address can also move to a read-only replica of {name}."
+            " To follow the primary, add a vrrp_script without a weight that succeeds only there."
+        )
+
+
+def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
+    client = _client(check, name)
+    yield (
+        f"A director also needs {check.database} to accept writes. The user {check.user} asks it each second with"
+        f" `{client}`. If that needs a password, doctor says where to write it."
+    )
+    if check in (MARIADB, MYSQL):
+        yield "Set read_only in the configuration of each replica. Without it, a replica can get the address."
+    if re.search(r"@|_\d+$", name) and not re.fullmatch(_DEBIAN_CLUSTER, name):
+        yield (
+            f"The check asks the default port or socket. If {name} has another one,"
+            f" write the option for it after `{client}` in each file."
         )

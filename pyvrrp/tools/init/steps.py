@@ -19,6 +19,7 @@ from pyvrrp.tools.diagnosis.finding import set_sysctls
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import Pool
+from pyvrrp.tools.init.service import database_notes
 
 CONFIG_FILE: Final = DaemonOptions().config_file
 _COMPOSE_RUN: Final = "docker compose run --rm --entrypoint pyvrrp pyvrrp"
@@ -38,6 +39,7 @@ def service_notes(pair: Pair) -> Iterator[str]:
         )
     for service in pair.services:
         yield from service.warnings
+    yield from database_notes(pair.services, preempt=pair.preempt)
     if pair.more_pools:
         ports = listing(str(pool.port) for pool in pair.pools)
         yield (
@@ -86,7 +88,7 @@ def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     yield _container_start_step(where, pair) if is_in_image else _start_step(where, pair)
     pyvrrp = "docker exec pyvrrp pyvrrp" if is_in_image else "pyvrrp"
     yield _paragraph("After a few seconds, look at the result:", f"{pyvrrp} show")
-    if is_pair:
+    if is_pair and not pair.has_database:
         yield _paragraph(
             "Test a real failover on the master. If you add notify scripts, the test runs them,"
             " so do not test a database that they promote.",
@@ -162,7 +164,7 @@ def _container_start_step(where: str, pair: Pair) -> str:
 
 def _start_step(where: str, pair: Pair) -> str:
     commands = _sysctl_commands(pair)
-    names = [service.name for service in pair.services if not service.is_in_container]
+    names = [service.name for service in pair.services if not (service.is_in_container or service.is_database)]
     if names:
         # A service that could not bind the address has failed, and one that runs has its former configuration.
         commands += (f"systemctl {verb} {join(names)}" for verb in ("enable", "restart"))

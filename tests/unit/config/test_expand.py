@@ -226,6 +226,14 @@ def test_a_template_that_was_not_filled_in_has_one_problem_for_each_placeholder(
     ]
 
 
+@pytest.mark.parametrize(
+    ("commands", "notices"),
+    [("a=$(id); id $a -u", 0), ("a=1; id $b $a", 1), ("x --a=1 $a y", 1), ("a=$a check", 1), ("a=${a} check", 1)],
+)
+def test_a_variable_that_the_command_sets_is_no_parameter(commands: str, notices: int) -> None:
+    assert len(source(f"vrrp_script s {{\nscript \"/bin/sh -c '{commands}'\"\n}}\n").problems) == notices
+
+
 def test_placeholders_in_quotes_belong_to_the_command() -> None:
     script = "\"/usr/bin/docker inspect -f '{{.State.Running}}' ${NAME}\""
     problem = only(source(f"vrrp_script s {{\nscript {script}\n}}\n").problems)

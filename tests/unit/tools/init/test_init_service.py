@@ -59,9 +59,9 @@ def tracked(path: Path) -> list[str]:
         ("HAProxy", "haproxy", "haproxy"),
         ("nginx.service", "nginx", "nginx"),
         ("bind9", "named", "named"),
-        ("postgresql", "postgres", "postgresql"),
-        ("redis-server@cache", "redis-server", "redis-server@cache"),
-        ("mysql", "mariadbd", "mariadb"),
+        ("postgresql", "postgres", ""),
+        ("redis-server@cache", "redis-server", ""),
+        ("mysql", "mariadbd", ""),
         ("shop", "shop.service", "shop"),
         ("store", "shop.service", "shop"),
         ("shop@eu", "shop@eu.service", "shop@eu"),
@@ -76,7 +76,7 @@ def test_the_tracker_of_a_service(tmp_path: Path, name: str, tracks: str, enable
     assert done.exit_code == 0, done.stderr
     assert tracked(first) == tracked(second) == [tracks]
     assert against_other(str(first), [str(second)]) == ()
-    assert f"\n     systemctl enable {enables}\n" in done.stdout
+    assert re.findall(r"\n     systemctl enable (\S+)\n", done.stdout) == enables.split()
 
 
 @pytest.mark.slow
@@ -130,7 +130,7 @@ def test_names_that_are_refused(tmp_path: Path, name: str) -> None:
         ("haprxy", "`haprxy` does not run on this machine now. Did you mean haproxy?"),
         ("vpn", "stays active when a program dies"),
         ("unbound", "its UDP answers can come from the director's own address"),
-        ("postgresql@15-main", "read-only replica"),
+        ("mongodb", "read-only replica"),
         ("shop", "install the package dbus"),
     ],
 )
@@ -173,11 +173,12 @@ def test_a_process_in_a_container(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, contained: set[int], words: str
 ) -> None:
     monkeypatch.setattr(init_service.processlist, "process_ids", lambda: [7, 8])
+    monkeypatch.setattr(init_service.processlist, "process_name", lambda pid: b"nginx")
     monkeypatch.setattr(init_service, "is_in_other_container", contained.__contains__)
-    said = init(tmp_path / "a.conf", *VIP, "--service", "mariadb", "--service", "haproxy").stdout
-    assert f"`mariadbd` {words} in a container" in said
+    said = init(tmp_path / "a.conf", *VIP, "--service", "nginx", "--service", "haproxy").stdout
+    assert f"`nginx` {words} in a container" in said
     assert init_service.RECIPE in " ".join(said.split())
-    units = "haproxy" if contained == {7, 8} else "mariadb haproxy"
+    units = "haproxy" if contained == {7, 8} else "nginx haproxy"
     assert re.findall(r"systemctl (?:enable|restart) (\w.*)", said) == [units, units]
 
 
