@@ -22,8 +22,8 @@ from tests.waiting import WITHIN, until
 VIP = "192.0.2.100"
 VIP_2 = "198.51.100.100"
 PREFIXES = ("192.0.2.", "198.51.100.", "203.0.113.", "198.18.0.")
-PATIENCE = 0.005
-"""Seconds between two checks of a condition."""
+PATIENCE = 0.025
+"""Seconds between two checks of `holds_for`. Use `monitored` to find a shorter break."""
 SLACK = 10
 """Seconds that a busy machine may add to the times of the protocol. tests/bench measures speed."""
 
