@@ -34,6 +34,7 @@ VERSIONS = {
     "cedd08d5": "0.10.0",
     "60f2c43a": "0.11.0",
     "f364234e": "0.12.0",
+    "585b7c90": "0.13.0",
 }
 """The version of each commit, from the oldest."""
 
