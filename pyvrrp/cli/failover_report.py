@@ -56,6 +56,8 @@ def print_report(report: Report, name: str) -> None:
         say(report.gateway_note)
         if report.has_gateway_followed is None:
             say(f"To test from a client behind a router, use {_CLIENT_CHECK}.")
+    if report.forwarding_note and report.ending is not Ending.INTERRUPTED:
+        say(report.forwarding_note)
     say(f"The test {report.ending.verb}: {report.reason}.")
     if report.ending is not Ending.INTERRUPTED:
         for text in _advice(report):
@@ -96,6 +98,11 @@ def _advice(report: Report) -> Iterator[str]:
         yield "If clients do not use these ports, name the ports that they use with --port."
     elif report.checks:
         return
+    elif report.unseen_units and report.ending is not Ending.FAILED:
+        yield "To test the service of the unit, add --check COMMAND."
+        yield "The test sees the unit itself if both directors have keep_connections, and pyvrrp 0.14.0 or later."
+    elif report.forwarding_note and report.ending is Ending.PASSED:
+        yield f"To test the whole way of a client through the gateway, use {_CLIENT_CHECK}."
     elif report.ending is Ending.INCONCLUSIVE and report.rows:
         yield "To send a request of your own, add --check COMMAND."
     elif report.only_connected:

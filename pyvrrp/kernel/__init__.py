@@ -10,6 +10,7 @@
 | sizes of receive buffers | `socket_buffers` |
 | network namespaces | `netns` |
 | sysctls; their original values, for the cleanup after a crash | `sysctl`, `saved_settings` |
+| whether the kernel forwards; the bridges of container engines | `forwarding` |
 | sysctls of devices by netlink, for a read-only /proc/sys | `device_sysctls` |
 | **Devices, addresses and routes** | |
 | changes of devices and addresses; the link state from the driver | `links`, `link_state` |

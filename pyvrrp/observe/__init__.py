@@ -27,6 +27,7 @@
 | the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
 | the time of a takeover, and whether it is too long | `down_timer` |
 | IPv6 VIPs whose device has no IPv6 | `disabled_ipv6` |
+| which instances are a gateway; the sentence about one that does not forward | `forwarding`, `summary_forwarding` |
 | instances that a NAT pool needs on the same director | `nat_sides` |
 | which ports of the master would be closed here after a takeover | `port_comparison` |
 | the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |

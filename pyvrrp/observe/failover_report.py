@@ -147,6 +147,10 @@ class Report:
     """Whether the default gateway has sent all VIPs to the other director, and then back. None: it is not known."""
     gateway_note: str = ""
     """One sentence that says which VIPs the gateway has followed, and why clients of the others were not tested."""
+    forwarding_note: str = ""
+    """If the directors are a gateway: sentences that say what the other one forwards, and what was not tested."""
+    unseen_units: tuple[str, ...] = ()
+    """The units of `run_unit` whose state on the other director the test could not see."""
 
 
 def describe_rows(rows: Iterable[PortRow]) -> str:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 import stat
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from shutil import which
 from typing import Final, TypeAlias
 
@@ -17,6 +17,7 @@ Read: TypeAlias = Callable[[str], str | None]
 """A function like `read_script`."""
 
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
+_FORWARDING: Final = r"(?:ip_forward|[./]forwarding)\s*=\s*1|\b1\W*>\s*\S*(?:ip_forward|/forwarding)\b"
 _TEXT_MAX: Final = 256 * 1024
 """Maximum number of bytes that are read of a script."""
 _MAX_NESTED: Final = 20
@@ -53,6 +54,12 @@ def texts_of(words: tuple[str, ...], read: Callable[[str], str | None]) -> Itera
             yield "", word
         elif not word.startswith("-") and (text := read(word)) is not None:
             yield word, text
+
+
+def enables_forwarding(commands: Collection[tuple[str, ...]], read: Read) -> bool:
+    """Whether one of these commands, or a script in it, switches IP forwarding on."""
+    texts = [text for words in commands for _, text in texts_of(words, read)]
+    return any(re.search(_FORWARDING, without_comments(text)) for text in (*map(" ".join, commands), *texts))
 
 
 def command_text(command: Command, read: Read) -> str:

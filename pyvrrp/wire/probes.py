@@ -33,6 +33,7 @@ _MSS_OPTION: Final = b"\x02\x04\x04\xc4"
 _UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 1}
 _TIME_EXCEEDED: Final = {ICMP: 11, neighbors.IPPROTO_ICMPV6: 3}
 _PORT_UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 4}
+_NO_ROUTE: Final = 0
 """The type and the code of ICMP errors."""
 
 
@@ -71,6 +72,15 @@ class Unreachable:
     original: Segment
 
 
+@dataclass(frozen=True, slots=True)
+class RouterError:
+    """The ICMP error of a router that has not forwarded a segment."""
+
+    has_expired: bool
+    """The TTL has run out. Otherwise the router has no route."""
+    original: Segment
+
+
 class EchoKind(Enum):
     REQUEST = auto()
     REPLY = auto()
@@ -101,8 +111,15 @@ def tcp_frame(path: Path, source_port: int, port: int, sequence: int, flags: int
     return _frame(path, TCP, header + options, 16)
 
 
-def udp_frame(path: Path, source_port: int, port: int, payload: bytes) -> bytes:
-    return _frame(path, UDP, _UDP.pack(source_port, port, _UDP.size + len(payload), 0) + payload, 6)
+def udp_frame(path: Path, source_port: int, port: int, payload: bytes, ttl: int = _TTL) -> bytes:
+    return _frame(path, UDP, _UDP.pack(source_port, port, _UDP.size + len(payload), 0) + payload, 6, ttl)
+
+
+def empty_time_exceeded(version: int) -> bytes:
+    """An ICMP error that quotes no packet, for a raw socket. For IPv6, the kernel adds the checksum."""
+    if version == 6:
+        return _ECHO.pack(_TIME_EXCEEDED[neighbors.IPPROTO_ICMPV6], 0, 0, 0)
+    return _ECHO.pack(_TIME_EXCEEDED[ICMP], 0, checksum(_ECHO.pack(_TIME_EXCEEDED[ICMP], 0, 0, 0)), 0)
 
 
 def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int = _TTL) -> bytes:
@@ -165,6 +182,27 @@ def decode_echo(frame: bytes) -> Echo | None:
     if original is None or original.kind is not EchoKind.REQUEST:
         return None
     return Echo(EchoKind.EXPIRED, original.number, source)
+
+
+def decode_router_error(frame: bytes) -> RouterError | None:
+    """None for other frames, and for damaged ones."""
+    found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
+    if found is None or found[0] not in _TIME_EXCEEDED:
+        return None
+    protocol, _, _, message = found
+    inner = _packet(message[8:])
+    original = None if inner is None else _segment(*inner)
+    if original is None:
+        return None
+    has_expired = message[0] == _TIME_EXCEEDED[protocol]
+    has_no_route = message[0] == _UNREACHABLE[protocol] and message[1] == _NO_ROUTE
+    return RouterError(has_expired, original) if has_expired or has_no_route else None
+
+
+def addresses_of(frame: bytes) -> tuple[Address, Address] | None:
+    """The source and the destination of an IP packet; None for other frames."""
+    found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
+    return None if found is None else found[1:3]
 
 
 def ttl_of(frame: bytes) -> int:

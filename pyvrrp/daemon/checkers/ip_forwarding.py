@@ -11,6 +11,7 @@ from typing import Final
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
 from pyvrrp.errors import KernelError
+from pyvrrp.kernel.forwarding import disabled_sysctl
 from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.lvs import ServiceKey
@@ -68,18 +69,6 @@ class _Lookup:
             self.asked.add(address)
             with suppress(KernelError, OSError):  # without a route, the health checks fail
                 if (index := find_route(address)[0]) != _LOOPBACK:
-                    self._subnets[subnet] = _disabled(address.version, socket.if_indextoname(index))
+                    device = socket.if_indextoname(index)
+                    self._subnets[subnet] = disabled_sysctl(address.version, device, LinuxSysctls().read)
         return self._subnets.get(subnet)
-
-
-def _disabled(version: int, device: str) -> str | None:
-    """The sysctl that keeps the kernel from forwarding packets that arrive on the device."""
-    read = LinuxSysctls().read
-    if version == 6:
-        is_on = read("net/ipv6/conf/all/forwarding") != "0" or read(f"net/ipv6/conf/{device}/force_forwarding") == "1"
-        return None if is_on else "net.ipv6.conf.all.forwarding"
-    if read(f"net/ipv4/conf/{device}/forwarding") != "0":
-        return None
-    if read("net/ipv4/ip_forward") == "0":
-        return "net.ipv4.ip_forward"
-    return f"net.ipv4.conf.{device.replace('.', '/')}.forwarding"

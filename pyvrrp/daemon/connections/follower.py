@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     from pyvrrp.daemon.processes.workers import Workers
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
-    from pyvrrp.observe.others import ClosedPort, OtherDirector
+    from pyvrrp.observe.others import ClosedPort, OtherDirector, OtherUnit
 
 
 _MAX_TEXT_BYTES: Final = 1_000_000
@@ -67,8 +67,15 @@ _FAILED: Final = "the connections worker does not work; see the log"
 class ConnectionsProcess(StateFollower):
     name, kind, snapshot = "connections", Kind.CONNECTIONS, ConnectionsSnapshot
 
-    def __init__(self, workers: Workers, history: History, log: Log, deprecate: Deprecate | None = None) -> None:
-        """Only drains need `deprecate`."""
+    def __init__(
+        self,
+        workers: Workers,
+        history: History,
+        log: Log,
+        deprecate: Deprecate | None = None,
+        read_units: Callable[[], Sequence[OtherUnit]] = tuple,
+    ) -> None:
+        """Only drains need `deprecate`. `read_units` returns the units of this director, for the others."""
         super().__init__(workers, history, log)
         self._deprecate = deprecate
         self._instance: VrrpInstance | None = None
@@ -90,7 +97,7 @@ class ConnectionsProcess(StateFollower):
         self.listeners: dict[str, Callable[[str, str], None]] = {}
         """By topic: a function for the messages of other directors. It gets the director's address and the text.
         docs/reference/trust.md says who can send them."""
-        self._pair = Pair(workers, history, log, self.publish)
+        self._pair = Pair(workers, history, log, self.publish, read_units)
         self.received_events = self._pair.received_events
         self._other_master: str | None = None
         """The address of another director that is MASTER of the instance."""

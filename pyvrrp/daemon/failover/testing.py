@@ -22,9 +22,12 @@ from pyvrrp.daemon.commands import databases, failover
 from pyvrrp.daemon.commands.overrides import apply_failover, renamed_failovers
 from pyvrrp.daemon.failover import drain as failover_drain
 from pyvrrp.daemon.failover.checks import CallerSilentError, Check
+from pyvrrp.daemon.failover.forwarding import ForwardingTest
 from pyvrrp.daemon.failover.gateway import GatewayTest, add_result
+from pyvrrp.daemon.failover.new_master import NewMaster
 from pyvrrp.daemon.failover.ports import Survey, read_ipvs_table
-from pyvrrp.daemon.failover.verdicts import CheckOutcome, conclude, new_problem
+from pyvrrp.daemon.failover.units import UnitsOutcome, units_of, watch_units
+from pyvrrp.daemon.failover.verdicts import CheckOutcome, add_units, conclude, new_problem
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover
@@ -264,9 +267,12 @@ class FailoverTest:
             await survey.ask_before()
             self._gateway = GatewayTest(self._running.config, survey.vips)
             await self._gateway.ask_before()
+            forwarding = ForwardingTest(self._running.config, self._instances, survey.vips)
+            await forwarding.ask_before()
             await self._ask_backups(survey)
+            master = NewMaster(self._daemon.services.link, self._instances)
             if await self._hand_over():
-                await self._test_master(survey)
+                await self._test_master(survey, forwarding, master)
         except (OSError, KernelError) as error:
             self._end_with(Ending.INCONCLUSIVE, f"the ports cannot be tested: {reason_of(error)}")
         except CallerSilentError as error:
@@ -330,23 +336,32 @@ class FailoverTest:
         self._end_with(Ending.FAILED, reason)
         return False
 
-    async def _test_master(self, survey: Survey) -> None:
+    async def _test_master(self, survey: Survey, forwarding: ForwardingTest, master: NewMaster) -> None:
         began = self._loop.time()
         is_patient = self._has_own_timeout or survey.may_start_late
         deadline = began + (self._timeout if is_patient else _SHORT_WAIT_SECONDS)
-        await self._test_ports(survey, deadline)
-        outcome = None
-        gateway_failure = ""
-        if not any(row.verdict.is_failure for row in self._report.rows):
-            gateway_failure = await self._test_gateway(survey, began, max(deadline, began + _STAY_SECONDS))
-            if self.check is not None and not gateway_failure:
+        report_deadline = max(deadline, began + _RECONNECT_SECONDS)
+        expected_units = units_of(self._running.config, self._instances)
+        watching = self._loop.create_task(watch_units(master, expected_units, deadline, report_deadline))
+        try:
+            await self._test_ports(survey, deadline)
+            units = UnitsOutcome() if await self._was_master_again() else await watching
+        finally:
+            watching.cancel()
+        failure, outcome = units.failure, None
+        if not failure and not any(row.verdict.is_failure for row in self._report.rows):
+            failure, note = await forwarding.ask_there(master, survey.master_macs, deadline, report_deadline)
+            self._report = replace(self._report, forwarding_note=note)
+            if not failure:
+                failure = await self._test_gateway(survey, began, max(deadline, began + _STAY_SECONDS))
+            if self.check is not None and not failure:
                 outcome = await self._check_master(survey, deadline)
         if await self._was_master_again():
             reason = f"{self._report.master} took over, but did not stay master: see pyvrrp show or the log there"
             self._report = replace(self._report, ending=Ending.FAILED, reason=reason, rows=())
             return
-        if gateway_failure:
-            self._end_with(Ending.FAILED, f"{self._report.master} took over, but {gateway_failure}")
+        if failure:
+            self._end_with(Ending.FAILED, f"{self._report.master} took over, but {failure}")
             return
         has_unknown_ports = survey.has_marks and self._named is None
         self._report = conclude(
@@ -356,6 +371,7 @@ class FailoverTest:
             partly_tested=survey.partly_tested,
             limited=survey.limited,
         )
+        self._report = add_units(self._report, units, has_check=self.check is not None)
         if survey.wrong_sources and self._report.ending is not Ending.FAILED:
             vips = listing([address for address, _ in survey.wrong_sources], short=True)
             self._fail_also(f"this director answers DNS queries for {vips} from another address, which clients refuse")

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from pyvrrp.core.vrrp.snapshot import Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.timing import OWNER_PRIORITY
+from pyvrrp.daemon.failover.units import UnitsOutcome
 from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
@@ -76,6 +77,24 @@ def _ending(
         advice = "name them with --port"
         return Ending.INCONCLUSIVE, f", but the ports of virtual servers with a firewall mark are not known: {advice}"
     return Ending.PASSED, "; no port was tested"
+
+
+def add_units(report: Report, units: UnitsOutcome, *, has_check: bool) -> Report:
+    """Add to a concluded report what is known about the units of the new master. None of them has failed."""
+    if report.ending is Ending.FAILED:
+        return report
+    if units.running:
+        return replace(report, reason=f"{report.reason}; it has started {listing(units.running, short=True)}")
+    if units.starting:
+        doubt = f"{listing(units.starting, short=True)} had not finished starting there (--timeout waits longer)"
+        is_tested = has_check
+    elif units.unseen:
+        doubt = f"the test could not see the state of {listing(units.unseen, short=True)} there"
+        is_tested = has_check or any(row.port and row.verdict is Verdict.GOOD for row in report.rows)
+    else:
+        return report
+    report = replace(report, reason=f"{report.reason}; {doubt}", unseen_units=tuple(units.unseen))
+    return report if is_tested else replace(report, ending=Ending.INCONCLUSIVE, only_connected=False)
 
 
 def _select_rows(rows: Iterable[PortRow], places: Iterable[Place]) -> list[PortRow]:

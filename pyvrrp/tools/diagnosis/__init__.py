@@ -40,6 +40,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | services that a shutdown stops before their drain | `stop_order` |
 | the routes of answers to clients | `client_routes` |
 | IPVS and forwarding; doctor --real-server | `load_balancing`, `real_server`, `real_server_ports`, `arp_rules` |
+| a gateway that does not forward | `forwarding` |
 | the hash table of IPVS, and its limit for connections | `ipvs_buckets` |
 | missing firewall marks; stateful firewalls and source NAT; FTP | `pool_marks`, `pool_nat`, `pool_ftp` |
 | HTTP_GET and SSL_GET before the start; the reasons of failed ones | `web_checks` |

@@ -50,7 +50,7 @@ CHECKS: Final = {
         "firewall": "The firewall drops advertisements, clients, health checks or other packets that are needed.",
         "nftables": "The daemon's own nftables rules cannot be loaded, or are missing.",
         "rp-filter": "Reverse path filtering drops advertisements, or clients that arrive through a tunnel.",
-        "forwarding": "This machine does not forward packets, but NAT or `dhcp_address` needs that.",
+        "forwarding": "This machine does not forward packets, but it is a gateway, or has a pool with NAT.",
         "sysctl-not-saved": "A sysctl that is needed is on now, but would be off after a reboot.",
         "module": "The kernel lacks a module for VMAC or ipvlan devices.",
         "networkd": "systemd-networkd would remove what the daemon adds, or has an outdated setting.",

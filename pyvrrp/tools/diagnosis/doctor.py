@@ -71,6 +71,7 @@ from pyvrrp.tools.diagnosis.examinations import EXAMINATIONS, Examination, diagn
 from pyvrrp.tools.diagnosis.expiry_sysctls import tcp_expiry
 from pyvrrp.tools.diagnosis.facts import FIREWALL, NEEDS_ROOT, SOCKETS, Service, Unread
 from pyvrrp.tools.diagnosis.finding import finding, inside, merged, unchecked, with_command
+from pyvrrp.tools.diagnosis.forwarding import gateway_forwarding
 from pyvrrp.tools.diagnosis.gather import gather, in_first_namespace
 from pyvrrp.tools.diagnosis.internet import internet
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
@@ -525,6 +526,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     return_paths,
     unlisted_directors,
     load_balancing.forwarding,
+    gateway_forwarding,
     forwarding_at_boot,
     load_balancing.ipvs,
     load_balancing.kube_proxy,

@@ -35,15 +35,18 @@ def forwarding(case: Case) -> Iterator[ConfigProblem]:
         off = sorted(scope for scope in scopes if settings.get(f"net/ipv{version}/conf/{scope}/forwarding") == 0)
         if not off:
             continue
-        everywhere = f"net/ipv{version}/conf/all/forwarding"
-        if version == 4 and settings.get(everywhere):  # writing the same value again would change no device
-            changes = [(f"net/ipv4/conf/{scope}/forwarding", 1) for scope in off]
-            message = f"this machine does not forward IPv4 from {', '.join(off)}"
-        else:
-            changes = [*(_advertised_routes(case) if version == 6 else ()), (everywhere, 1)]
-            message = f"this machine does not forward IPv{version}"
-        effect = "clients get no answers from real servers behind NAT"
-        yield finding("forwarding", message, effect, set_sysctls(*changes))
+        message, command = enable_forwarding(case, version, off)
+        yield finding("forwarding", message, "clients get no answers from real servers behind NAT", command)
+
+
+def enable_forwarding(case: Case, version: int, devices: list[str]) -> tuple[str, str]:
+    """Say that the kernel forwards nothing from these devices. Also return the command that corrects it."""
+    everywhere = f"net/ipv{version}/conf/all/forwarding"
+    if version == 4 and case.host.sysctls.get(everywhere):  # writing the same value again would change no device
+        changes = [(f"net/ipv4/conf/{device}/forwarding", 1) for device in devices]
+        return f"this machine does not forward IPv4 from {', '.join(devices)}", set_sysctls(*changes)
+    changes = [*(_advertised_routes(case) if version == 6 else ()), (everywhere, 1)]
+    return f"this machine does not forward IPv{version}", set_sysctls(*changes)
 
 
 def is_forwarding_forced(case: Case, server: Address) -> bool:

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.addresses import VirtualAddress
@@ -17,10 +16,8 @@ from pyvrrp.model.routing import MAIN, RouteType
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Network
-from pyvrrp.observe.script_texts import texts_of, without_comments
+from pyvrrp.observe.script_texts import enables_forwarding
 from pyvrrp.tools.diagnosis.case import Case
-
-_FORWARDING: Final = r"(?:ip_forward|[./]forwarding)\s*=\s*1|\b1\W*>\s*\S*(?:ip_forward|/forwarding)\b"
 
 
 class _Reason(NamedTuple):
@@ -112,5 +109,4 @@ class _Master:
         groups = (group for group in self.case.config.vrrp_sync_groups if self.members[0].name in group.members)
         hooks = [*(member.notify for member in self.members), *(group.notify for group in groups)]
         commands = [hook.notify_master.words for hook in hooks if hook and hook.notify_master]
-        texts = [text for words in commands for _, text in texts_of(words, self.case.programs.read)]
-        return any(re.search(_FORWARDING, without_comments(text)) for text in (*map(" ".join, commands), *texts))
+        return enables_forwarding(commands, self.case.programs.read)

@@ -385,7 +385,7 @@ def test_directors_compare_their_clocks_soon_after_they_have_connected(monkeypat
         now += 1
         for name in pairs:
             at(name).connected([master])
-            for text in (texts["clock"] for texts in said):
+            for text in (texts["clock"] for texts in said if "clock" in texts):
                 for other in pairs if name == master else (master,):
                     if other != name:
                         at(other).listeners["clock"](name, text)

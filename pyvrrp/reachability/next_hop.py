@@ -1,0 +1,146 @@
+"""Finds out whether the master forwards packets. Like traceroute, it sends probes whose TTL ends there.
+
+Linux answers such a probe only if it forwards, and has a route to the target. It decides that before the forward rules
+and before source NAT. So a usual firewall does not disturb the probe, and the probe does not test the firewall.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from collections.abc import Collection, Sequence
+from contextlib import closing
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Final
+
+from pyvrrp.errors import KernelError
+from pyvrrp.kernel import bpf
+from pyvrrp.kernel.packet_socket import PacketSocket
+from pyvrrp.kernel.route_lookups import Packet, next_hops
+from pyvrrp.net import Address, family
+from pyvrrp.reachability.answers import Vip
+from pyvrrp.reachability.deliveries import parse_mac
+from pyvrrp.reachability.vips import Machine, Way
+from pyvrrp.wire import neighbors, probes
+
+_MAX_SIDES: Final = 8
+"""The maximum number of interfaces on which the master is asked."""
+_WAIT_SECONDS: Final = 0.5
+_TRACEROUTE_PORT: Final = 33434
+_FIRST_DYNAMIC_PORT: Final = 49152
+_FAR_AWAY: Final = {4: ip_address("198.18.0.1"), 6: ip_address("2001:2::1")}
+"""The Internet does not use these addresses, so only a default route leads to them."""
+_ICMP: Final = {4: probes.ICMP, 6: neighbors.IPPROTO_ICMPV6}
+
+
+@dataclass(frozen=True, slots=True)
+class HopAnswer:
+    """How the master has answered the probes of one IP version."""
+
+    was_asked: bool = False
+    """False if this director has no address beside a VIP, or does not know the MAC address of the master."""
+    forwards: bool = False
+    has_default_route: bool | None = None
+    """None if that was not asked, or not answered."""
+    may_be_filtered: bool = False
+    """No answer came, and the firewall of this director might not send one either."""
+
+
+def has_default_route(vips: Sequence[Vip], virtual: Collection[Address]) -> bool:
+    """Whether this master has a route to the Internet for the clients of these VIPs. Raises KernelError."""
+    for vip, way in _sides(vips, virtual):
+        assert way.source is not None
+        client = next((host for host in way.source.network.hosts() if host not in way.local), None)
+        if client is None:
+            continue
+        try:
+            packet = Packet(_FAR_AWAY[client.version], client, input_device=socket.if_nametoindex(vip.device))
+            if next_hops([packet])[0] is not None:
+                return True
+        except (KernelError, OSError):  # the device has gone
+            continue
+    return False
+
+
+def ask_master(
+    vips: Sequence[Vip], macs: dict[Address, str], virtual: Collection[Address], *, with_default_route: bool
+) -> HopAnswer:
+    """Send probes to the MAC addresses that answer for the VIPs, which have one IP version.
+
+    Raises KernelError, OSError.
+    """
+    sides = _sides([vip for vip in vips if vip.address.ip in macs], virtual)
+    if not sides:
+        return HopAnswer()
+    version = sides[0][0].address.version
+    port = _FIRST_DYNAMIC_PORT + int.from_bytes(os.urandom(2)) % (65536 - _FIRST_DYNAMIC_PORT)
+    was_asked = False
+    with closing(PacketSocket(_icmp_filter(version), is_filter_optional=True)) as line:
+        for vip, way in sides:
+            assert way.source is not None
+            own_address, own_mac = way.source.ip, line.mac(way.device)
+            if own_mac is None:
+                continue
+            # The master has a route to this director even if it has no other one.
+            for target in (_FAR_AWAY[version], own_address) if with_default_route else (own_address,):
+                path = probes.Path(own_mac, parse_mac(macs[vip.address.ip]), own_address, target)
+                was_asked |= line.try_send(way.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, b"", ttl=1))
+        errors = _receive_errors(line, port)
+    far = [error.has_expired for error in errors if error.original.target == _FAR_AWAY[version]]
+    return HopAnswer(
+        was_asked=was_asked,
+        forwards=any(error.has_expired for error in errors),
+        has_default_route=any(far) if far else None,
+        may_be_filtered=not errors and not any(_can_send_error(vip, way) for vip, way in sides),
+    )
+
+
+def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip, Way]]:
+    """Return one VIP for each interface on which this director has an address of its own."""
+    machine = Machine(virtual)
+    sides: dict[str, tuple[Vip, Way]] = {}
+    for vip in vips:
+        way = machine.way_to(vip)
+        if way.has_arp and way.source is not None and way.source_device == way.device:
+            sides.setdefault(way.device, (vip, way))
+        if len(sides) == _MAX_SIDES:
+            break
+    return list(sides.values())
+
+
+def _icmp_filter(version: int) -> list[bpf.Instruction]:
+    protocol_at = 23 if version == 4 else 20
+    return [(bpf.LOAD_BYTE, 0, 0, protocol_at), (bpf.JUMP_EQUAL, 0, 1, _ICMP[version]), bpf.KEEP, bpf.DROP]
+
+
+def _receive_errors(line: PacketSocket, port: int) -> list[probes.RouterError]:
+    """Return the answers to the probes from this port."""
+    errors = []
+    end = time.monotonic() + _WAIT_SECONDS
+    while line.wait(end - time.monotonic()):
+        for frame in line.receive():
+            error = None if frame.is_outgoing else probes.decode_router_error(frame.data)
+            if error and (error.original.source_port, error.original.target_port) == (port, _TRACEROUTE_PORT):
+                errors.append(error)
+        if time.monotonic() >= end:
+            break
+    return errors
+
+
+def _can_send_error(vip: Vip, way: Way) -> bool:
+    """Whether the firewall of this director lets "time exceeded" out. The master probably has the same rules.
+
+    The message quotes no packet, so the master ignores it.
+    """
+    address = vip.address.ip
+    if address in way.local:
+        return False  # as during a drain: the message would not leave this machine
+    try:
+        with socket.socket(family(address), socket.SOCK_RAW | socket.SOCK_NONBLOCK, _ICMP[address.version]) as line:
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, way.device.encode())
+            line.sendto(probes.empty_time_exceeded(address.version), (str(address), 0))
+    except OSError:  # EPERM if a rule drops it
+        return False
+    return True
