@@ -65,6 +65,8 @@ class Site:
         (remove_keywords,) = re.findall(r"(sed -i -E .*auth_hmac.*) keepalived.conf.new", GUIDE)
         for director in (self.master, self.backup):
             director.run(f"{remove_keywords} {FILE}")
+            # In a PID namespace, keepalived cannot track processes.
+            director.run(rf"sed -i '/track_process.*{{/,/}}/d' {FILE}")
             if self.layout is Layout.PROMOTES:
                 script = f"#!/bin/sh\nPATH=$PATH:/usr/sbin\n{director.promote_command}"
                 director.run(f"echo {quote(script)} > /var/lib/promote; chmod 755 /var/lib /var/lib/promote")
@@ -95,7 +97,7 @@ class Site:
 
     def until_connected(self) -> None:
         def is_known() -> bool:
-            return '"is_there": true' in self.master.run("pyvrrp show vrrp --json").replace('":true', '": true')
+            return re.search("would (not )?take over", self.master.run("pyvrrp show")) is not None
 
         until(is_known, "the master knows the backup", within=60, describe=self.logs)
 
@@ -107,7 +109,7 @@ class Site:
     def start_keepalived(self, director: Database) -> None:
         log = self._directory / f"keepalived-{director.name}.log"
         director.run(f"{PROGRAMS[KEEPALIVED]} -n -l > {log} 2>&1 &")
-        until(lambda: "Entering" in log.read_text(), f"keepalived runs on {director.name}", describe=self.logs)
+        until(lambda: "Startup complete" in log.read_text(), f"keepalived runs on {director.name}", describe=self.logs)
 
     def expect_takeover(self) -> None:
         self.master, self.backup = self.backup, self.master
@@ -140,8 +142,9 @@ def stop_keepalived(site: Site) -> None:
 
 def replace_keepalived(site: Site) -> None:
     """Use the commands of the guide, in the order of the page about databases if a script promotes."""
-    (line,) = re.findall(r"^pyvrrp doctor --before-start && systemctl disable --now keepalived.*", GUIDE, re.MULTILINE)
-    line = line.replace("disable --now", "stop")  # the machines have no systemd
+    # The machines have no systemd. So doctor would report keepalived as a stray process, and nothing can be disabled.
+    (line,) = re.findall(r"^pyvrrp doctor --before-start && (systemctl disable --now keepalived.*)", GUIDE, re.MULTILINE)
+    line = line.replace("disable --now", "stop")
     if site.layout is Layout.PROMOTES:
         site.backup.run("systemctl stop keepalived")
         site.master.run(line)
