@@ -26,9 +26,11 @@ _NOT_SERVICES: Final = frozenset({"keepalived", "pyvrrp", "pyvrrpd", "grep", "tr
 _CLIENT_PORTS: Final = {
     "pg_isready": 5432,
     "psql": 5432,
+    "mariadb": 3306,
     "mysql": 3306,
     "mysqladmin": 3306,
     "redis-cli": 6379,
+    "valkey-cli": 6379,
     "dig": 53,
 }
 """Clients that query a server on this machine by default, and its port."""

@@ -19,7 +19,6 @@ from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.processes import identify
 from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.case import Case
@@ -76,8 +75,8 @@ def run_as_daemon(command: Command, rules: ScriptRules | None) -> Outcome:
 
 
 def database_logins(case: Case, run: Run = run_as_daemon) -> Iterator[ConfigProblem]:
-    """Checks that cannot ask their database. Before the start, it also says why this director will not get the VIP."""
-    for script, check in _write_checks(case, *case.instances):
+    """Finds checks that cannot ask their database, and databases that are down."""
+    for script, check in _write_checks(case):
         client = check.find_client(script.script)
         if client is None:
             if case.before_start:
@@ -90,14 +89,8 @@ def database_logins(case: Case, run: Run = run_as_daemon) -> Iterator[ConfigProb
             yield from _judge(case, script, check, client, outcome)
 
 
-def is_checked_database(case: Case, instance: VrrpInstance, process: str) -> bool:
-    """Whether `database_logins` reports if this process is down."""
-    checks = [check for script, check in _write_checks(case, instance) if check.find_client(script.script)]
-    return BY_PROCESS.get(process) in checks
-
-
-def _write_checks(case: Case, *instances: VrrpInstance) -> Iterator[tuple[VrrpScript, WriteCheck]]:
-    tracked = {track.name for instance in instances for track in instance.track_script}
+def _write_checks(case: Case) -> Iterator[tuple[VrrpScript, WriteCheck]]:
+    tracked = {track.name for instance in case.instances for track in instance.track_script}
     for script in case.config.vrrp_scripts:
         if script.name in tracked and (check := find_write_check(script.script)) is not None:
             yield script, check
@@ -116,14 +109,16 @@ def _judge(case: Case, script: VrrpScript, check: WriteCheck, client: str, outco
     is_down = outcome.status == Result.DOWN and (_STARTS_OR_STOPS in outcome.message or not _listeners(case, check))
     if outcome.status != Result.READ_ONLY and not is_down:
         yield _cannot_ask(case, script, check, client, outcome)
-    elif not case.before_start:
-        return  # the daemon's status has the same result
-    elif is_down:
+    elif is_down and not case.before_start:
+        yield finding(
+            "service-down", outcome.message, "this director cannot serve clients", hint=f"start {check.database}"
+        )
+    elif is_down:  # a cluster manager may start it later, and the check keeps the VIP away until then
         effect = "this director gets no VIP now, and it is not known whether the check can log in"
         hint = f"run doctor again when {check.database} runs"
         again = f"pyvrrp doctor --before-start {quote(case.file)}"
         yield finding("tracker", outcome.message, effect, again, Severity.NOTICE, hint)
-    else:
+    elif case.before_start:  # later, the daemon's status says it
         effect = f"this director gets the VIP only after {check.database} accepts writes here"
         hint = "this is right on a replica. The database of another director must be the primary"
         yield finding("tracker", outcome.message, effect, severity=Severity.NOTICE, hint=hint)

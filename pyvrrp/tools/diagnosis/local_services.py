@@ -30,7 +30,6 @@ from pyvrrp.observe.tracked_programs import Container, Target
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
-from pyvrrp.tools.diagnosis.database_logins import is_checked_database
 from pyvrrp.tools.diagnosis.evidence import Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
@@ -108,8 +107,6 @@ def stopped_services(case: Case) -> Iterator[ConfigProblem]:
             takeover = _takeover(case, actions, service, is_running=is_running(target))
             if cannot_bind := list(_cannot_bind(case, service, takeover)):
                 yield from cannot_bind
-            elif case.before_start and is_checked_database(case, instance, target.name):
-                continue  # a cluster manager may start it later, and its check keeps the VIP away until then
             elif not is_running(target) and own.isdisjoint(vip.address for vip in service.vips):
                 works = trackers_succeed(sockets.trackers(target))
                 yield from takeover.unless_started(_not_running(case, service, target, works))

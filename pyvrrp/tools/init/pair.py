@@ -149,8 +149,7 @@ class Pair:
         if self.uplink is not None:
             tracked["interface"].append(self.uplink.interface)
         for service in self.services:
-            for kind, name in service.trackers:
-                tracked[kind].append(name)
+            tracked[service.kind].append(service.tracker)
         lines = []
         for kind, names in tracked.items():
             # No weight: with nopreempt, a lower priority does not move the address.

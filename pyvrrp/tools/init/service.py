@@ -2,7 +2,7 @@
 
 A well-known service is tracked by its process. That works with and without systemd, and also if its unit only starts
 other units, as postgresql.service does on Debian. Any other service is tracked by its unit if systemd has one, because
-its process can have any name. A database also gets a check whether it accepts writes.
+its process can have any name. A database is tracked by a script that asks whether it accepts writes.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ import os
 import re
 import subprocess
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from difflib import get_close_matches
 from importlib.util import find_spec
 from shutil import which
@@ -76,40 +76,35 @@ class LocalService:
     name: str
     """Its name for `systemctl` and `service`."""
     process: str | None
-    """The tracked process. None: the unit is tracked."""
+    """The tracked process. None: the unit is tracked, or `write_check`."""
     warnings: tuple[str, ...] = ()
     is_in_container: bool = False
     """A container engine runs it, so `systemctl enable` would fail, or start a second copy."""
     write_check: WriteCheck | None = None
-    """For a database: the VIP also needs this check to succeed."""
+    """For a database. It also fails if the database is down, so the process need not be tracked."""
 
     @property
     def is_database(self) -> bool:
         """A restart, a failover test or a drain could lose its writes."""
-        return _family(self.name) in _DATABASES or self.write_check is not None
+        return _family(self.name) in _DATABASES
 
     @property
     def kind(self) -> str:
+        if self.write_check is not None:
+            return "script"
         return "unit" if self.process is None else "process"
 
     @property
     def tracker(self) -> str:
         """The name of the block. It stands alone on a line, where `include` would be a directive."""
+        if self.write_check is not None:
+            return f"{self.name}_accepts_writes"
         return f"chk_{self.name}" if self.name.startswith("include") else self.name
 
-    @property
-    def script(self) -> str:
-        """The name of the block with its `write_check`."""
-        return f"{self.tracker}_accepts_writes"
-
-    @property
-    def trackers(self) -> list[tuple[str, str]]:
-        """The kind and the name of each block that the instance tracks."""
-        scripts = [] if self.write_check is None else [("script", self.script)]
-        return [(self.kind, self.tracker), *scripts]
-
     def lines(self) -> list[tuple[str, str]]:
-        """The blocks that define the trackers: each line with its comment."""
+        """The block that defines the tracker: each line with its comment."""
+        if self.write_check is not None:
+            return self._script_lines(self.write_check)
         body = [(f"    unit {self.name}.service", "a reload or a quick restart moves nothing")]
         if self.process is not None:
             body = [
@@ -117,19 +112,16 @@ class LocalService:
                 ("    terminate_delay 0.8", "seconds; a quicker restart moves nothing"),
                 ("    fork_delay 1", "seconds; a start that fails does not count"),
             ]
-        return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", ""), *self._script_lines()]
+        return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", "")]
 
-    def _script_lines(self) -> list[tuple[str, str]]:
-        check = self.write_check
-        if check is None:
-            return []
+    def _script_lines(self, check: WriteCheck) -> list[tuple[str, str]]:
         text = check.shell_text(_client(check, self.name))
         return [
             (f"# The check succeeds only where {check.database} accepts writes.", ""),
             (f"# Exit status {Result.READ_ONLY}: read-only. {Result.CANNOT_ASK}: cannot ask. {Result.DOWN}: down.", ""),
             (f"# If it needs a password, the check reads {check.password_file}.", ""),
             ("# Add no weight: a replica could then get the address.", ""),
-            (f"vrrp_script {self.script} {{", ""),
+            (f"vrrp_script {self.tracker} {{", ""),
             (f"    script \"/bin/sh -c '{text}'\"", ""),
             (f"    user {check.user}", ""),
             ("    interval 1", "seconds"),
@@ -196,27 +188,25 @@ def parse_service(text: str) -> LocalService:
         name = this_distribution().apache if known == "apache" else _UNITS.get(known, known)
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
+    if (check := _write_check(name)) is not None:
+        return LocalService(name=name, process=None, write_check=check, warnings=tuple(_check_advice(name, check)))
     if unit and known not in PROCESSES:
-        warnings = tuple(_unit_warnings(name, unit))
+        warnings = (*_unit_warnings(name, unit), *_advice(name))
         is_from_podman = unit.get("SourcePath", "").endswith(_PODMAN_FILES)
-        service = LocalService(name=name, process=None, warnings=warnings, is_in_container=is_from_podman)
-    else:
-        service = _service_by_process(name, known)
-    service = replace(service, write_check=_write_check(service))
-    return replace(service, warnings=(*service.warnings, *_advice(service)))
+        return LocalService(name=name, process=None, warnings=warnings, is_in_container=is_from_podman)
+    return _service_by_process(name, known)
 
 
-def _write_check(service: LocalService) -> WriteCheck | None:
-    processes = (service.process, *_DATABASES.get(_family(service.name), ()))
-    return next((BY_PROCESS[process] for process in processes if process in BY_PROCESS), None)
+def _write_check(name: str) -> WriteCheck | None:
+    processes = _DATABASES.get(_family(name))
+    return None if processes is None else BY_PROCESS.get(processes[0])
 
 
 def _service_by_process(name: str, known: str) -> LocalService:
     """`known`: the name that the user wrote, in lower case."""
     # An instance of a template, such as redis-server@cache, runs the program of the template.
     program = name.partition("@")[0]
-    known_names = PROCESSES.get(known) or PROCESSES.get(program) or _DATABASES.get(_family(name))
-    candidates = known_names or (program[:_PROCESS_NAME_MAX],)
+    candidates = PROCESSES.get(known) or PROCESSES.get(program) or (program[:_PROCESS_NAME_MAX],)
     names = {pid: processlist.process_name(pid) for pid in processlist.process_ids()}
     running = [process for process in candidates if process.encode() in names.values()]
     installed = [process for process in candidates if which(process) or which(process, path="/usr/sbin")]
@@ -233,6 +223,7 @@ def _service_by_process(name: str, known: str) -> LocalService:
             f" If your service stops, any other `{process}` on this machine keeps the address here."
             f" Track a request instead: {RECIPE}."
         )
+    warnings += _advice(name)
     return LocalService(name=name, process=process, warnings=tuple(warnings), is_in_container=is_in_container)
 
 
@@ -274,16 +265,13 @@ def _unit_warnings(name: str, unit: dict[str, str]) -> Iterator[str]:
         yield f"To track {name}.service, each director needs the Python package dbus-fast."
 
 
-def _advice(service: LocalService) -> Iterator[str]:
-    name, check = service.name, service.write_check
+def _advice(name: str) -> Iterator[str]:
     if _family(name) in _UDP_SERVERS:
         yield (
             f"Let {name} listen on the shared address by name. If it listens on all addresses,"
             " its UDP answers can come from the director's own address, and clients drop them."
         )
-    if check is not None:
-        yield from _check_advice(name, check)
-    elif service.is_database:
+    if _family(name) in _DATABASES:
         yield (
             f"The address can also move to a read-only replica of {name}."
             " To follow the primary, add a vrrp_script without a weight that succeeds only there."

@@ -15,8 +15,8 @@ from pyvrrp.model.scripts import Command
 from pyvrrp.tools.diagnosis import database_logins as module
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins, run_as_daemon
-from pyvrrp.tools.diagnosis.local_services import stopped_services
-from pyvrrp.tools.write_checks import REDIS, Result
+from pyvrrp.tools.diagnosis.local_services import local_services
+from pyvrrp.tools.write_checks import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
@@ -27,8 +27,7 @@ NO_PASSWORD = Outcome(Result.CANNOT_ASK, "cannot ask Redis: NOAUTH Authenticatio
 
 def redis_case(client: str = "redis-cli", *, before_start: bool = True, **facts: Any) -> Case:
     text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{REDIS.shell_text(client)}'\"\n}}\n"
-    text += "vrrp_track_process redis {\nprocess redis-server\n}\n"
-    text += web(more="track_script {\nwrites\n}\ntrack_process {\nredis\n}")
+    text += web(more="track_script {\nwrites\n}")
     case = case_of(text, replace(HOST, **facts))
     case.before_start = before_start
     return case
@@ -54,16 +53,21 @@ def test_a_primary_has_no_finding() -> None:
 def test_a_replica_and_a_stopped_database_do_not_block_the_start(outcome: Outcome) -> None:
     (notice,) = found(redis_case(), outcome)
     assert (notice.severity, notice.message) == (Severity.NOTICE, outcome.message)
-    assert found(redis_case(before_start=False), outcome) == []
 
 
-@pytest.mark.parametrize(
-    ("before_start", "client", "checks"),
-    [(True, "redis-cli", []), (False, "redis-cli", ["service-down"]), (True, "my-client", ["service-down"])],
-)
-def test_a_missing_process_is_left_to_the_check(before_start: bool, client: str, checks: list[str]) -> None:
-    case = redis_case(client, before_start=before_start, settings={"redis-server": {"/etc/redis/redis.conf": ""}})
-    assert [problem.check for problem in stopped_services(case)] == checks
+def test_later_a_stopped_database_is_a_problem_but_a_replica_is_not() -> None:
+    (problem,) = found(redis_case(before_start=False), DOWN)
+    assert (problem.check, problem.severity) == ("service-down", Severity.WARNING)
+    assert found(redis_case(before_start=False), READ_ONLY) == []
+
+
+@pytest.mark.parametrize("check", [POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY], ids=lambda check: check.database)
+def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check: WriteCheck) -> None:
+    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{check.shell_text(check.clients[0])}'\"\n}}\n"
+    socket = replace(listener(check.port, "server"), address=ip_address("127.0.0.1"))
+    case = case_of(text + web(more="track_script {\nwrites\n}"), replace(HOST, listeners=(socket,)))
+    (problem,) = local_services(case)
+    assert (problem.check, problem.severity) == ("service-address", Severity.WARNING)
 
 
 @pytest.mark.parametrize("before_start", [True, False])

@@ -18,8 +18,8 @@ from tests.unit.config.helpers.files import source
 
 @pytest.fixture(autouse=True)
 def empty_machine(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No database is installed, and only the templates of Debian's PostgreSQL have units."""
-    monkeypatch.setattr(init_service, "_read_unit", lambda name: {"Id": name} if "postgresql@" in name else {})
+    """No database is installed."""
+    monkeypatch.setattr(init_service, "_read_unit", lambda name: {})
     monkeypatch.setattr(init_service.processlist, "process_ids", list)
     monkeypatch.setattr(init_service, "which", lambda *_, **__: None)
 

@@ -29,11 +29,11 @@ esac
 
 @pytest.fixture(autouse=True)
 def machine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It has systemd with a few units, and runs MariaDB."""
+    """It has systemd with a few units, and runs nginx."""
     (tmp_path / "systemctl").write_text(SYSTEMCTL)
     (tmp_path / "systemctl").chmod(0o755)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
-    monkeypatch.setattr(init_service.processlist, "process_name", lambda pid: b"mariadbd")
+    monkeypatch.setattr(init_service.processlist, "process_name", lambda pid: b"nginx")
     monkeypatch.setattr(init_service, "which", lambda *_, **__: None)
 
 
@@ -59,9 +59,7 @@ def tracked(path: Path) -> list[str]:
         ("HAProxy", "haproxy", "haproxy"),
         ("nginx.service", "nginx", "nginx"),
         ("bind9", "named", "named"),
-        ("postgresql", "postgres", ""),
-        ("redis-server@cache", "redis-server", ""),
-        ("mysql", "mariadbd", ""),
+        ("httpd@blog", "httpd", "httpd@blog"),
         ("shop", "shop.service", "shop"),
         ("store", "shop.service", "shop"),
         ("shop@eu", "shop@eu.service", "shop@eu"),
@@ -76,7 +74,7 @@ def test_the_tracker_of_a_service(tmp_path: Path, name: str, tracks: str, enable
     assert done.exit_code == 0, done.stderr
     assert tracked(first) == tracked(second) == [tracks]
     assert against_other(str(first), [str(second)]) == ()
-    assert re.findall(r"\n     systemctl enable (\S+)\n", done.stdout) == enables.split()
+    assert f"\n     systemctl enable {enables}\n" in done.stdout
 
 
 @pytest.mark.slow
@@ -89,6 +87,12 @@ def test_a_pair_has_a_key_of_its_own(tmp_path: Path, more: str) -> None:
     a, b, c, _ = (config_of(path).vrrp_instances[0].auth_hmac for path in paths)
     assert a == b != c
     assert [problem for problem in examine(str(paths[0]), advice=True) if "connections" in problem.message] == []
+
+
+def test_an_alias_of_a_database_gets_the_check_of_its_unit(tmp_path: Path) -> None:
+    init(tmp_path / "a.conf", *VIP, "--service", "mysql")
+    (script,) = config_of(tmp_path / "a.conf").vrrp_scripts
+    assert script.name == "mariadb_accepts_writes"
 
 
 def test_a_password_replaces_the_key(tmp_path: Path) -> None:
@@ -173,7 +177,6 @@ def test_a_process_in_a_container(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, contained: set[int], words: str
 ) -> None:
     monkeypatch.setattr(init_service.processlist, "process_ids", lambda: [7, 8])
-    monkeypatch.setattr(init_service.processlist, "process_name", lambda pid: b"nginx")
     monkeypatch.setattr(init_service, "is_in_other_container", contained.__contains__)
     said = init(tmp_path / "a.conf", *VIP, "--service", "nginx", "--service", "haproxy").stdout
     assert f"`nginx` {words} in a container" in said
@@ -191,7 +194,7 @@ def test_a_unit_that_podman_generates_is_not_enabled(tmp_path: Path) -> None:
 def test_the_steps_inside_the_image(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("PYVRRP_IMAGE", "1")
     monkeypatch.setattr(init_service, "sees_only_own_container", lambda: True)
-    said = " ".join(init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP, "--service", "nginx").stdout.split())
+    said = " ".join(init(tmp_path / "a.conf", tmp_path / "b.conf", *VIP, "--service", "caddy").stdout.split())
     assert "systemctl" not in said
     assert "--pid host" in said
     assert "doctor --before-start && docker compose up" in said
