@@ -5,11 +5,10 @@ Each command imports this module, so it loads the classes of the status only for
 
 from __future__ import annotations
 
-import signal
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
 from typing import TYPE_CHECKING, Final, Protocol
 
+from pyvrrp.cli.deadline import deadline
 from pyvrrp.observe.control import OVERVIEW, SERVICES, SOCKET_DIRECTORY
 
 if TYPE_CHECKING:
@@ -96,26 +95,10 @@ def _query(
     from pyvrrp.observe.selection import find_daemon
 
     try:
-        with _timeout(_TOTAL_TIMEOUT_SECONDS):
+        with deadline(_TOTAL_TIMEOUT_SECONDS):
             found = find_daemon(
                 path=socket, netns=netns, directory=directory, timeout=_ANSWER_TIMEOUT_SECONDS, part=part
             )
             return choose(found.status)
     except Exception:  # a message would disturb the command line that the user is typing
         return []
-
-
-@contextmanager
-def _timeout(seconds: float) -> Iterator[None]:
-    """Raise TimeoutError in the body after this time."""
-
-    def stop(_number: int, _frame: object) -> None:
-        raise TimeoutError
-
-    before = signal.signal(signal.SIGALRM, stop)
-    signal.setitimer(signal.ITIMER_REAL, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, 0)
-        signal.signal(signal.SIGALRM, before)

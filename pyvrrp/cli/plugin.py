@@ -6,14 +6,13 @@ is a `Verdict`. The sentences and their verdicts are those of `pyvrrp show`.
 
 from __future__ import annotations
 
-import signal
 import sys
 from collections import Counter
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
 from typing import Final
 
 from pyvrrp import __version__
+from pyvrrp.cli.deadline import DeadlineError, deadline
 from pyvrrp.cli.show import needed_part
 from pyvrrp.observe.control import GROUP, SOCKET_DIRECTORY, ControlError, NoDaemonError, NotAllowedError, read_status
 from pyvrrp.observe.selection import UnknownNameError, as_shown, find_daemon, select_part
@@ -32,10 +31,6 @@ _ESCAPES: Final = {ord(character): f"\\x{ord(character):02x}" for character in "
 """Monitoring programs take these for the start of performance data, of HTML, and of an escaped line break."""
 
 
-class _DeadlineError(Exception):
-    """The time for the check is over. The socket's client would catch a TimeoutError, and try again."""
-
-
 def check(
     name: str | None = None,
     *,
@@ -48,13 +43,13 @@ def check(
     name = None if name is None else as_shown(name)
     timeout = timeout or DEFAULT_TIMEOUT_SECONDS
     try:
-        with _deadline(timeout):
+        with deadline(timeout):
             part = needed_part(name, json_output=False)
             found = find_daemon(path=socket, netns=netns, directory=directory, timeout=timeout, part=part)
             shown, sentences = _judge(found.status, name)
             if _needs_all_servers(shown, sentences):
                 shown, sentences = _judge(read_status(found.path, timeout), name)
-    except _DeadlineError:
+    except DeadlineError:
         return _report(Verdict.UNKNOWN, f"pyvrrpd did not answer within {timeout:g} s.")
     except NoDaemonError as error:
         return _report(Verdict.CRITICAL, f"{error}. Run: systemctl status pyvrrp")
@@ -98,22 +93,6 @@ def _needs_all_servers(shown: Status, sentences: list[Sentence]) -> bool:
     if shown.lvs is None or worst_verdict(sentences) is not Verdict.WARNING:
         return False
     return any(hidden_failures(shown.lvs))
-
-
-@contextmanager
-def _deadline(seconds: float) -> Iterator[None]:
-    """Limit the whole time. The timeout of the socket does not, because a busy daemon keeps sending spaces."""
-
-    def expire(*_: object) -> None:
-        raise _DeadlineError
-
-    previous = signal.signal(signal.SIGALRM, expire)
-    previous_timer = signal.setitimer(signal.ITIMER_REAL, seconds)
-    try:
-        yield
-    finally:
-        signal.setitimer(signal.ITIMER_REAL, *previous_timer)
-        signal.signal(signal.SIGALRM, previous)
 
 
 def _performance_data(status: Status) -> Iterator[str]:
