@@ -68,6 +68,8 @@ _POLL_SECONDS = 0.005
 """Seconds between polls of that client."""
 _STDERR_KEPT = 2048
 _PR_SET_PDEATHSIG = 1
+_PR_GET_DUMPABLE = 3
+_PR_SET_DUMPABLE = 4
 
 
 def restore_locale() -> None:
@@ -478,16 +480,13 @@ class _Server:
 def _signal_group(pid: int, number: int) -> bool:
     """Send a signal to a process group. Returns False if that is not permitted.
 
-    Without CAP_KILL, root sends it as the user of the script, like `child.signal_child`. Nothing helps if the daemon is
-    not root and the program is set-user-ID, or if a security policy forbids the signal.
+    Nothing helps if the daemon is not root and the program is set-user-ID, or if a security policy forbids the signal.
     """
     try:
         try:
             os.killpg(pid, number)
         except PermissionError:
-            if os.geteuid() != 0:  # another user would lose its capabilities on the way back from root
-                return False
-            _signal_as_user(pid, number)
+            signal_as_user(pid, number, group=True)
     except ProcessLookupError:  # it has ended
         return True
     except OSError:
@@ -495,12 +494,25 @@ def _signal_group(pid: int, number: int) -> bool:
     return True
 
 
-def _signal_as_user(group: int, number: int) -> None:
-    os.seteuid(_user_of_group(group))
+def signal_as_user(pid: int, number: int, *, group: bool) -> None:
+    """Send a signal as the user of a process, or of its group, because root lacks CAP_KILL. Raises OSError.
+
+    The real and saved user IDs stay those of root, so that user can neither signal nor trace this process meanwhile.
+    Afterwards, all permitted capabilities are effective. That gives no process more, because those that drop any
+    capability also drop CAP_SETUID.
+    """
+    if os.geteuid() != 0:  # another user would lose its capabilities on the way back from root
+        raise PermissionError(errno.EPERM, os.strerror(errno.EPERM))
+    send = os.killpg if group else os.kill
+    prctl = ctypes.pythonapi.prctl  # a new CDLL would have reference cycles
+    was_dumpable = prctl(_PR_GET_DUMPABLE, 0, 0, 0, 0)
+    os.seteuid(_user_of_group(pid) if group else os.stat(f"/proc/{pid}").st_uid)
     try:
-        os.killpg(group, number)
+        send(pid, number)
     finally:
         os.seteuid(0)
+        # The change has forbidden core files, and has hidden parts of /proc/PID from commands.
+        prctl(_PR_SET_DUMPABLE, was_dumpable, 0, 0, 0)
 
 
 def _user_of_group(group: int) -> int:
