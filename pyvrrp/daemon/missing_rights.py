@@ -17,13 +17,14 @@ from pyvrrp.kernel.confinement import Confinement, read_confinement
 from pyvrrp.kernel.errors import how_to_grant
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.config import Config
+from pyvrrp.model.scripts import PROCESS_SEARCHES
 from pyvrrp.model.vmac import DeviceKind
 
 ReadSysctl: TypeAlias = Callable[[str], int | None]
 """Returns a sysctl by its path below /proc/sys, or None if it does not exist."""
 
 ACCEPT_RA: Final = "accept_ra"
-_PROCESS_SEARCHES: Final = r"\b(killall|pidof|pgrep|pkill) "
+_SEARCH_COMMAND: Final = rf"(?<!docker )(?<!podman )\b({PROCESS_SEARCHES}) "
 _ON_THE_HOST: Final = "only a container with --privileged can change sysctls, so change them on the host"
 _USER_NAMESPACE: Final = "a user namespace cannot have this right: raise the limit (LXC: lxc.prlimit; Docker: --ulimit)"
 
@@ -73,7 +74,7 @@ def describe_own(config: Config) -> list[tuple[Level, str]]:
 def _hidden_processes(config: Config) -> Iterator[MissingRight]:
     """This is only for the log. `pyvrrp doctor` has a check of its own, which also reads the scripts."""
     trackers = [f"vrrp_track_process {tracked.name}" for tracked in config.track_processes]
-    searching = (tracked for tracked in config.vrrp_scripts if re.search(_PROCESS_SEARCHES, str(tracked.script)))
+    searching = (tracked for tracked in config.vrrp_scripts if re.search(_SEARCH_COMMAND, str(tracked.script)))
     trackers += [f"vrrp_script {tracked.name}" for tracked in searching]
     if not trackers:
         return

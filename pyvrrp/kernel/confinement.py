@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.kernel.errors import has_mapped_users
 from pyvrrp.kernel.rights import NUMBERS
+from pyvrrp.kernel.sysctl import has_read_only_sysctls
 from pyvrrp.kernel.system import permitted_capabilities
 
 _FOR_THE_HOST: Final = frozenset({"CAP_SYS_NICE", "CAP_IPC_LOCK"})
@@ -49,19 +50,6 @@ def read_confinement(pid: int | None = None) -> Confinement | None:
         is_in_user_namespace=is_in_user_namespace,
         raised_limits=frozenset(name for name in _LIMITS if _is_raised(limits, name)),
     )
-
-
-def has_read_only_sysctls(mounts: str) -> bool:
-    """Return whether /proc/sys/net is read-only. `mounts` is the text of /proc/PID/mounts.
-
-    A new /proc hides all earlier mounts in it. Of the others, the innermost one counts.
-    """
-    modes: dict[str, str] = {}
-    for point, mode in re.findall(r"(?m)^\S+ (/proc|/proc/sys|/proc/sys/net) \S+ (r[ow])", mounts):
-        if point == "/proc":
-            modes.clear()
-        modes[point] = mode
-    return bool(modes) and modes[max(modes, key=len)] == "ro"
 
 
 def _is_raised(limits: str, name: str) -> bool:

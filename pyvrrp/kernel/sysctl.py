@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import re
 import socket
 from pathlib import Path
 from typing import Final
@@ -43,7 +44,7 @@ class LinuxSysctls:
     def is_read_only(self) -> bool:
         """Return whether the network settings are mounted read-only, as in most containers."""
         try:
-            return bool(os.statvfs(_ROOT / "net").f_flag & os.ST_RDONLY)
+            return has_read_only_sysctls(Path("/proc/self/mounts").read_text(errors="replace"))
         except OSError:
             return False
 
@@ -54,3 +55,16 @@ class LinuxSysctls:
         except OSError:  # a security policy can hide the folder
             names = [name for _, name in socket.if_nameindex()]
             return sorted(["default", *names])
+
+
+def has_read_only_sysctls(mounts: str) -> bool:
+    """Return whether /proc/sys/net is read-only. `mounts` is the text of /proc/PID/mounts.
+
+    A new /proc hides all earlier mounts in it. Of the others, the innermost one counts.
+    """
+    modes: dict[str, str] = {}
+    for point, mode in re.findall(r"(?m)^\S+ (/proc|/proc/sys|/proc/sys/net) \S+ (r[ow])", mounts):
+        if point == "/proc":
+            modes.clear()
+        modes[point] = mode
+    return bool(modes) and modes[max(modes, key=len)] == "ro"

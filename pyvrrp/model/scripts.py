@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
+from typing import Final
 
 from pyvrrp.units import SECOND, Micros
 from pyvrrp.url_passwords import hide_url_passwords
+
+PROCESS_SEARCHES: Final = "killall|pidof|pgrep|pkill|ps"
+"""A pattern for the programs with which a script looks for a process."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,15 +10,13 @@ from pyvrrp.config.process_searches import GREPS, matches, operands_of, options_
 from pyvrrp.core.tracking.process import NAME_MAX, ProcessMachine
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.config import Config
-from pyvrrp.model.scripts import Command
+from pyvrrp.model.scripts import PROCESS_SEARCHES, Command
 from pyvrrp.model.tracked import Tracker, TrackProcess, program_name
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.script_texts import Read, command_text
 
-_PROBES: Final = (
-    r"killall|pidof|pgrep|pkill|ps|systemctl|service|rc-service|supervisorctl|docker|podman|ss|netstat|lsof"
-)
+_PROBES: Final = rf"{PROCESS_SEARCHES}|systemctl|service|rc-service|supervisorctl|docker|podman|ss|netstat|lsof"
 _QUERIES: Final = frozenset({"is-active", "is-failed", "status", "show", "inspect"})
 """Status queries to service managers. A script that starts or stops a unit need not track it."""
 _BY_FILE: Final = r"/([\w.-]+)\.pid\b|/init\.d/([\w.-]+) +status\b"

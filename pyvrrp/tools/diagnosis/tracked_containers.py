@@ -7,6 +7,7 @@ from typing import Final
 
 from pyvrrp.config.process_searches import pipelines
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.model.scripts import PROCESS_SEARCHES
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.script_texts import command_text
 from pyvrrp.observe.tracked_programs import Container, Target, TrackedPrograms
@@ -16,7 +17,6 @@ from pyvrrp.tools.diagnosis.finding import finding
 
 CHECK: Final = "tracker-container"
 RECIPE: Final = 'see "A service in a container" in containers.md'
-_SEARCHES: Final = "killall|pidof|pgrep|pkill|ps"
 
 
 def tracked_containers(case: Case) -> Iterator[ConfigProblem]:
@@ -76,4 +76,4 @@ def _searches_processes(case: Case, kind: str, name: str) -> bool:
     if kind != Tracker.SCRIPT:
         return kind == Tracker.PROCESS
     script = next(script for script in (case.written or case.config).vrrp_scripts if script.name == name)
-    return any(pipelines(command_text(script.script, case.programs.read), _SEARCHES))
+    return any(pipelines(command_text(script.script, case.programs.read), PROCESS_SEARCHES))

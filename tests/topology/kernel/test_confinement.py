@@ -43,10 +43,9 @@ for path in ("net/ipv4/conf/all/rp_filter", "net/ipv6/conf/eth0/accept_ra", "net
 def test_the_rights_of_a_container_are_read(lab: Lab) -> None:
     code = """
 from pyvrrp.kernel.confinement import read_confinement
-from pyvrrp.daemon.configuration import may_be_confined
 found = read_confinement()
-print(may_be_confined(), found.has_read_only_sysctls, "CAP_KILL" in found.lacking, "CAP_NET_ADMIN" in found.lacking)
+print(found.has_read_only_sysctls, "CAP_KILL" in found.lacking, "CAP_NET_ADMIN" in found.lacking)
 """
     host = lab.hosts["d1"]
-    assert host.run(*CONTAINER.run_command(sys.executable, "-c", code)).split() == ["True", "True", "True", "False"]
-    assert host.run(sys.executable, "-c", code).split()[1:] == ["False", "False", "False"]
+    assert host.run(*CONTAINER.run_command(sys.executable, "-c", code)).split() == ["True", "True", "False"]
+    assert host.run(sys.executable, "-c", code).split() == ["False", "False", "False"]

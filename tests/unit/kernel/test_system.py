@@ -19,7 +19,7 @@ from pyvrrp.kernel import system
     ],
 )
 def test_each_missing_capability_has_a_message_with_the_cure(effective: str, names: list[str]) -> None:
-    reported = system._missing(f"Name:\tpyvrrpd\nCapPrm:\t000001ffffffffff\nCapEff:\t{effective}\nSeccomp:\t0\n")
+    reported = system._missing(int(effective, 16))
     assert [sentence.split()[0] for sentence in reported] == names
     assert all("start as root" in sentence for sentence in reported)
 

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.daemon import configuration
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.confinement import Confinement, has_read_only_sysctls
+from pyvrrp.kernel.confinement import Confinement
 from pyvrrp.kernel.rights import NUMBERS
-from pyvrrp.kernel.sysctl import LinuxSysctls
+from pyvrrp.kernel.sysctl import LinuxSysctls, has_read_only_sysctls
+from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.rights import for_the_host, rights
@@ -96,10 +98,22 @@ def test_only_a_vmac_with_ipv6_needs_it_on_new_devices() -> None:
 
 @pytest.mark.parametrize("error", [OSError, ValueError, MemoryError])
 def test_a_failed_check_of_the_rights_aborts_no_reload(error: type[Exception], monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(configuration, "may_be_confined", lambda: True)
     monkeypatch.setattr(LinuxSysctls, "devices", Mock(side_effect=error))
     [(_, text)] = configuration.missing_right_lines(case_of(file()).config)
     assert "cannot be checked" in text
+
+
+@pytest.mark.parametrize(
+    ("command", "is_named"), [("killall -0 nginx", True), ("pidof x", True), ("docker ps -q", False)]
+)
+def test_a_container_with_all_rights_logs_that_it_sees_no_process(
+    command: str, is_named: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("pyvrrp.daemon.missing_rights.read_confinement", Confinement)
+    monkeypatch.setattr("pyvrrp.kernel.process_namespaces.sees_only_own_container", lambda: True)
+    script = VrrpScript(name="web", script=Command(tuple(command.split())))
+    lines = configuration.missing_right_lines(replace(case_of(file()).config, vrrp_scripts=(script,)))
+    assert any("--pid host" in text for _, text in lines) == is_named
 
 
 def test_in_a_container_sysctls_are_for_the_host() -> None:
