@@ -11,7 +11,7 @@ import socket
 import time
 from collections.abc import Collection, Sequence
 from contextlib import closing
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Final
 
@@ -102,7 +102,7 @@ def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip,
     machine = Machine(virtual)
     sides: dict[str, tuple[Vip, Way]] = {}
     for vip in vips:
-        way = machine.way_to(vip)
+        way = machine.way_to(replace(vip, is_here=False))
         if way.has_arp and way.source is not None and way.source_device == way.device:
             sides.setdefault(way.device, (vip, way))
         if len(sides) == _MAX_SIDES:

@@ -98,7 +98,7 @@ class ForwardingTest:
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def _ask(self, version: int, macs: dict[Address, str]) -> HopAnswer:
-        vips = [replace(vip, is_here=False) for vip in self._vips_of(version)]
+        vips = self._vips_of(version)
         return await _ask_in_child(
             vips, macs, self._config.vips, with_default_route=version in self._with_default_route
         )
