@@ -53,10 +53,11 @@ TEST: Final = (
     "The test moves the VIPs to the other director and back, and the database can lose the writes in between."
     " Test the pair with the switchover procedure of the database instead"
 )
-DRAIN: Final = (
-    "During a drain, clients write to the databases of both directors, so writes can be lost and replication can stop."
-    " Run the command without --drain"
+_TWO_WRITERS: Final = (
+    "During a drain, clients write to the databases of both directors, so writes can be lost and replication can stop"
 )
+DRAIN: Final = f"{_TWO_WRITERS}. Run the command without --drain"
+RESUME: Final = f"{_TWO_WRITERS}. Make sure that the database here has all writes, and run the command without --drain"
 """The harm of each kind of command, and the safe way."""
 
 

@@ -201,7 +201,7 @@ async def resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
 
 async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     running, duration = daemon.running, read_duration(arguments)
-    await databases.check_this_director(running.config, arguments, databases.DRAIN)
+    await databases.check_this_director(running.config, arguments, databases.RESUME)
     instances, states = await _find(running, str(arguments["name"]))
     loop = asyncio.get_running_loop()
     end = loop.time() + _RECOVERY_SECONDS
@@ -214,7 +214,7 @@ async def _resume(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
         if obstacle:
             raise BadRequestError(obstacle)
         drains = await connected_drains(daemon, instances)
-    await databases.check_other_directors(daemon.services.link, arguments, databases.DRAIN)
+    await databases.check_other_directors(daemon.services.link, arguments, databases.RESUME)
     with refusing():
         drain = await drains.take_over(instances, duration, force=arguments.get("force") is True)
     try:

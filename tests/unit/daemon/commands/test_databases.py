@@ -75,7 +75,7 @@ def master_of(*confs: str) -> Any:
         ("failover-test", {}, "can lose the writes in between"),
         ("failover-test", {"drain": MINUTE, "force": True}, "can lose the writes in between"),
         ("failover", {"drain": MINUTE, "force": True}, "Run the command without --drain"),
-        ("resume", {"drain": MINUTE}, "Run the command without --drain"),
+        ("resume", {"drain": MINUTE}, "Make sure that the database here has all writes"),
     ],
 )
 async def test_a_command_refuses_before_it_does_anything(command: str, arguments: dict[str, Any], harm: str) -> None:
