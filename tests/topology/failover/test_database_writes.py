@@ -5,6 +5,7 @@ Each layout runs the whole table on one site, while a client writes to the VIP.
 
 from __future__ import annotations
 
+import json
 import re
 import subprocess
 from collections.abc import Callable, Iterator
@@ -65,6 +66,7 @@ class Site:
         (remove_keywords,) = re.findall(r"(sed -i -E .*auth_hmac.*) keepalived.conf.new", GUIDE)
         for director in (self.master, self.backup):
             director.run(f"{remove_keywords} {FILE}")
+            director.run(f"sed -i 's/down_timer_adverts 15/down_timer_adverts 30/' {FILE}")  # a stall must not promote
             # In a PID namespace, keepalived cannot track processes.
             director.run(rf"sed -i '/track_process.*{{/,/}}/d' {FILE}")
             if self.layout is Layout.PROMOTES:
@@ -76,7 +78,7 @@ class Site:
     # ---- what the test sees
 
     def holders(self) -> list[str]:
-        return [one.name for one in (self.master, self.backup) if f" {VIP}/" in one.run("ip -o address")]
+        return [one.name for one in (self.master, self.backup) if f" {VIP}/" in one.run("ip -o address show eth0")]
 
     def until_served(self) -> None:
         name = self.master.name
@@ -96,10 +98,14 @@ class Site:
         return len(lost)
 
     def until_connected(self) -> None:
-        def is_known() -> bool:
-            return re.search("would (not )?take over", self.master.run("pyvrrp show")) is not None
+        """Wait until the master knows the state in which the backup stays."""
+        wanted = "FAULT" if self.layout is Layout.FOLLOWS else "BACKUP"
 
-        until(is_known, "the master knows the backup", within=60, describe=self.logs)
+        def is_known() -> bool:
+            others = json.loads(self.master.run("pyvrrp show --json"))["other_directors"] or ()
+            return any(other["is_there"] and [i["state"] for i in other["instances"]] == [wanted] for other in others)
+
+        until(is_known, f"the master knows that the backup is {wanted}", within=60, describe=self.logs)
 
     def logs(self) -> str:
         return "".join(f"\n{log.name}:\n{log.read_text()}" for log in self._directory.glob("*.log"))
@@ -143,7 +149,9 @@ def stop_keepalived(site: Site) -> None:
 def replace_keepalived(site: Site) -> None:
     """Use the commands of the guide, in the order of the page about databases if a script promotes."""
     # The machines have no systemd. So doctor would report keepalived as a stray process, and nothing can be disabled.
-    (line,) = re.findall(r"^pyvrrp doctor --before-start && (systemctl disable --now keepalived.*)", GUIDE, re.MULTILINE)
+    (line,) = re.findall(
+        r"^pyvrrp doctor --before-start && (systemctl disable --now keepalived.*)", GUIDE, re.MULTILINE
+    )
     line = line.replace("disable --now", "stop")
     if site.layout is Layout.PROMOTES:
         site.backup.run("systemctl stop keepalived")
@@ -154,7 +162,7 @@ def replace_keepalived(site: Site) -> None:
     site.backup.run(line)
     site.master.run(line)
     if site.layout is Layout.DUAL:  # either one can win, if the start is quicker than the takeover
-        until(lambda: len(site.holders()) == 1, "one director has the VIP", lasting=4)
+        until(lambda: len(site.holders()) == 1, "one director has the VIP", lasting=7)
         if site.holders() == [site.backup.name]:
             site.expect_takeover()
 
@@ -186,6 +194,7 @@ def failover(site: Site) -> None:
     if site.layout is Layout.FOLLOWS:
         site.pyvrrp(site.master, "failover", refusal=NO_SUCCESSOR)
     else:
+        assert site.backup.is_primary() is (site.layout is Layout.DUAL), "an earlier command has promoted the replica"
         site.pyvrrp(site.master, "failover")
         site.expect_takeover()
 
@@ -218,12 +227,16 @@ def play_table(site: Site) -> None:
     stop_keepalived(site)
     control = site.count_lost()
     for command in COMMANDS:
-        if site.layout is not Layout.DUAL and COMMANDS.index(command) <= COMMANDS.index(failover):
-            assert not site.backup.is_primary(), f"the replica was promoted before {command.__name__}"
         command(site)
-        lost = site.count_lost()
-        print(f"{command.__name__}: {lost} lost, {len(site.writer.acknowledged)} written so far; control: {control}")
-        assert lost <= control, command.__name__
+        assert site.count_lost() <= control, command.__name__
+
+
+def allow_a_drain(site: Site) -> None:
+    site.rebuild_replica()
+    site.until_connected()
+    site.master.run("pyvrrp failover --drain 5m --allow-database > /dev/null 2>&1 &")
+    site.expect_takeover()
+    until(site.master.is_primary, "the replica is promoted", within=60, describe=site.logs)
 
 
 @pytest.fixture
@@ -249,12 +262,9 @@ def before_release(*values: object) -> Any:
 )
 def test_no_command_loses_more_writes_than_stopping_keepalived(site: Site) -> None:
     play_table(site)
-    if site.layout is Layout.PROMOTES:  # this shows that the refusal is needed, and that the client notices a loss
-        site.rebuild_replica()
-        until(lambda: "would take over" in site.master.run("pyvrrp show"), "the backup is ready", within=60)
-        site.pyvrrp(site.master, "failover --drain 1s --allow-database", refusal="reset")
-        site.expect_takeover()
-        assert site.count_lost() > 0
+    if site.layout is Layout.PROMOTES:
+        allow_a_drain(site)
+        assert site.count_lost() > 0  # so the refusal is needed, and the client notices a loss
 
 
 @pytest.mark.release

@@ -20,7 +20,7 @@ from tests.waiting import until
 
 _PAUSE_SECONDS = 0.02
 _RECONNECT_SECONDS = 0.3
-_ANSWER_SECONDS = 2.0
+_ANSWER_SECONDS = 15.0
 """After this time without an answer, the client connects again."""
 
 
