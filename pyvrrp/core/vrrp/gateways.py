@@ -45,7 +45,8 @@ class Gateways:
             tracker = machine.instance.gateway or GatewayTracker(instance.interface, sides)
             machine.instance.gateway = tracker
             known = tracker.router if machine.config.gateway_address is None else None
-            tracker.configure(sides, self._choose_router(machine, instance, [known]))
+            router = self._choose_router(machine, instance, [known, sides.virtual_router])
+            tracker.configure(sides, router, is_master=machine.state is State.MASTER)
             self._trackers.setdefault(instance.interface, []).append((machine, tracker))
 
     @property
@@ -59,11 +60,11 @@ class Gateways:
 
     def questions(self, interface: str, round_number: int) -> list[Place]:
         """Return what a round asks for. While all is well, that is the router and the VIPs of one instance."""
-        trackers = [tracker for _, tracker in self._trackers[interface] if tracker.router is not None]
-        places: list[Place] = [(interface, tracker.router) for tracker in trackers if tracker.router is not None]
-        for number, tracker in enumerate(trackers):
+        trackers = [(machine, tracker) for machine, tracker in self._trackers[interface] if tracker.router is not None]
+        places: list[Place] = [(interface, tracker.router) for _, tracker in trackers if tracker.router is not None]
+        for number, (machine, tracker) in enumerate(trackers):
             if tracker.needs_each_round or number == round_number % len(trackers):
-                places += tracker.sides.places
+                places += tracker.questions(is_master=machine.state is State.MASTER)
         return list(dict.fromkeys(places))
 
     def interval(self, interface: str) -> Micros:
@@ -91,7 +92,8 @@ class Gateways:
         """The last router stays if its route has gone: routes from DHCP or from a router expire during a cut."""
         config = machine.config
         own_family_first = sorted(defaults, key=lambda address: address.version != config.family)
-        tracker.configure(tracker.sides, self._choose_router(machine, config, [*own_family_first, tracker.router]))
+        router = self._choose_router(machine, config, [*own_family_first, tracker.sides.virtual_router, tracker.router])
+        tracker.configure(tracker.sides, router, is_master=machine.state is State.MASTER)
 
     def _choose_router(
         self, machine: Machine, config: VrrpInstance, defaults: Sequence[Address | None]
@@ -108,10 +110,13 @@ class Gateways:
 
 def _situation(machine: Machine, tracker: GatewayTracker, began: Micros) -> Situation:
     second = machine.master.second_master
+    last_advert = machine.instance.current_master.last_advert_at
+    has_advert = last_advert is not None and began - last_advert < CALM_INTERVAL
     return Situation(
         is_master=machine.state is State.MASTER and machine.instance.since <= began,
         is_waiting=machine.state in (State.INIT, State.FAULT) and not tracker.fault,
         hears_second_master=second.source is not None and not second.has_stopped(began, machine.config.advert_int),
+        follows_master=machine.state is State.BACKUP and has_advert,
     )
 
 

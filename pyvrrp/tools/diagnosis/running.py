@@ -18,7 +18,7 @@ from pyvrrp.tools.diagnosis.down_timer import short_gaps
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
-from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers
+from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
 from pyvrrp.tools.diagnosis.weights import small_weights
 from pyvrrp.units import SECOND
 
@@ -162,5 +162,6 @@ DAEMON: Final[tuple[Examination, ...]] = (
     small_weights,
     shell_errors,
     silent_routers,
+    unanswered_probes,
 )
 """The examinations that need the status of the daemon."""

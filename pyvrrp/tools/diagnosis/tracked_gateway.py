@@ -72,7 +72,7 @@ def missing_routers(case: Case) -> Iterator[ConfigProblem]:
         if without_arp := _devices_without_arp(case, sides):
             message, fix = f"ARP is off on {listing(without_arp)}", _DELETE
         elif router is None:
-            defaults = set(case.host.default_gateways(device.name))
+            defaults = set(filter(None, (*case.host.default_gateways(device.name), sides.virtual_router)))
             if defaults.difference(instance.unicast_peer) - vips:
                 continue
             message = f"{device.name} has no default gateway" + (" except a director" if defaults else "")
@@ -137,6 +137,20 @@ def silent_routers(case: Case) -> Iterator[ConfigProblem]:
         message = f"the router {router} does not answer on {interface}"
         effect = f"clients behind it may not be served, and {KEYWORD} cannot tell whether this director is cut off"
         hint = f"check the router and the switch port, or name another machine with `{KEYWORD} ADDRESS`"
+        yield finding(CHECK, message, effect, severity=Severity.NOTICE, hint=hint)
+
+
+def unanswered_probes(case: Case) -> Iterator[ConfigProblem]:
+    """Finds the interfaces on which the daemon's probes do not reach the master, as with ARP inspection."""
+    trackers = filter(None, (instance.track_gateway for instance in case.snapshots))
+    interfaces = dict.fromkeys(name for tracker in trackers for name in tracker.unanswered_on)
+    if interfaces:
+        message = f"the master has not answered probes on {listing(interfaces)}, although its advertisements arrived"
+        effect = f"{KEYWORD} cannot act, so a director that is cut off can take the servers' gateway VIP"
+        hint = (
+            "check that both directors are connected there, and let the switch or hypervisor pass ARP packets"
+            f" whose sender is 0.0.0.0. If it cannot, {_DELETE}"
+        )
         yield finding(CHECK, message, effect, severity=Severity.NOTICE, hint=hint)
 
 

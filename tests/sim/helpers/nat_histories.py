@@ -1,6 +1,6 @@
 """Generated histories of a NAT site with one fault, and the outage of a client in the network of the VIP.
 
-python -m tests.sim.helpers.nat_histories SEED    shows a history with and without `track_gateway`
+python -m tests.sim.helpers.nat_histories SEED [NETWORK]    shows a history with and without `track_gateway`
 """
 
 from __future__ import annotations
@@ -16,9 +16,10 @@ from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.scenario import read_step
-from pyvrrp.tools.simulate.steps import Start, TimedStep
+from pyvrrp.tools.simulate.steps import SetRouter, Start, TimedStep
 from pyvrrp.tools.simulate.world import World
 from pyvrrp.units import SECOND, Micros
+from tests.sim.helpers.nat_networks import NETWORKS, ROUTERS, USUAL, SurroundedProbes, Surroundings
 from tests.unit.config.helpers.files import loaded
 
 REQUEST_SECONDS = 0.1
@@ -31,6 +32,7 @@ TIMERS = {
 }
 LAYOUTS = "one instance", "group on one network", "group on both networks"
 VIPS = {4: ("192.0.2.10/24", "10.0.0.254/24"), 6: ("2001:db8:1::10/64", "2001:db8:2::254/64")}
+SECOND_VIPS = {4: "192.0.2.11/24", 6: "2001:db8:1::11/64"}
 FAULTS = {
     "cut {} eth0": "heal",
     "cut {} eth0 in": "heal",
@@ -66,6 +68,8 @@ class SiteOptions:
     preempts: bool = False
     layout: str = LAYOUTS[0]
     family: int = 4
+    has_second_vip: bool = False
+    surroundings: Surroundings = USUAL
 
     def text(self, priority: int, keyword: str) -> str:
         def instance(name: str, number: int, interface: str, vip: str, more: str = "") -> str:
@@ -76,6 +80,10 @@ class SiteOptions:
             )
 
         vip, gateway = VIPS[self.family]
+        if self.has_second_vip:
+            vip += f"\n{SECOND_VIPS[self.family]}"
+        if self.surroundings.route_from == "virtual_routes":
+            keyword += f"\nvirtual_routes {{\ndefault via {ROUTERS[self.family]} dev eth0\n}}"
         if self.layout == "one instance":
             excluded = f"virtual_ipaddress_excluded {{\n{gateway} dev eth1\n}}"
             return instance("front", 1, "eth0", vip, f"{keyword}\n{excluded}")
@@ -106,7 +114,7 @@ class History:
     """The router has died long before the fault."""
 
 
-def generate(seed: int) -> History:
+def generate(seed: int, surroundings: Surroundings = USUAL) -> History:
     """Consecutive seeds have all faults in turn."""
     random = Random(seed)
     site = SiteOptions(
@@ -115,6 +123,8 @@ def generate(seed: int) -> History:
         preempts=random.random() < 0.3,
         layout=random.choices(LAYOUTS, (3, 1, 1))[0],
         family=random.choice((4, 4, 6)),
+        has_second_vip=seed // len(FAULTS) % 2 == 1,
+        surroundings=surroundings,
     )
     return History(
         seed=seed,
@@ -143,6 +153,11 @@ class NatWorld(World):
         random = Random(history.seed)
         starts = [TimedStep(random.randrange(4 * SECOND, 5 * SECOND), Start(name)) for name in configs if name != "a"]
         super().__init__(configs, starts, seed=history.seed, reload=lambda name, _: configs[name])
+        surroundings = history.site.surroundings
+        self._probes = self.probes = SurroundedProbes(self, history.seed, surroundings, history.site.family)
+        self._standby_time = round(surroundings.standby_seconds * SECOND)
+        self.announcements: list[Micros] = []
+        self.victim = ""
         vip, gateway = (ip_interface(text).ip for text in VIPS[history.site.family])
         self.entries = {"eth0": ArpEntry(vip), "eth1": ArpEntry(gateway)}
         self.lost: list[Micros] = []
@@ -151,10 +166,25 @@ class NatWorld(World):
         if history.has_dead_router:
             self.apply("router down")
         self.run(random.randrange(20 * SECOND, 21 * SECOND))
+        self._fault_began = self.now
 
     @property
     def outage(self) -> float:
         return round(len(self.lost) * REQUEST_SECONDS, 1)
+
+    def arp_peak(self, *, shares_port: bool = False) -> int:
+        """The most ARP packets that a switch port has got in a second, since the fault began."""
+        return self.probes.arp_peak(self._fault_began, shares_port=shares_port)
+
+    def lose_active_router(self) -> None:
+        """The client is behind the routers, so it waits for the standby router too."""
+        self.take(SetRouter(up=False))
+        self.call_at(self.now + self._standby_time, lambda: self.take(SetRouter(up=True)))
+
+    def ask_for_gateway_again(self) -> None:
+        """A server flushes its ARP cache. Of two directors with the address, the failed one answers first."""
+        if self.victim in self.masters():
+            self._learn("eth1", self.victim)
 
     def masters(self) -> list[str]:
         return [name for name, director in self.directors.items() if director.held]
@@ -173,7 +203,8 @@ class NatWorld(World):
 
     def is_served(self) -> bool:
         front, back = map(self._resolve, self.entries)
-        return front is not None and front == back
+        has_route = self.network.is_router_up or not self._standby_time
+        return has_route and front is not None and front == back
 
     def _resolve(self, device: str) -> str | None:
         """Return the director to which the neighbor sends its packets; None if they are lost."""
@@ -191,6 +222,8 @@ class NatWorld(World):
     def _perform(self, director: Director, actions: list[Action]) -> bool:
         for action in actions:
             if isinstance(action, SendGratuitousArps):
+                self.announcements.append(self.now)
+                self.probes.count_announcements(director, action.addresses, action.repeat)
                 for vip in action.addresses:
                     if self.network.can_send((director.name, vip.dev)):
                         self._learn(vip.dev, director.name)
@@ -202,19 +235,28 @@ class NatWorld(World):
             (change.at, f"{change.director} {change.instance} {change.state}: {change.why}")
             for change in self.results.changes
         ]
+        lines += [(at, "gratuitous ARP") for at in self.announcements]
         lines += [(at, f"the last lost request; the outage is {self.outage} s") for at in self.lost[-1:]]
         return "\n".join(f"{at / SECOND:7.3f} {text}" for at, text in sorted(lines))
 
 
-def play(history: History, keyword: str) -> NatWorld:
+def play_fault(history: History, keyword: str) -> NatWorld:
+    """Play the history until just before the repair."""
     world = NatWorld(history, keyword)
     assert world.is_served(), world.timeline()
     (master,) = world.masters()
     backup = next(name for name in world.directors if name != master)
-    victim = master if history.hits_master else backup
+    world.victim = victim = master if history.hits_master else backup
     world.apply(history.fault.replace("{}", victim).replace("SECONDS", f"{history.seconds}s"))
+    if history.site.surroundings.standby_seconds:
+        world.lose_active_router()
     world.send_requests(history.seconds)
-    world.apply(FAULTS[history.fault].replace("{}", victim))
+    return world
+
+
+def play(history: History, keyword: str) -> NatWorld:
+    world = play_fault(history, keyword)
+    world.apply(FAULTS[history.fault].replace("{}", world.victim))
     world.send_requests(12)
     if not world.is_served():
         world.send_requests(ARP_TIMEOUT / SECOND)
@@ -227,4 +269,5 @@ def describe(history: History) -> str:
 
 
 if __name__ == "__main__":
-    sys.stdout.write(describe(generate(int(sys.argv[1]))))
+    chosen = NETWORKS[sys.argv[2]] if sys.argv[2:] else USUAL
+    sys.stdout.write(describe(generate(int(sys.argv[1]), chosen)))

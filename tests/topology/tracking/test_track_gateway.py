@@ -10,6 +10,8 @@ from itertools import pairwise
 
 import pytest
 
+from pyvrrp.kernel.packet_socket import ALL_PROTOCOLS
+from pyvrrp.wire import neighbors
 from tests.topology.helpers.commands import events, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS, crash, pyvrrp, show
 from tests.topology.helpers.drains import Pair, ended
@@ -27,6 +29,7 @@ GATEWAY_6 = "2001:db8:1::254"
 TIMERS = "nopreempt\ndown_timer_adverts 15"
 INSIDE = f"virtual_ipaddress_excluded {{\n{GATEWAY}/24 dev eth1\n}}"
 CAUSE = f"the router {ROUTER} does not answer on eth0, and another machine has {GATEWAY} on eth1"
+SOL_PACKET, PACKET_IGNORE_OUTGOING = 263, 23
 VMACS = "use_vmac\nuse_vmac_addr"
 
 
@@ -66,6 +69,45 @@ class PairWithRouter:
 
     def has_entered(self, name: str, state: str) -> bool:
         return f"Entering {state}" in self.lab.daemons[name].log()
+
+
+class ArpCounter:
+    """The ARP packets that a director sends to its switch port."""
+
+    def __init__(self, lab: Lab, name: str, device: str) -> None:
+        with inside(lab.net.switch.namespace):
+            self._port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK)
+            self._port.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+            self._port.setsockopt(SOL_PACKET, PACKET_IGNORE_OUTGOING, 1)
+            self._port.bind((lab.net.port(lab.hosts[name], device), ALL_PROTOCOLS))
+        self._packets: list[tuple[bytes, float]] = []
+
+    def __enter__(self) -> ArpCounter:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._port.close()
+
+    def _read(self) -> list[tuple[bytes, float]]:
+        with suppress(BlockingIOError):
+            while True:
+                frame, at = receive_with_time(self._port, 100)[:2]
+                if int.from_bytes(frame[12:14]) == neighbors.ETHERTYPE_ARP:
+                    self._packets.append((frame, at))
+        return self._packets
+
+    def times(self) -> list[float]:
+        return [at for _, at in self._read()]
+
+    def announcements(self) -> list[float]:
+        """The times of the gratuitous ones."""
+        decoded = ((neighbors.decode_arp(frame), at) for frame, at in self._read())
+        return [at for arp, at in decoded if arp.sender == arp.target]
+
+    def peak(self) -> int:
+        """The most packets in one second."""
+        times = self.times()
+        return max(sum(first <= at <= first + 1 for at in times) for first in times)
 
 
 @pytest.fixture
@@ -171,18 +213,63 @@ def test_a_reload_adds_the_keyword_and_devices_and_routes_change(lab: Lab, site:
     site.until_state("d2", "BACKUP")
 
 
+def test_a_switch_that_drops_probes_and_a_cut_off_master(lab: Lab, site: PairWithRouter) -> None:
+    rules = "add table bridge ports; add chain bridge ports probes { type filter hook forward priority 0; }"
+    lab.net.switch.run("nft", f"{rules}; add rule bridge ports probes arp saddr ip 0.0.0.0 drop")
+    site.start(nat("garp_master_delay 0"))
+    site.until_tracker("d2", unanswered_on=["eth0", "eth1"])
+    cause = "the master has not answered probes on eth0 and eth1"
+    assert cause in str(of(doctor(lab.hosts["d2"]), "track-gateway"))
+    assert f"no effect: {cause}" in " ".join(show("--socket", lab.daemons["d2"].socket).stdout.split())
+    with ArpCounter(lab, "d1", "eth1") as counter:
+        site.set_port("d1", forwards=False)
+        site.until_state("d2", "MASTER", lasting=4)
+        assert counter.announcements() == []
+
+
+def test_short_silences_of_the_router_keep_the_arp_limit_of_a_switch(lab: Lab, site: PairWithRouter) -> None:
+    vips = f"{VIP}/24", "192.0.2.101/24"
+    site.start(instance(interval=0.2, vips=vips, more=f"{TIMERS}\ngarp_master_delay 0\ntrack_gateway\n{INSIDE}"))
+    with ArpCounter(lab, "d1", "eth0") as counter:
+        for forwards in (False, True, False, True):
+            site.set_port("router", forwards=forwards)
+            site.until_tracker("d1", router_answers=forwards)
+        assert 3 <= counter.peak() < 15
+
+
+def test_the_successor_stays_if_its_route_comes_with_the_vip(lab: Lab, site: PairWithRouter) -> None:
+    site.set_port("router", forwards=False)  # as a router that ignores the directors' own addresses
+    for host in lab.hosts.values():
+        host.run_ip("route delete default", "route delete default via fe80::254 dev eth0")
+    conf = nat(f"virtual_routes {{\ndefault via {ROUTER} dev eth0\n}}")
+    lab.start("d1", OURS, conf)
+    lab.until_master("d1", GATEWAY)
+    lab.start("d2", OURS, conf)
+    site.until_tracker("d2", router=ROUTER, is_armed=False)
+    site.set_port("d1", forwards=False)
+    site.until_state("d2", "MASTER", lasting=3)
+    assert not site.has_entered("d2", "FAULT")
+
+
+def test_with_a_standby_router_the_new_master_keeps_drawing_the_servers(lab: Lab, site: PairWithRouter) -> None:
+    site.start(nat("garp_master_delay 0"))
+    site.set_port("router", forwards=False)
+    site.set_port("d1", forwards=False)
+    site.until_tracker("d1", is_armed=False)
+    site.set_port("router", forwards=True)
+    lab.until_logged("d2", "Entering MASTER")
+    with ArpCounter(lab, "d1", "eth1") as old, ArpCounter(lab, "d2", "eth1") as new:
+        lab.until(lambda: len({round(at) for at in new.announcements()}) >= 2, what="d2 announces again and again")
+        assert old.announcements() == []
+    assert lab.holders(GATEWAY) == ["d1", "d2"]
+
+
 def test_the_questions_keep_a_limit_for_arp(lab: Lab, site: PairWithRouter) -> None:
     site.start("global_defs {\nvrrp_garp_interval 0.05\n}\n" + nat("down_timer_adverts 20"))
-    with inside(lab.net.switch.namespace):
-        port = socket.socket(socket.AF_PACKET, socket.SOCK_RAW | socket.SOCK_NONBLOCK)
-        port.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
-        port.bind((lab.net.port(lab.hosts["d2"], "eth0"), 0x0806))
-    times = []
-    with port, suppress(BlockingIOError):
+    with ArpCounter(lab, "d2", "eth0") as counter:
         site.set_port("d2", forwards=False)
         site.until_state("d2", "FAULT")
-        while True:
-            times.append(receive_with_time(port, 100)[1])
+        times = counter.times()
     assert len(times) >= 4
     assert min(later - earlier for earlier, later in pairwise(times)) >= 0.05
     assert not site.has_entered("d2", "MASTER")

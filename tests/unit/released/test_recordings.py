@@ -41,12 +41,13 @@ RELEASED = sorted(
 )
 """The fields of each class that a recording may hold, as each release had them."""
 
-CHANGED = {("backup-ah", 9), ("backup-hmac", 41), ("session", 187), ("routing", 17)}
+CHANGED = {("backup-ah", 9), ("backup-hmac", 41), ("session", 187), ("routing", 17), ("track-gateway-585b7c90", 118)}
 """Recordings, and the numbers of their events, with a decision that later releases have corrected.
 
 A master that took over because no advertisements of the sender arrived now advertises once before it becomes backup, so
 that the sender announces its addresses again. The last packets of a BFD session no longer come all at once. After
-an address was removed, routes with no_track are added again too, because the kernel has dropped them.
+an address was removed, routes with no_track are added again too, because the kernel has dropped them. With
+track_gateway, a master no longer announces its addresses after a silence of the router in which it had no rival.
 """
 
 

@@ -90,8 +90,9 @@ def test_the_master_waits_for_a_slow_takeover_and_preempts_after_its_return(chan
 
 
 def test_a_master_that_cannot_send(site) -> None:
+    """It draws the servers back until it leaves. Its successor has just sent a burst, so it asks once a second."""
     site.mute.add("a0")
-    assert site.run(20) <= TAKEOVER + 0.8
+    assert site.run(20) <= TAKEOVER + 1.5
     assert site.holders == "b"
 
 
@@ -396,13 +397,13 @@ def many_config(count: int, **changes) -> Config:
 
 @pytest.mark.parametrize("count", [1, 8])
 @pytest.mark.parametrize("dead_ports", [(), ("r0",)])
-def test_a_director_sends_three_questions_a_second(count, dead_ports) -> None:
+def test_a_master_sends_two_questions_a_second_and_a_backup_three(count, dead_ports) -> None:
     site = NatSite(many_config, count=count)
     site.cut(*dead_ports)
     site.start()
     site.a.questions = site.b.questions = 0
     site.run(10)
-    assert (site.a.questions, site.b.questions) == (30, 30)
+    assert (site.a.questions, site.b.questions) == (20, 30)
 
 
 def test_all_instances_decide_before_their_takeover() -> None:

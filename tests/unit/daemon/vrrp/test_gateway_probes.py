@@ -6,6 +6,8 @@ from dataclasses import replace
 from ipaddress import ip_address
 
 import pytest
+from scapy.layers.inet6 import ICMPv6ND_NA, IPv6
+from scapy.layers.l2 import Ether
 
 from pyvrrp.core.vrrp.gateway_tracker import MAX_MACS
 from pyvrrp.core.vrrp.messages import InterfaceFacts, NeighborsProbed
@@ -14,6 +16,7 @@ from pyvrrp.daemon.vrrp import gateway_probes
 from pyvrrp.kernel.route_lookups import default_gateways_on
 from pyvrrp.reachability import holders
 from pyvrrp.wire import neighbors
+from tests.conformance.helpers.play import vip
 from tests.fakes.packet_socket import FakeNetwork, FakePacketSocket
 from tests.fakes.worker import FakeWorker
 from tests.unit.core.vrrp.helpers.nat_site import FRONT, INSIDE, ROUTER, nat_config
@@ -22,6 +25,8 @@ from tests.waiting import eventually
 MACS = {"eth0": bytes((2, 0, 0, 0, 0, 1)), "eth1": bytes((2, 0, 0, 0, 1, 1))}
 OTHER = bytes((2, 0, 0, 0, 1, 2))
 GATEWAY = INSIDE[1]
+GATEWAY_6 = ip_address("2001:db8:2::254")
+INSIDE_6 = "eth1", GATEWAY_6
 DEVICES = {
     "eth0": InterfaceFacts(2, True, MACS["eth0"], (ip_address("172.16.0.1"), ip_address("192.0.2.1"))),
     "eth1": InterfaceFacts(3, True, MACS["eth1"]),
@@ -37,8 +42,8 @@ def network(monkeypatch) -> FakeNetwork:
     return fake
 
 
-async def first_round(devices=DEVICES, worker=None) -> NeighborsProbed:
-    router, rounds = Router(nat_config()), []
+async def first_round(devices=DEVICES, worker=None, **changes) -> NeighborsProbed:
+    router, rounds = Router(nat_config(**changes)), []
 
     def handle(event) -> None:
         router.handle(event)
@@ -76,6 +81,34 @@ async def test_what_counts_as_another_holder(network, frames, answers, announced
     assert len(event.answers[INSIDE]) == answers
     assert event.announced == announced
     assert network.sockets == []
+
+
+def advertisement(mac=OTHER, target=GATEWAY_6, destination=MACS["eth1"], hop_limit=255, is_solicited=True) -> bytes:
+    ethernet = Ether(src=mac.hex(":"), dst=destination.hex(":"))
+    header = IPv6(src=str(target), dst="fe80::1", hlim=hop_limit)
+    return bytes(ethernet / header / ICMPv6ND_NA(tgt=str(target), R=1, S=int(is_solicited), O=1))
+
+
+@pytest.mark.parametrize(
+    ("frames", "answers", "announced"),
+    [
+        pytest.param([advertisement(), advertisement()], 1, set(), id="answer"),
+        pytest.param([neighbors.unsolicited(OTHER, GATEWAY_6, router=True)], 0, {INSIDE_6}, id="announcement"),
+        pytest.param([advertisement(is_solicited=False)], 0, {INSIDE_6}, id="unicast-announcement"),
+        pytest.param([advertisement(hop_limit=254)], 0, set(), id="from-another-network"),
+        pytest.param([advertisement(target=GATEWAY_6 + (1 << 64))], 0, set(), id="same-last-bytes"),
+        pytest.param([advertisement(MACS["eth0"])], 0, set(), id="own-interface"),
+        pytest.param([advertisement(destination=OTHER)], 0, set(), id="for-another-machine"),
+        pytest.param([neighbors.question(OTHER, GATEWAY_6, GATEWAY_6 - 1)], 0, set(), id="solicitation"),
+        pytest.param([advertisement()[:length] for length in range(14, 78)], 0, set(), id="truncated"),
+        pytest.param([advertisement(bytes((6, 0, 0, 0, 0, last))) for last in range(40)], MAX_MACS, set(), id="many"),
+    ],
+)
+async def test_what_counts_as_another_holder_with_ipv6(network, frames, answers, announced) -> None:
+    network.respond = lambda sent: frames if sent.device == "eth1" else ()
+    event = await first_round(virtual_ipaddress_excluded=(vip(f"{GATEWAY_6}/64", "eth1"),))
+    assert len(event.answers[INSIDE_6]) == answers
+    assert event.announced == announced
 
 
 async def test_a_late_answer_counts_in_the_next_round(network) -> None:

@@ -84,6 +84,23 @@ def test_doctor_looks_for_the_router(address, defaults, messages) -> None:
     assert all(problem.severity is Severity.NOTICE for problem in found)
 
 
+@pytest.mark.parametrize(
+    ("route", "is_found"),
+    [
+        ("default via 192.0.2.254 dev eth0", True),
+        ("0.0.0.0/0 via 192.0.2.254", True),
+        ("default nexthop via 10.0.0.5 dev eth1 nexthop via 192.0.2.254 dev eth0", True),
+        ("default via 10.0.0.5", False),
+        ("default dev eth0", False),
+        ("203.0.113.0/24 via 192.0.2.254 dev eth0", False),
+    ],
+)
+def test_a_default_route_in_virtual_routes_names_the_router(route, is_found) -> None:
+    host = replace(HOST, default_gateways=lambda device: [])
+    found = examine(nat(f"track_gateway\nvirtual_routes {{\n{route}\n}}"), host, [missing_routers])
+    assert [problem.message for problem in found] == ([] if is_found else ["eth0 has no default gateway"])
+
+
 def test_a_second_interface_without_arp_neither_needs_nor_allows_the_keyword() -> None:
     (problem,) = examine(nat(), WITHOUT_ARP, [missing_routers])
     assert problem.message == "ARP is off on eth1"

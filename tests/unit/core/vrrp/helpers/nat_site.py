@@ -49,6 +49,7 @@ class ProbingDirector:
         self.logs: list[str] = []
         self.states: list[str] = []
         self.questions = 0
+        self.announcements = 0
 
     def start(self, previous=None, *, handed_over: bool = False) -> None:
         self.router = Router(self.config)
@@ -101,7 +102,8 @@ class ProbingDirector:
             self._answers = None
             self._next_round = self._began + gateways.interval("eth0")
         elif now >= self._next_round:
-            self.handle(messages.DefaultGatewaysFound(now, "eth0", self.site.default_gateways))
+            has_route = self.held or not self.site.has_route_only_with_vip
+            self.handle(messages.DefaultGatewaysFound(now, "eth0", self.site.default_gateways if has_route else ()))
             places = [place for place in gateways.questions("eth0", self._number) if place[0] not in self.down]
             self._answers = {place: self.site.answers(self.name, place) for place in places}
             self._began = now
@@ -116,6 +118,8 @@ class NatSite:
         self.mute: set[str] = set()
         self.deaf: set[str] = set()
         self.drops_vrrp = False
+        self.drops_probes_on: set[str] = set()
+        self.has_route_only_with_vip = False
         self.others = {"r": {("eth0", ROUTER)}}
         """The addresses of the machines that are no directors."""
         self.packets: list = []
@@ -136,6 +140,12 @@ class NatSite:
             director.states.clear()
         return self
 
+    def count_announcements(self, seconds: float) -> tuple[int, int]:
+        """Run, and return how often a and b have announced their VIPs."""
+        self.a.announcements = self.b.announcements = 0
+        self.run(seconds)
+        return self.a.announcements, self.b.announcements
+
     def cut(self, *ports: str) -> None:
         self.mute.update(ports)
         self.deaf.update(ports)
@@ -150,6 +160,8 @@ class NatSite:
         return "".join(name for name, director in self.directors.items() if INSIDE in director.held)
 
     def answers(self, asker: str, place) -> tuple[str, ...]:
+        if asker != "host" and place[0] in self.drops_probes_on and place not in self.others["r"]:
+            return ()
         machines = self.others | {name: director.held for name, director in self.directors.items()}
         having = (name for name, places in machines.items() if place in places)
         return tuple(
@@ -182,6 +194,7 @@ class NatSite:
 
     def _deliver(self, sender: str, action) -> None:
         if isinstance(action, messages.SendGratuitousArps):
+            self.directors[sender].announcements += 1
             for each in action.addresses:
                 self._announce(sender, (each.dev, each.address))
             return
