@@ -27,7 +27,6 @@ from tests.unit.docs.helpers.pages import FENCE
 
 pytestmark = [
     pytest.mark.root,
-    pytest.mark.release,
     pytest.mark.timeout(1800),
     pytest.mark.skipif(not shutil.which("ansible-playbook"), reason="needs ansible-core"),
     pytest.mark.skipif(not Path("/usr/lib/python3/dist-packages/apt").exists(), reason="needs python3-apt"),
@@ -267,6 +266,7 @@ def site(package: Path, tmp_path: Path) -> Iterator[AnsibleProject]:
         yield site
 
 
+@pytest.mark.release
 def test_the_playbooks_run_a_site(site: AnsibleProject) -> None:
     master, backup = directors = [site.boot("192.0.2.1"), site.boot("192.0.2.2")]
     servers = boot_servers(site)
@@ -325,6 +325,7 @@ REFUSED_CHANGES = [
 ]
 
 
+@pytest.mark.release
 def test_a_wrong_change_never_reaches_the_master(site: AnsibleProject) -> None:
     master, backup = directors = [site.boot("192.0.2.1"), site.boot("192.0.2.2")]
     install(site, master, backup)
@@ -412,6 +413,33 @@ def start_with_ha_suspend(site: AnsibleProject, pool: str = POOL) -> list[Booted
     return directors
 
 
+def test_one_case_of_each_corrected_outage_and_leak(site: AnsibleProject) -> None:
+    """Each run of a playbook is costly, so the other tests run only before a release."""
+    master, backup = directors = start_with_ha_suspend(site)
+    files = [director(f"cat {CONF}") for director in directors]
+    failing_script = 'vrrp_script app {\nscript "/bin/false"\n}\nvrrp_instance main {\ntrack_script {\napp\n}'
+    mistakes = [
+        ("virtual_router_id 10", "virtual_router_id {{ 10 }", "unexpected '}'"),  # the error had the whole file
+        ("vrrp_instance main {", failing_script, NOT_PASSED),  # the master got it, and both went to FAULT
+        ("! -e /run/down", "-e /run/down", NOT_PASSED),  # it fails only on the master, which then had no server
+    ]
+    with master.stays_master():
+        for old, new, reason in mistakes:
+            with site.edited(old, new):
+                site.configure("--diff -vvv", status=2)
+            assert reason in site.output
+            assert [director(f"cat {CONF}") for director in directors] == files
+            assert real_servers(master)[0]["alive"]
+            backup.until("pyvrrp show --exit-code >/dev/null || [ $? = 10 ]")
+
+    site.boot(SERVERS[0])("echo 1.4.2 >/var/lib/deployed-release")
+    master("touch /run/down")
+    master.until("""pyvrrp show --json | grep -E '"alive": ?false'""")
+    site.deploy(f"-e director=second --limit {SERVERS[0]}", status=2)
+    assert "This server is out of the pool" in site.output, "the suspended backup calls it healthy"
+
+
+@pytest.mark.release
 def test_a_failure_on_the_master_is_undone_everywhere(site: AnsibleProject) -> None:
     master, _ = directors = start_with_ha_suspend(site)
     listing = "stat -c '%n %a' /etc/keepalived/*"
@@ -444,6 +472,7 @@ def test_a_failure_on_the_master_is_undone_everywhere(site: AnsibleProject) -> N
         assert [director(listing) for director in directors] == names
 
 
+@pytest.mark.release
 def test_the_run_after_an_interrupted_one_tests_its_checks(site: AnsibleProject) -> None:
     """Without its rescue, the playbook leaves the same state as after Ctrl-C during the reload of the master."""
     master, _ = directors = start_with_ha_suspend(site)
@@ -464,6 +493,7 @@ def test_the_run_after_an_interrupted_one_tests_its_checks(site: AnsibleProject)
         director("[ ! -e /var/cache/pyvrrp.untested ]")
 
 
+@pytest.mark.release
 def test_a_check_can_change_while_no_director_has_the_address_of_its_pool(site: AnsibleProject) -> None:
     start_with_ha_suspend(site, POOL.replace("192.0.2.10", "192.0.2.11"))
     site.edit("/run/down", "/run/dead")
@@ -471,6 +501,7 @@ def test_a_check_can_change_while_no_director_has_the_address_of_its_pool(site: 
     assert site.changed_by("Reload") == ["second", "first"]
 
 
+@pytest.mark.release
 def test_a_deployment_does_not_believe_a_suspended_backup(site: AnsibleProject) -> None:
     master, _ = start_with_ha_suspend(site)
     site.boot(SERVERS[0])("echo 1.4.2 >/var/lib/deployed-release")
@@ -489,6 +520,7 @@ def test_a_deployment_does_not_believe_a_suspended_backup(site: AnsibleProject) 
     assert "no master in the inventory answers" in site.output
 
 
+@pytest.mark.release
 def test_the_next_deployment_repairs_each_failure(site: AnsibleProject) -> None:
     """Each step fails on each server. In turn, the next run goes back, repeats the release, or has a later one."""
     director = site.boot("192.0.2.1")

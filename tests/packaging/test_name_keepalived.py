@@ -24,7 +24,7 @@ from tests.packaging.helpers.director import (
 )
 from tests.releases import unpack
 
-pytestmark = [pytest.mark.release, pytest.mark.root, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.root, pytest.mark.timeout(900)]
 
 UNITS = "/etc/systemd/system"
 NO_OPTIONS = "KEEPALIVED_OPTIONS= DAEMON_ARGS="
@@ -46,6 +46,7 @@ def take_name(director: BootedDirector) -> None:
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --as-keepalived --yes")
 
 
+@pytest.mark.release
 def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director: BootedDirector) -> None:
     count = f"ip -o address | grep -c {VIP}/"
     oneshot = "[Service]\nType=oneshot\nRemainAfterExit=yes\n"
@@ -95,6 +96,7 @@ def test_what_was_written_for_the_unit_of_keepalived_acts_on_the_daemon(director
     director(HAS_VIP, 1)
 
 
+@pytest.mark.release
 def test_a_script_of_the_daemon_stops_it(director: BootedDirector) -> None:
     director.write("/etc/keepalived/check", "#!/bin/sh\n! rm /run/dead || /etc/init.d/keepalived stop\n")
     head = "global_defs {\n script_user root\n}\nvrrp_script check {\n script /etc/keepalived/check\n timeout 60\n}"
@@ -116,9 +118,17 @@ def test_a_script_of_the_daemon_stops_it(director: BootedDirector) -> None:
 @pytest.mark.parametrize(
     ("path", "settings"),
     [
-        ("keepalived.service", "ExecStart={} --dont-fork"),
-        ("keepalived.service", "Type=notify; KillMode=process; ExecStart={} -n -p /run/other.pid"),
-        ("keepalived.service", "Type=forking; PIDFile=/run/keepalived.pid; ExecStart={} -D"),
+        pytest.param("keepalived.service", "ExecStart={} --dont-fork", marks=pytest.mark.release),
+        pytest.param(
+            "keepalived.service",
+            "Type=notify; KillMode=process; ExecStart={} -n -p /run/other.pid",
+            marks=pytest.mark.release,
+        ),
+        pytest.param(
+            "keepalived.service",
+            "Type=forking; PIDFile=/run/keepalived.pid; ExecStart={} -D",
+            marks=pytest.mark.release,
+        ),
         ("keepalived.service.d/a.conf", "Type=forking; PIDFile=/run/keepalived.pid; ExecStart=; ExecStart={} -D"),
     ],
     ids=["simple", "notify", "forking", "forking drop-in"],
@@ -173,6 +183,7 @@ def assert_has_no_name(director: BootedDirector) -> None:
     assert "pyvrrp" not in found
 
 
+@pytest.mark.release
 def test_a_running_daemon_gets_the_name_and_gives_it_back(director: BootedDirector) -> None:
     install_as_pip(director)
     director(f"{WITHOUT_KEEPALIVED}; /opt/pyvrrp/bin/pyvrrp install --yes")
@@ -203,6 +214,7 @@ def test_a_running_daemon_gets_the_name_and_gives_it_back(director: BootedDirect
     assert_has_no_name(director)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("release", [ALIAS_RELEASE, SHELL_RELEASE])
 def test_upgrade_with_pip(director: BootedDirector, release: str, tmp_path: Path) -> None:
     unpack(release, tmp_path / "files", "conf")
@@ -219,6 +231,7 @@ def test_upgrade_with_pip(director: BootedDirector, release: str, tmp_path: Path
     director(HAS_VIP, 1)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("release", [ALIAS_RELEASE, SHELL_RELEASE])
 def test_upgrade_with_dpkg(director: BootedDirector, release: str, package: Path, tmp_path: Path) -> None:
     """The earlier package is the present one with the program, the unit and the scripts of the release."""
@@ -257,6 +270,7 @@ def test_upgrade_with_dpkg(director: BootedDirector, release: str, package: Path
     assert director.show("LoadState", "keepalived") == director.show("LoadState") == "not-found"
 
 
+@pytest.mark.release
 def test_doctor_finds_a_service_that_would_not_start_pyvrrpd_and_repairs_it(director: BootedDirector) -> None:
     def findings() -> list[dict[str, str]]:
         found = json.loads(director("pyvrrp doctor --listen 0 --json", None))["findings"]

@@ -246,7 +246,6 @@ def test_rules_that_were_saved_on_a_backup_can_be_loaded(lab: Lab, provider: Pro
         assert sorted(host.run("nft", "list", "tables").splitlines()) == tables
 
 
-@pytest.mark.release
 @pytest.mark.normal_priority
 def test_an_upgrade_keeps_the_address_and_ipv6(
     lab: Lab, provider: Provider, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

@@ -208,7 +208,7 @@ def test_the_file_of_init_for_an_uplink(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
-@columns()
+@columns("four")
 def test_a_script_of_another_user_with_a_failover_test_and_a_service_that_hangs(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     configure(site, CHECK + web(TRACK))
@@ -242,7 +242,7 @@ def test_a_reload_a_restart_and_a_drain(site: ConfinedSite) -> None:
     assert site.refusals() == []
 
 
-@columns()
+@columns("guide")
 def test_use_vmac_with_a_drain(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     text = instance("four", interval=1, vips=(f"{VIP}/24",), more="use_vmac\n keep_connections")
@@ -276,8 +276,8 @@ def until_backup_is_calm(site: ConfinedSite) -> None:
     until(has_not_taken_over, "the backup hears the master", lasting=6, describe=site.describe)
 
 
-@columns()
-@pytest.mark.parametrize("mode", [1, 2])
+@columns("docker")
+@pytest.mark.parametrize("mode", [1, pytest.param(2, marks=pytest.mark.release)])
 def test_use_vmac_with_rp_filter_for_all_devices(site: ConfinedSite, mode: int) -> None:
     site.start_nginx(*DIRECTORS)
     configure(site, web("use_vmac"))
@@ -294,7 +294,7 @@ def test_use_vmac_with_rp_filter_for_all_devices(site: ConfinedSite, mode: int) 
     assert "read-only" not in site.pyvrrp(SECOND, "doctor --listen 0", status=None)
 
 
-@columns()
+@columns("guide")
 def test_vmac_xmit_base_with_a_strict_rp_filter_for_all_devices(site: ConfinedSite) -> None:
     site.start_nginx(*DIRECTORS)
     configure(site, web("use_vmac\nvmac_xmit_base"))

@@ -460,7 +460,6 @@ def test_the_commands_agree_with_the_client(
     assert was_served == row.is_served, said
 
 
-@pytest.mark.release
 def test_a_limit_for_arp_does_not_leave_the_router_with_the_backup(network: RoutedNetwork) -> None:
     """The announcements of d2 leave no turn for a question, and the router ignores them."""
     lab = network.lab
@@ -592,7 +591,6 @@ def test_without_the_right_to_send_frames(network: RoutedNetwork) -> None:
     assert any(f"{NOT_TESTED}that needs root" in text for text in whole["not_tested"])
 
 
-@pytest.mark.release
 def test_the_timeout_also_counts_for_the_way_back(network: RoutedNetwork, tmp_path: Path) -> None:
     """A script tells the router after it has started a service, which is slow only on d1."""
     lab = network.lab
@@ -611,7 +609,6 @@ def test_the_timeout_also_counts_for_the_way_back(network: RoutedNetwork, tmp_pa
     assert network.entry(VIP) == lab.mac("d1")
 
 
-@pytest.mark.release
 @pytest.mark.parametrize(("weight", "winner"), [(-10, "d1"), (-60, "d2")])
 def test_a_tracker_fails_during_the_test(network: RoutedNetwork, weight: int, winner: str) -> None:
     """The router ignores announcements, and its entry points to the director that loses the election."""

@@ -30,14 +30,13 @@ from tests.waiting import lives
 pytestmark = [pytest.mark.root, pytest.mark.normal_priority]
 
 CONF = instance(priority=150) + instance("VI_2", vrid=52, vips=(f"{VIP_2}/24",))
-IN_CI = ("287b4ef", list(VERSIONS)[-1])
-"""A build that starts its workers from the new files, and the last release."""
+IN_CI = list(VERSIONS)[-1]
 
 
 def releases(without: str = "") -> list[object]:
-    """The commits as parameters. Most of them are tested only before a release."""
+    """The commits as parameters. CI tests only the last release."""
     commits = [commit for commit in VERSIONS if commit != without]
-    return [pytest.param(commit, marks=() if commit in IN_CI else pytest.mark.release) for commit in commits]
+    return [pytest.param(commit, marks=() if commit == IN_CI else pytest.mark.release) for commit in commits]
 
 
 def run_commands(package: Path, commands: list[str], socket: str, status: int = 0) -> str:
@@ -196,7 +195,7 @@ def test_upgrade_of_a_master(commit: str, lab: Lab, tmp_path: Path, site: Path, 
 @pytest.mark.parametrize(
     "commit",
     [
-        "287b4ef",
+        pytest.param("287b4ef", marks=pytest.mark.release),
         pytest.param("3e632a49", marks=pytest.mark.release),
         pytest.param("949b8bc4", marks=pytest.mark.release),
         None,

@@ -94,7 +94,6 @@ def test_everything_together_keeps_the_limit(
     assert max(peaks.values()) <= MOST, peaks
 
 
-@pytest.mark.release
 def test_a_dead_port_is_found_while_the_announcements_use_up_the_limit(lab: Lab, stack: ExitStack) -> None:
     listeners = stack.enter_context(closing(Listeners()))
     listeners.tcp(lab.hosts["d1"], 80)
