@@ -16,6 +16,7 @@ from pyvrrp.observe.control import read_status
 from pyvrrp.observe.others import Outlook
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import SECOND
+from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.fake_systemd import Systemd, bus
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance
@@ -59,7 +60,13 @@ def run(lab: Lab, capsys: pytest.CaptureFixture[str]) -> Run:
     return run
 
 
-def start(lab: Lab, first: str, second: str | None = None, rules: list[str] | None = None) -> None:
+def start(
+    lab: Lab,
+    first: str,
+    second: str | None = None,
+    rules: list[str] | None = None,
+    programs: tuple[str, str] = (OURS, OURS),
+) -> None:
     """`first` and `second` are the further lines of the instance on each director."""
     for host in lab.hosts.values():
         host.set_sysctls(f"{FORWARD_4}=1", f"{FORWARD_6}=1")
@@ -67,9 +74,9 @@ def start(lab: Lab, first: str, second: str | None = None, rules: list[str] | No
         host.run_ip(f"address add fe80::{host.name}/64 dev eth0 nodad")
         for rule in rules or ():
             host.run("nft", rule)
-    lab.start("d1", OURS, instance(priority=150, interval=CALM, more=first))
+    lab.start("d1", programs[0], instance(priority=150, interval=CALM, more=first))
     lab.until_master("d1")
-    lab.start("d2", OURS, instance(priority=100, interval=CALM, more=first if second is None else second))
+    lab.start("d2", programs[1], instance(priority=100, interval=CALM, more=first if second is None else second))
     lab.until_backup("d2")
 
 
@@ -184,6 +191,21 @@ def test_docker_on_the_master_does_not_make_a_proxy_with_two_sides_a_gateway(lab
     lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
     until_reported(lab, (6,))
     lab.holds_for(lambda: outlook(lab) is Outlook.SERVED, seconds=7, what="d2 would take over")
+    status, output = run()
+    assert status == 0, output
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("programs", [(OURS, "0.13.0"), ("0.13.0", OURS)], ids=["old backup", "old master"])
+def test_a_pair_with_an_earlier_release_gets_no_alarm(
+    lab: Lab, run: Run, programs: tuple[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Neither director forwards IPv6."""
+    add_release("0.13.0", lab.directory, monkeypatch)
+    start(lab, f"keep_connections\n{TWO_SIDES}", programs=programs)
+    for host in lab.hosts.values():
+        host.set_sysctls(f"{FORWARD_6}=0")
+    lab.until(lambda: outlook(lab) is Outlook.SERVED, lasting=4, what="d2 would take over")
     status, output = run()
     assert status == 0, output
 

@@ -33,6 +33,7 @@ from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS, MA
 
 TWO_SIDES = "virtual_ipaddress_excluded {\n198.51.100.100/24 dev eth1\nfe80::1/64\n}"
 OUTSIDE = instance("out", vrid=52, device="eth1", vips=("198.51.100.100/24",))
+PROCESS = "vrrp_track_process p {\nprocess haproxy\n}\n"
 POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80 {\n}\n}\n"
 
 
@@ -44,7 +45,7 @@ POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80
         (instance() + OUTSIDE + sync_group("both", "VI_1", "out"), True, False),
         (instance() + OUTSIDE, False, False),
         (instance(more=TWO_SIDES) + POOL, False, False),
-        ("vrrp_track_process p {\nprocess haproxy\n}\n" + instance(more=TWO_SIDES + "\ntrack_process {\np\n}"), False, False),
+        (PROCESS + instance(more=TWO_SIDES + "\ntrack_process {\np\n}"), False, False),
         (instance(more="use_vmac\nvirtual_ipaddress_excluded {\n192.0.2.11/24 dev eth0\n}"), False, False),
         (instance(more="virtual_ipaddress_excluded {\n192.0.2.11/32 dev lo\nfd00::1/64 dev eth1\n}"), False, False),
         (instance(more="dhcp_address eth1 52:54:00:12:34:56"), True, True),
@@ -52,7 +53,7 @@ POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80
         (instance(vips=("fe80::1/64", "fd00::1/64")), False, False),
     ],
     ids=range(11),
-)  # fmt: skip
+)
 def test_the_configuration_of_a_gateway(text: str, is_gateway: bool, with_docker: bool) -> None:
     config = load(source(text)).config
     assert ("VI_1" in configured_gateways(config, has_guests=False)) == is_gateway
