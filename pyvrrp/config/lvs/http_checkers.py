@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
 from typing import Final
 
 from pyvrrp.config.language.arguments import UINT_MAX, parse_integer
@@ -58,18 +59,34 @@ def build_urls(block: Statement, own: Values, inherited: Values, outer: Values, 
         hosts = [text(values, "virtualhost"), text(own, "virtualhost")]
         # For SNI, keepalived does not use the virtualhost of the real server.
         name = next((host for host in (text(own, "sni_name"), *hosts, text(outer, "virtualhost")) if host), None)
-        built.append(
-            Url(
-                path=path,
-                host=next((host for host in (*hosts, text(inherited, "virtualhost")) if host), None),
-                status=_status(child, problems) or ((200, 299),),
-                digest=_digest(child, problems),
-                pattern=build_pattern(child, values, problems),
-                server_name=name if flag(own, "enable_sni") or sni is not None else None,
-                close_notify=flag(values, "tls_compliant", flag(own, "tls_compliant")),
-            )
+        url = Url(
+            path=path,
+            host=next((host for host in (*hosts, text(inherited, "virtualhost")) if host), None),
+            status=_status(child, problems) or ((200, 299),),
+            digest=_digest(child, problems),
+            pattern=build_pattern(child, values, problems),
+            server_name=name if flag(own, "enable_sni") or sni is not None else None,
+            close_notify=flag(values, "tls_compliant", flag(own, "tls_compliant")),
         )
+        _warn_of_status_line(child, url, problems)
+        built.append(url)
+    if block.word == "SSL_GET" and (flag(own, "enable_sni") or sni is not None) and not text(own, "sni_name"):
+        _warn_of_ignored_virtualhost(block, built, problems, verifies=flag(own, "tls_verify"))
     return tuple(built)
+
+
+def _warn_of_ignored_virtualhost(block: Statement, urls: Iterable[Url], problems: Problems, *, verifies: bool) -> None:
+    """Warn if the TLS handshake lacks the name in the Host header, which then comes from the real server."""
+    for url in urls:
+        if url.host == url.server_name or (verifies and url.server_name is None):  # tls_verify sends the host
+            continue
+        line = next(child for child in block.children if child.word in ("enable_sni", "sni_name"))
+        message = f"{line.word} ignores the virtualhost of the real_server"
+        sent = "no server name" if url.server_name is None else f"the name {url.server_name}"
+        effect = f"the TLS handshake has {sent}, so a server with several sites may refuse the check"
+        advice = f"write `virtualhost {url.host}` into this SSL_GET"
+        problems.add(line.line, Severity.WARNING, message, effect, word=0, suggestion=advice, minor=True)
+        return
 
 
 def _status(url: Statement, problems: Problems) -> tuple[tuple[int, int], ...]:
@@ -108,6 +125,10 @@ def _digest(url: Statement, problems: Problems) -> str | None:
 NOT_COMPARED: Final = "the content is not compared with it"
 LOST: Final = re.compile(r"(?!x|c.|[afnrt0]$|[0-7]{2})\w|[.^$*+?()\[\]{}|]")
 """Escape sequences with another meaning in PCRE2."""
+_REASON_PHRASES: Final = {200: "OK", 301: "Moved Permanently", 302: "Found", 401: "Unauthorized", 403: "Forbidden"}
+"""The status codes that checks usually accept, with their texts."""
+_STATUS_LINE_STEPS: Final = 1000
+"""Maximum number of steps of PCRE2 for each position in a status line."""
 
 
 def build_pattern(url: Statement, values: Values, problems: Problems) -> Pattern | None:
@@ -172,6 +193,34 @@ def _warn_of_lost_backslash(line: Statement, problems: Problems) -> None:
             advice = f"write `\\{match[0]}`"
             problems.add(line.line, Severity.WARNING, message, effect, word=1, suggestion=advice)
             return
+
+
+def _warn_of_status_line(block: Statement, url: Url, problems: Problems) -> None:
+    """Warn about ``regex OK``. As in keepalived, the headers are searched if they arrive together with the page."""
+    if url.pattern is None or (status_line := _matching_status_line(url, url.pattern)) is None:
+        return
+    line = next(child for child in reversed(block.children) if child.word == "regex")
+    message = f"the regex already matches the status line `{status_line}`"
+    effect = f"the check can {'pass' if url.pattern.wanted else 'fail'}, whatever the page says"
+    advice = "match a text that only the page has; status_code tests the status"
+    problems.add(line.line, Severity.WARNING, message, effect, word=1, suggestion=advice, minor=True)
+
+
+def _matching_status_line(url: Url, pattern: Pattern) -> str | None:
+    """A status line that the url accepts, and that its pattern matches without the page."""
+    from pyvrrp.regex import MatchError, TooSlowError, compile_regex
+
+    if "(?!" in pattern.regex:  # the page can still prevent the match
+        return None
+    regex = compile_regex(pattern.regex, pattern.options)
+    statuses = (f"{code} {phrase}" for code, phrase in _REASON_PHRASES.items() if url.accepts(code))
+    for line in (f"HTTP/{version} {status}" for status in statuses for version in ("1.1", "1.0")):
+        last = len(line) - 1 if pattern.max_offset is None else min(len(line) - 1, pattern.max_offset)
+        response = f"{line}\r\n\0".encode()  # the last byte stands for the rest, so that `$` does not match early
+        with suppress(MatchError, TooSlowError):
+            if pattern.min_offset <= last and regex.search(response, pattern.min_offset, last, _STATUS_LINE_STEPS):
+                return line
+    return None
 
 
 def _stack(line: Statement | None, problems: Problems) -> tuple[int, int] | None:
