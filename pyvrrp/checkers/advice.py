@@ -25,6 +25,7 @@ _NEEDS_CERTIFICATE: Final = b"No required SSL certificate"
 """The error page of nginx."""
 _ERROR_PAGE_MAX: Final = 8192
 """Only this many bytes of a response are searched for those texts."""
+_TLS_PORTS: Final = (443, 6443, 8443)
 _TLS_ALERT: Final = b"\x15\x03"
 """The first bytes of a TLS record with an alert."""
 
@@ -42,8 +43,8 @@ def for_response(checker: HttpCheck, url: Url, response: Response) -> str:
         return for_closed_connection(checker, url)
     if response.is_http2:
         return f"the server speaks only HTTP/2: {_USE_TCP_CHECK}"
-    if _needs_tls(response):
-        return _for_tls_port(checker, url)
+    if not isinstance(checker, SslCheck) and _needs_tls(response):
+        return f"the server speaks TLS on this port: {_use_ssl_get(url)}"
     if url.accepts(response.status):
         return ""
     return _for_status(checker, url, response)
@@ -52,6 +53,8 @@ def for_response(checker: HttpCheck, url: Url, response: Response) -> str:
 def for_closed_connection(checker: HttpCheck, url: Url) -> str:
     """The advice for a server that has accepted the connection, and closed it without an answer."""
     cures = []
+    if not isinstance(checker, SslCheck) and checker.connect.target.port in _TLS_PORTS:
+        return f"the server probably speaks TLS on this port: {_use_ssl_get(url)}"
     if _lacks_name(checker, url):
         cures.append(f"if the server needs the name of the site, {_add_name(checker)}")
     if isinstance(checker, SslCheck):  # a gRPC server closes the connection of a client that does not offer HTTP/2
@@ -107,11 +110,8 @@ def _needs_tls(response: Response) -> bool:
     return response.data.startswith(_TLS_ALERT)
 
 
-def _for_tls_port(checker: HttpCheck, url: Url) -> str:
-    if isinstance(checker, SslCheck):  # a proxy has passed the request on without TLS
-        return ""
-    keywords = "virtualhost and enable_sni" if url.host is None else "enable_sni"
-    return f"the server speaks TLS on this port: use SSL_GET with {keywords}"
+def _use_ssl_get(url: Url) -> str:
+    return f"use SSL_GET with {'virtualhost and enable_sni' if url.host is None else 'enable_sni'}"
 
 
 def _lacks_name(checker: HttpCheck, url: Url) -> bool:
