@@ -12,6 +12,7 @@ import os
 import socket
 from collections.abc import Callable
 from contextlib import ExitStack, suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
@@ -34,6 +35,7 @@ _JUMP_AT_LEAST: Final = 0x35
 _MIN_TTL_OPTIONS: Final = {4: (socket.IPPROTO_IP, 21), 6: (socket.IPPROTO_IPV6, 73)}
 """IP_MINTTL and IPV6_MINHOPCOUNT, which Python lacks."""
 _HIGHEST_TTL: Final = 255
+_SOURCE_MAC: Final = slice(6, 12)
 
 
 def _ports_filter(protocol_at: int, icmp: int, ports_at: int) -> list[bpf.Instruction]:
@@ -80,8 +82,8 @@ class Direct:
         self._socket = PacketSocket(_filter(sources), is_filter_optional=True)  # `_read` ignores other frames too
         self._socket.set_buffer(_BUFFER_BYTES)
         self._owners: dict[tuple[str, Address], list[Callable[[bytes], None]]] = {}
-        self._listeners: dict[int, Callable[[Segment | Unreachable], None]] = {}
-        """By our port."""
+        self._listeners: dict[int, Callable[[Segment | Unreachable, bytes], None]] = {}
+        """By our port. Each gets a packet, and the MAC address that has sent it."""
         first = _random(2)
         self._ports = (_FIRST_PORT | number & 0xFFF for number in itertools.count(first))
         self._loop = asyncio.get_running_loop()
@@ -107,7 +109,7 @@ class Direct:
                     (seen.target_port, seen.source_port) if isinstance(seen, Segment) else (seen.original.source_port,)
                 )
                 for port in self._listeners.keys() & ports:
-                    self._listeners[port](seen)
+                    self._listeners[port](seen, frame.data[_SOURCE_MAC])
 
     async def _wait(self, event: asyncio.Event, seconds: float) -> bool:
         with suppress(TimeoutError):
@@ -162,12 +164,15 @@ class Direct:
         is_balanced: bool,
         as_one_client: bool = False,
         vrf: str | None = None,
+        tunnel: Callable[[bytes], None] | None = None,
     ) -> PortAnswer:
         """Each attempt has another source port, so that a virtual server can choose another real server.
 
         `is_balanced`: the port may be a virtual server. `as_one_client`: all attempts have the same source port,
         so they reach the same real server, and only make up for lost packets. `vrf`: that of the device.
+        `tunnel`: sends the frames instead of the device.
         """
+        send = tunnel or partial(self._socket.try_send, device)
         probe = _Probe(path, port)
         payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
         used = [next(self._ports)] * len(payloads) if as_one_client else [next(self._ports) for _ in payloads]
@@ -179,9 +184,9 @@ class Direct:
                         _open_sink(sinks, path.source.version, Port(ours, port.protocol), vrf)
                 self._listeners[ours] = probe.received
                 if payload is None:
-                    self._socket.try_send(device, probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
+                    send(probes.tcp_frame(path, ours, port.number, probe.sequence, SYN))
                 else:
-                    self._socket.try_send(device, probes.udp_frame(path, ours, port.number, payload))
+                    send(probes.udp_frame(path, ours, port.number, payload))
                 self._read()  # the answers to many probes would overflow the buffer
                 is_done = await self._wait(probe.done, seconds / len(payloads))
                 if is_done or (as_one_client and probe.answer.result is Result.ANSWERED):
@@ -190,7 +195,7 @@ class Direct:
             for ours in used:
                 if self._listeners.pop(ours, None) is not None and port.protocol == "tcp":
                     for frame in probe.last_frames(ours, is_balanced=is_balanced):
-                        self._socket.try_send(device, frame)
+                        send(frame)
             sinks.close()
         return probe.answer
 
@@ -235,11 +240,11 @@ class _Probe:
             return [frame(RST)]
         return [frame(RST), frame(ACK, self._acknowledgments.get(ours, 0)), frame(RST), frame(RST)]
 
-    def received(self, seen: Segment | Unreachable) -> None:
+    def received(self, seen: Segment | Unreachable, mac: bytes | None = None) -> None:
         if isinstance(seen, Segment) and seen.flags & SYN and seen.flags & ACK:
             self._acknowledgments[seen.target_port] = (seen.sequence + 1) & 0xFFFFFFFF
         if not self.done.is_set() and (answer := self._judge(seen)) is not None:
-            self.answer = answer
+            self.answer = replace(answer, mac=mac)
             self.done.set()
 
     def _judge(self, seen: Segment | Unreachable) -> PortAnswer | None:

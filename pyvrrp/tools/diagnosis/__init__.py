@@ -44,6 +44,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | the hash table of IPVS, and its limit for connections | `ipvs_buckets` |
 | missing firewall marks; stateful firewalls and source NAT; FTP | `pool_marks`, `pool_nat`, `pool_ftp` |
 | HTTP_GET and SSL_GET before the start; the reasons of failed ones | `web_checks` |
+| real servers with DR or TUN that do not serve the VIP | `pool_servers` |
 | dhcp_address; the API of a cloud | `internet`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon; weights that are too small | `running`, `weights` |

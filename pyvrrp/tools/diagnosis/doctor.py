@@ -45,6 +45,7 @@ from pyvrrp.tools.diagnosis import (
     network,
     pool_ftp,
     pool_nat,
+    pool_servers,
     pool_traffic,
     web_checks,
 )
@@ -185,11 +186,14 @@ def _examine_director(
         case.host = replace(case.host, heard=heard)
     seen = Seen(why_not="--listen 0 skips that")
     deliveries: Sequence[GatewayAnswer] = ()
+    servers = pool_servers.Survey()
     if ports or listen != 0:
         with _progress("Connecting to the VIPs …"):
             seen = ask_vips(case, ports)
             deliveries = gateway.ask(case, seen.answers)
-    failed = diagnose(case, [partial(failures, seen=seen)])
+            servers = pool_servers.ask(case, ports)
+    failed = diagnose(case, [partial(failures, seen=pool_servers.without_explained(seen, servers))])
+    found = pool_servers.add_findings(found, servers)
     in_network = list(diagnose(case, NETWORK))
     found = [*in_network, *without_symptoms((*failed, *found), [*in_network, *found])]
     found += list(without_symptoms(gateway.wrong_deliveries(deliveries), found))
@@ -198,7 +202,7 @@ def _examine_director(
         found += unexplained(case.status)
     found += refused_clusters(case)  # last, because another cluster explains no split brain
     found = list(web_checks.with_reasons(case, found))
-    not_tested = tuple(seen.not_tested)
+    not_tested = (*seen.not_tested, *servers.not_tested)
     if case.before_start and listen != 0:
         with _progress("Running the web checks …"):
             checks = web_checks.run(case)
@@ -474,7 +478,7 @@ def _answer(findings: Sequence[ConfigProblem], goal: str, successor: Successor |
     is_silent = seen is not None and has_failures(seen)
     answer = _readiness(findings, goal, is_silent=is_silent)
     is_in_doubt = is_silent or any(
-        _LABELS[found.severity] == PROBLEM or found.check == gateway.GATEWAY for found in findings
+        _LABELS[found.severity] == PROBLEM or found.check in (gateway.GATEWAY, pool_servers.CHECK) for found in findings
     )
     if successor is not None and not (successor.address and is_in_doubt):
         answer = f"{answer.removesuffix('.')}{successor.ending}"
@@ -493,6 +497,8 @@ def _readiness(findings: Sequence[ConfigProblem], goal: str, *, is_silent: bool)
         return "No problem was found here, but a VIP did not answer: test it from a client."
     if any(found.check == gateway.GATEWAY for found in findings):
         return "No problem was found here, but the gateway does not answer a VIP: test it from a client."
+    if any(found.check == pool_servers.CHECK for found in findings):
+        return "No problem was found here, but real servers did not answer for a VIP: test it from a client."
     if counts[UNCHECKED]:
         return "It is not known whether this machine is ready: some checks could not run."
     if trackers := [found for found in findings if found.check == "tracker"]:
