@@ -37,7 +37,9 @@ def about_servers(bed: TrafficBed, director: str = "d1") -> list[str]:
     """What doctor says about real servers and the port, with the severity."""
     arguments = "doctor", "--json", "--listen", "0.1", str(bed.daemons[director].conf)
     command = bed.directors[director].command(str(BIN / "pyvrrp"), *arguments)
-    report = json.loads(subprocess.run(command, capture_output=True, text=True, check=False).stdout)
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert done.stdout, done.stderr
+    report = json.loads(done.stdout)
     checks = ("real-server-answers", "port-refused", "port-silent")
     found = [f"{one['severity']}: {one['message']}" for one in report["findings"] if one["check"] in checks]
     return found + [text for text in report["not_tested"] if "is served by" in text]
