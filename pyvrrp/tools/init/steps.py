@@ -90,8 +90,7 @@ def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     yield _paragraph("After a few seconds, look at the result:", f"{pyvrrp} show")
     if is_pair and not pair.has_database:
         yield _paragraph(
-            "Test a real failover on the master. If you add notify scripts, the test runs them,"
-            " so do not test a database that they promote.",
+            "Test a real failover on the master. If you add notify scripts, the test runs them.",
             f"{pyvrrp} failover --test",
         )
 
