@@ -34,8 +34,8 @@ from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.daemon.commands.failover import Outcome
-from pyvrrp.daemon.commands.names import name_problem
-from pyvrrp.daemon.commands.table import ALLOW_DATABASE, COMMANDS
+from pyvrrp.daemon.commands.names import ALLOW_DATABASE, name_problem
+from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.configuration import format_problem
 from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity

@@ -12,8 +12,7 @@ from pyvrrp.cli.failover_report import print_answers, print_report
 from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
-from pyvrrp.daemon.commands.names import describe_known
-from pyvrrp.daemon.commands.table import ALLOW_DATABASE
+from pyvrrp.daemon.commands.names import ALLOW_DATABASE, describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError

@@ -18,7 +18,7 @@ from dataclasses import replace
 from secrets import token_hex
 from typing import IO, Final
 
-from pyvrrp.daemon.commands.table import ALLOW_DATABASE
+from pyvrrp.daemon.commands.names import ALLOW_DATABASE
 from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import ControlError, RefusedError, run_command

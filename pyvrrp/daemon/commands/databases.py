@@ -15,7 +15,7 @@ from secrets import token_hex
 from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.daemon.commands.failover import members_of
-from pyvrrp.daemon.commands.table import ALLOW_DATABASE
+from pyvrrp.daemon.commands.names import ALLOW_DATABASE
 from pyvrrp.daemon.connections.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS, MAX_MESSAGE_LENGTH
 from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError, reason_of
@@ -31,7 +31,6 @@ from pyvrrp.observe.script_texts import read_script
 from pyvrrp.terminal import printable
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.connections.follower import ConnectionsProcess
     from pyvrrp.model.config import Config
     from pyvrrp.model.vrrp import VrrpInstance
     from pyvrrp.observe.codec import JSON
@@ -65,6 +64,10 @@ class Link(Protocol):
     """What the questions need of the connection between the directors."""
 
     @property
+    def is_configured(self) -> bool: ...
+    @property
+    def database_questions(self) -> DatabaseQuestions: ...
+    @property
     def config(self) -> Config: ...
     @property
     def directors(self) -> Sequence[str]: ...
@@ -80,7 +83,7 @@ async def check_this_director(config: Config, arguments: Mapping[str, JSON], har
             raise _refusal(name, f"on this director, {sign}", harm)
 
 
-async def check_other_directors(link: ConnectionsProcess | None, arguments: Mapping[str, JSON], harm: str) -> None:
+async def check_other_directors(link: Link | None, arguments: Mapping[str, JSON], harm: str) -> None:
     """Raise BadRequestError if a connected director has a sign of a database, unless the command allows one."""
     if link is not None and link.is_configured and arguments.get(ALLOW_DATABASE) is not True:
         name = str(arguments["name"])

@@ -1,10 +1,12 @@
-"""Messages about wrong names in commands."""
+"""Names in commands that the clients and the daemon share, and messages about wrong ones."""
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from typing import Final
 
+ALLOW_DATABASE: Final = "allow-database"
+"""The argument that lets a failover test or a drain go on in front of a database."""
 _LISTED: Final = 20
 """Number of names in a message about an unknown one."""
 

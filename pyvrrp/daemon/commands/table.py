@@ -21,8 +21,6 @@ if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON
 
 Arguments: TypeAlias = "Mapping[str, JSON]"
-ALLOW_DATABASE: Final = "allow-database"
-"""The argument that lets a failover test or a drain go on in front of a database."""
 
 
 class Daemon(Protocol):
@@ -84,7 +82,7 @@ def _test_line(name: str, arguments: Arguments) -> str:
     ports = arguments.get("ports")
     options = (f" --port {port}" for port in ports or ["none"]) if isinstance(ports, list) else ()
     check = " --check COMMAND" if arguments.get("check") else ""  # only the caller knows the command
-    allowed = f" --{ALLOW_DATABASE}" if arguments.get(ALLOW_DATABASE) else ""
+    allowed = " --allow-database" if arguments.get("allow-database") else ""
     line = f"pyvrrp failover {arguments.get('name')} --test{''.join(options)}{check}{allowed}"
     return line + _drain_option(arguments)
 
@@ -144,7 +142,7 @@ async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command(
     "failover",
-    {"name": str, "force": bool, "drain": int, ALLOW_DATABASE: bool},
+    {"name": str, "force": bool, "drain": int, "allow-database": bool},
     is_volatile=_always,
     disturbs_stop=_always,
 )
@@ -167,7 +165,7 @@ async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command(
     "resume",
-    {"name": str, "force": bool, "drain": int, ALLOW_DATABASE: bool},
+    {"name": str, "force": bool, "drain": int, "allow-database": bool},
     is_volatile=lambda given: given.get("drain") is not None,
     disturbs_stop=_always,
 )
@@ -191,7 +189,7 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
         "drain": int,
         "force": bool,
         "end": bool,
-        ALLOW_DATABASE: bool,
+        "allow-database": bool,
     },
     is_volatile=_always,
     disturbs_stop=lambda given: not given.get("end"),

@@ -12,7 +12,8 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.daemon.commands import databases
 from pyvrrp.daemon.commands.databases import DRAIN, DatabaseQuestions, check_other_directors, check_this_director
-from pyvrrp.daemon.commands.table import ALLOW_DATABASE, COMMANDS
+from pyvrrp.daemon.commands.names import ALLOW_DATABASE
+from pyvrrp.daemon.commands.table import COMMANDS
 from pyvrrp.daemon.connections.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS
 from pyvrrp.observe.control import BadRequestError, RefusedError
 from pyvrrp.tools.failover_client import send_to_any_release
