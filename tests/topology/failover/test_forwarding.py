@@ -16,6 +16,7 @@ from pyvrrp.observe.control import read_status
 from pyvrrp.observe.others import Outlook
 from pyvrrp.observe.summary import summarize
 from pyvrrp.units import SECOND
+from tests.topology.helpers import ufw
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.fake_systemd import Systemd, bus
@@ -157,6 +158,24 @@ def test_a_firewall_that_filters_its_output_causes_no_false_alarm(
     status, output = run()
     assert status == 0, output
     assert words in output
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("outgoing", ["allow", "deny"])
+def test_the_probe_passes_ufw(lab: Lab, run: Run, tmp_path: Path, outgoing: str) -> None:
+    rules = (f"default {outgoing} outgoing", "allow to 224.0.0.18", "allow out to 224.0.0.18", "--force enable")
+    for name, host in lab.hosts.items():
+        ufw.run(host, tmp_path / f"ufw-{name}", "; ".join(f"ufw {rule}" for rule in rules))
+    start(lab, TWO_SIDES)
+    status, output = run()
+    assert status == 0, output
+    assert "The other director forwards IPv4 and IPv6, and has a default route for IPv4 and IPv6." in output
+
+    lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
+    words = (
+        "but does not forward IPv4" if outgoing == "allow" else "not tested whether the other director forwards IPv4"
+    )
+    assert words in run()[1]
 
 
 def test_clients_make_a_pair_with_one_vip_a_gateway(lab: Lab, run: Run) -> None:
