@@ -19,6 +19,7 @@ from pyvrrp.cli.unless_last import UNLESS_LAST, check_unless_last, refused_drain
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import (
+    COMMAND_TIMEOUT_SECONDS,
     DAEMON,
     OVERVIEW,
     SERVICES,
@@ -78,7 +79,7 @@ def drain(
             0,
             "To send their new connections to other servers: sysctl -w net.ipv4.vs.expire_quiescent_template=1",
         )
-    path = find_daemon(path=socket, netns=netns, part=DAEMON).path
+    path = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).path
     if "confirmations" not in result:  # the daemon is of an earlier release
         return wait_for_clients(StatusReader(path, name, set(map(str, virtual_servers))), wait)
     return wait_for_clients(ServerReader(path, name, virtual_server), wait, deadline)
@@ -136,7 +137,7 @@ def drain_director(*, wait: Micros | None, socket: str | None, netns: str | None
     names = result["virtual_servers"]
     assert isinstance(names, list)
     say("This director has withdrawn its addresses until you run: pyvrrp undrain --director")
-    found = find_daemon(path=socket, netns=netns, part=OVERVIEW)
+    found = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW)
     for instance in found.status.instances:
         if instance.state == State.MASTER.name:
             advice = f"To hand over its addresses: pyvrrp failover {quote(instance.name)}"
@@ -220,7 +221,9 @@ def _describe_undrain(reader: ServerReader, reading: Reading, *, was_drained: bo
 def _has_instances(socket: str | None, netns: str | None) -> bool:
     """Whether other directors can take over from this one."""
     try:
-        return bool(find_daemon(path=socket, netns=netns, part=OVERVIEW).status.instances)
+        return bool(
+            find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW).status.instances
+        )
     except ControlError:
         return False
 
@@ -233,7 +236,7 @@ def _wait_until_idle(path: str, virtual_servers: Collection[str], limit: Micros 
     """
 
     def read_counters() -> dict[str, int]:
-        return _packets(read_status(path, part=SERVICES), virtual_servers)
+        return _packets(read_status(path, COMMAND_TIMEOUT_SECONDS, part=SERVICES), virtual_servers)
 
     deadline = None if limit is None else time.monotonic() + seconds(limit)
     silences = dict.fromkeys(virtual_servers, MIN_SILENCE_SECONDS)

@@ -15,7 +15,7 @@ from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
 from pyvrrp.daemon.commands.names import ALLOW_DATABASE, describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import DAEMON, OVERVIEW, RefusedError, SilentError
+from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, DAEMON, OVERVIEW, RefusedError, SilentError
 from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_named
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
@@ -25,7 +25,7 @@ from pyvrrp.units import Micros, seconds
 
 
 def _status(socket: str | None, netns: str | None) -> Status:
-    return find_daemon(path=socket, netns=netns, part=OVERVIEW).status
+    return find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW).status
 
 
 def _only_name(status: Status) -> str:
@@ -87,7 +87,7 @@ def failover(
             check_successor(status, name)
         _warn_of_differences(status)
     elif name:  # --force does not wait for the status of a worker that hangs
-        _warn_of_differences(find_daemon(path=socket, netns=netns, part=DAEMON).status)
+        _warn_of_differences(find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).status)
     warned = () if drain is None else _warn_of_scripts(name, socket, netns)
     arguments: dict[str, JSON] = {"name": name, "force": force, "drain": drain}
     if allow_database:
@@ -141,7 +141,9 @@ def _wait_for_drain(drain_id: object, socket: str | None, netns: str | None, war
         return 0
     from pyvrrp.cli.failover_drain import wait_for_drain
 
-    return wait_for_drain(find_daemon(path=socket, netns=netns, part=DAEMON).path, drain_id, warned)
+    return wait_for_drain(
+        find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).path, drain_id, warned
+    )
 
 
 @prints_errors
@@ -166,7 +168,7 @@ def try_failover(
         raise UsageError("--check needs a command")
     _check_duration(drain)
     named = _named_ports(ports)
-    daemon = find_daemon(path=socket, netns=netns, part=OVERVIEW)
+    daemon = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW)
     status = daemon.status
     check_version(status, (0, 3), "test a failover")
     name = _only_name(status) if name is None else name

@@ -11,13 +11,13 @@ from pyvrrp.cli.output import print_error
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.control import (
     COMMAND_TIMEOUT_SECONDS,
-    PATIENCE,
     SOCKET_DIRECTORY,
     NoDaemonError,
     RefusedError,
     SilentError,
     read_status,
     run_command,
+    unknown_outcome,
 )
 from pyvrrp.observe.restart_obstacle import restart_obstacle
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
@@ -68,7 +68,7 @@ def present_daemon(
     socket: str | None,
     netns: str | None,
     directory: str = SOCKET_DIRECTORY,
-    timeout: float = PATIENCE,
+    timeout: float = COMMAND_TIMEOUT_SECONDS,
     part: str = "",
 ) -> FoundDaemon:
     """The daemon for a command, with that part of its status. If it is of an earlier release, the installed program
@@ -88,12 +88,15 @@ def replace_program(daemon: FoundDaemon) -> str:
     """Restart the daemon. Returns the message for the user. Raises ControlError."""
     check_drains(daemon.status)
     try:
-        run_command(daemon.path, "restart", {}, COMMAND_TIMEOUT_SECONDS)
+        run_command(daemon.path, "restart")
     except RefusedError as error:
         if str(error).startswith(_UNKNOWN):
             raise RefusedError(_FIRST_RELEASE) from error
         raise
-    after = _wait_for_successor(daemon.path, daemon.status)
+    try:
+        after = _wait_for_successor(daemon.path, daemon.status)
+    except SilentError as error:
+        raise unknown_outcome(error) from error
     old, new = (describe(status.daemon.version, status.daemon.commit) for status in (daemon.status, after))
     version = f"pyvrrpd {new} runs again" if new == old else f"pyvrrpd {new} runs instead of {old}"
     # The changes were not printed, because the earlier release cannot list them.

@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Final, TextIO
 
 from pyvrrp.observe.control import (
     GROUP,
+    ON_SILENCE,
     ControlError,
     NoDaemonError,
     NotAllowedError,
@@ -47,6 +49,20 @@ def fail(error: ControlError) -> int:
     return print_control_error(
         error, {**ADVICE, NotAllowedError: "Only root can change the daemon: run the command as root"}
     )
+
+
+@contextmanager
+def showing_waits() -> Iterator[None]:
+    """Tell the user whenever a request in the body goes on waiting for a silent daemon."""
+
+    def show(timeout: float) -> None:
+        print_error(f"the daemon has not answered yet; waiting up to {timeout:g} s", 0)
+
+    previous = ON_SILENCE.set(show)
+    try:
+        yield
+    finally:
+        ON_SILENCE.reset(previous)
 
 
 def print_error(message: str, status: int, advice: str | None = None) -> int:

@@ -5,8 +5,9 @@ from __future__ import annotations
 import os
 
 from pyvrrp.cli.new_program import present_daemon
-from pyvrrp.cli.output import REFUSED, fail
+from pyvrrp.cli.output import REFUSED, fail, showing_waits
 from pyvrrp.observe.control import (
+    COMMAND_TIMEOUT_SECONDS,
     DAEMON,
     ControlError,
     RecordOptions,
@@ -30,10 +31,11 @@ def stop(*, role: str, socket: str | None, netns: str | None) -> int:
     return _request(RecordRequest(role=role, wish=None), socket, netns)
 
 
+@showing_waits()
 def _request(request: RecordRequest, socket: str | None, netns: str | None) -> int:
     try:
         if request.wish is None:
-            found = find_daemon(path=socket, netns=netns, part=DAEMON)
+            found = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON)
         else:
             found = present_daemon(socket=socket, netns=netns, part=DAEMON)
         print(request_recording(found.path, request))  # noqa: T201

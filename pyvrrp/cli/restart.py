@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyvrrp.cli.new_program import check_drains, check_release, replace_program
-from pyvrrp.cli.output import REFUSED, fail, print_error, say
+from pyvrrp.cli.output import REFUSED, fail, print_error, say, showing_waits
 from pyvrrp.cli.reload import ask_for_reload, print_plan
 from pyvrrp.observe.control import (
     COMMAND_TIMEOUT_SECONDS,
@@ -14,6 +14,7 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.selection import find_daemon
 
 
+@showing_waits()
 def restart(
     *, plan: bool = False, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
 ) -> int:
@@ -28,7 +29,7 @@ def restart(
             if plan or planned.changes or planned.applied is False:
                 print_plan(planned, previous=False, status=daemon.status)
         if plan:
-            answer = run_command(daemon.path, "restart", {"plan": True}, COMMAND_TIMEOUT_SECONDS)
+            answer = run_command(daemon.path, "restart", {"plan": True})
             assert isinstance(answer, dict)
             if planned.applied is False:
                 return print_error(f"the restart would be refused: {'; '.join(planned.problems)}", REFUSED)

@@ -8,7 +8,7 @@ from typing import Final
 
 from pyvrrp.cli.output import print_error, say
 from pyvrrp.observe.codec import from_json
-from pyvrrp.observe.control import SilentError, named, read_status, run_command
+from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, named, read_status, run_command
 from pyvrrp.observe.server_report import Reading, report_on
 from pyvrrp.sentences import listing
 
@@ -68,7 +68,7 @@ class StatusReader(ServerReader):
         self._virtual_servers = virtual_servers
 
     def _read_once(self) -> Reading:
-        status = read_status(self.path, part=named(self.server))
+        status = read_status(self.path, COMMAND_TIMEOUT_SECONDS, part=named(self.server))
         if status.lvs is None:
             return Reading()
         return Reading(reports=(report_on(status.lvs, self.server, self._virtual_servers, status.taken),))

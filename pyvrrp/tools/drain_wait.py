@@ -6,19 +6,17 @@ import time
 from collections.abc import Iterator
 from typing import Final
 
-from pyvrrp.observe.control import DAEMON, NoDaemonError, RefusedError, read_status
+from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, DAEMON, NoDaemonError, RefusedError, read_status
 from pyvrrp.observe.status import DrainSnapshot
 
 _POLL_SECONDS: Final = 0.5
-_TIMEOUT_SECONDS: Final = 60.0
-"""A daemon does not answer while it reads a large configuration."""
 
 
 def follow_drain(path: str, drain_id: str) -> Iterator[DrainSnapshot]:
     """Yield its state twice a second. The last one has a result. Raises ControlError."""
     while True:
         try:
-            drains = read_status(path, _TIMEOUT_SECONDS, part=DAEMON).drains
+            drains = read_status(path, COMMAND_TIMEOUT_SECONDS, part=DAEMON).drains
         except NoDaemonError:
             drains = ()
         drain = next((drain for drain in drains if drain.id == drain_id), None)

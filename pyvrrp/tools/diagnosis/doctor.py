@@ -30,7 +30,7 @@ from pyvrrp.kernel.process_namespaces import runs_in_image
 from pyvrrp.model.config import Config
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.control import DAEMON as DAEMON_PART
-from pyvrrp.observe.control import OVERVIEW, ControlError, NotAllowedError, run_command
+from pyvrrp.observe.control import OVERVIEW, PATIENCE, ControlError, NotAllowedError, run_command
 from pyvrrp.observe.others import Successor
 from pyvrrp.observe.selection import find_daemon, own_namespace
 from pyvrrp.observe.status import Status
@@ -230,7 +230,7 @@ def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, 
     if os.path.realpath(path) != os.path.realpath(found.status.daemon.config_file):
         return None, None
     try:
-        plan = run_command(found.path, "reload", {"plan": True})
+        plan = run_command(found.path, "reload", {"plan": True}, PATIENCE)
     except ControlError:  # only root may ask
         return found.status, None
     return found.status, plan if isinstance(plan, dict) else None

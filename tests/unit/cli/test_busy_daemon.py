@@ -1,27 +1,51 @@
-"""A reload or a restart waits for a busy daemon. `tests/topology/reload/test_reload_command.py` has a real one."""
+"""Each change waits for a busy daemon. `tests/topology/reload/test_reload_command.py` has a real one."""
 
 from __future__ import annotations
 
 import json
+import threading
 from dataclasses import replace
 
 import pytest
 
 from pyvrrp import api
+from pyvrrp.cli import drain, failover, record, server
 from pyvrrp.cli.reload import reload
 from pyvrrp.cli.restart import restart
 from pyvrrp.core.vrrp.snapshot import ReloadRepairs, TrackerSnapshot, VrrpSnapshot
 from pyvrrp.observe import control
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.reload_plan import ReloadReport
+from pyvrrp.observe.selection import find_daemon
+from pyvrrp.observe.server_report import Reading
 from pyvrrp.units import SECOND
-from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS
+from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, serving
 
 SOCKET = "/nonexistent/1.sock"
 DELAY_SECONDS = 30
 STATUSES_WITH_REPAIRS = 3
 STATUSES_WITH_PENDING_SCRIPT = 5
 """So the command must ask more than once in each of its waits."""
+SERVER = "10.0.0.11:80"
+DRAINED = {"server": SERVER, "virtual_servers": [], "alone": [], "persistence": 0, "confirmations": None}
+ANSWERS = {
+    "failover": {"outcome": "taken over", "master": "192.0.2.2"},
+    "resume": True,
+    "drain": DRAINED,
+    "undrain": True,
+    "server": {"virtual_servers": []},
+    "record": "done",
+}
+CHANGES = {
+    "failover": lambda **daemon: failover.failover("web", **daemon),
+    "resume": lambda **daemon: failover.resume("web", **daemon),
+    "drain": lambda **daemon: drain.drain(SERVER, virtual_server=None, wait=None, **daemon),
+    "undrain": lambda **daemon: drain.undrain(SERVER, **daemon),
+    "server": lambda **daemon: server.change("remove", SERVER, virtual_server=None, save=False, **daemon),
+    "record": lambda **daemon: record.stop(role="vrrp", **daemon),
+    "reload": reload,
+    "restart": restart,
+}
 
 
 class BusyDaemon:
@@ -31,6 +55,8 @@ class BusyDaemon:
         self.commands = []
         """Those that it has carried out."""
         self.statuses_after_reload = 0
+        self.confirms = True
+        """Whether it answers a request that it carries out."""
 
     def exchange(self, path, request, timeout):
         if timeout < DELAY_SECONDS and "restart" not in self.commands:
@@ -38,10 +64,17 @@ class BusyDaemon:
         message = json.loads(request)
         if message["request"] == "picture":
             return control.status_line(self.status())
-        is_plan = message["arguments"].get("plan")
+        name = message.get("name", "record")
+        if name == "server-report":
+            return control.done_line(to_json(Reading()))
+        is_plan = message.get("arguments", {}).get("plan")
         if not is_plan:
-            self.commands.append(message["name"])
-        if message["name"] == "restart":
+            self.commands.append(name)
+            if not self.confirms:
+                raise control.SilentError(f"the daemon at {path} did not answer within {timeout:g} s")
+        if name in ANSWERS:
+            return control.done_line(ANSWERS[name])
+        if name == "restart":
             return control.done_line({"program": "pyvrrpd"})
         return control.done_line(to_json(ReloadReport(file="k.conf", applied=None if is_plan else True)))
 
@@ -80,6 +113,57 @@ def daemon(monkeypatch):
 def test_a_command_waits(daemon, command, options, carried_out):
     assert command(socket=SOCKET, **options) == 0
     assert daemon.commands == carried_out
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_each_change_waits(daemon, name):
+    assert CHANGES[name](socket=SOCKET, netns=None) == 0
+    assert daemon.commands == [name]
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_a_change_without_an_answer_may_still_take_effect(daemon, name, capsys):
+    daemon.confirms = False
+    assert CHANGES[name](socket=SOCKET, netns=None) != 0
+    assert "did not answer within 60 s. The command may still take effect" in capsys.readouterr().err
+
+
+def test_a_plan_without_an_answer_takes_no_effect(daemon):
+    with pytest.raises(control.SilentError, match=r"within 1 s$"):
+        control.run_command(SOCKET, "reload", {"plan": True}, 1)
+
+
+def test_a_busy_daemon_is_found_beside_the_socket_of_a_crashed_one(daemon, tmp_path, monkeypatch):
+    def exchange(path, request, timeout):
+        if path.endswith("/1.sock"):
+            raise control.NoDaemonError(path)
+        return daemon.exchange(path, request, timeout)
+
+    monkeypatch.setattr(control, "_exchange", exchange)
+    (tmp_path / "1.sock").touch()
+    (tmp_path / "2.sock").touch()
+    assert find_daemon(directory=str(tmp_path), timeout=60).path == str(tmp_path / "2.sock")
+
+
+@pytest.mark.parametrize("name", CHANGES)
+def test_each_change_shows_that_it_waits(name, tmp_path, monkeypatch):
+    """The daemon answers only after the command has printed that."""
+    printed, has_printed = [], threading.Event()
+
+    def say(text, stream):
+        printed.append(text)
+        has_printed.set()
+
+    def respond(request):
+        has_printed.wait(30)
+        return control.error_line("enough")
+
+    monkeypatch.setattr(control, "PATIENCE", 0.01)
+    monkeypatch.setattr("pyvrrp.cli.output.say", say)
+    with serving(tmp_path / "1.sock") as silent:
+        silent.respond = respond
+        CHANGES[name](socket=str(tmp_path / "1.sock"), netns=None)
+    assert printed == ["pyvrrp: the daemon has not answered yet; waiting up to 60 s", "pyvrrp: enough"]
 
 
 @pytest.mark.parametrize("function", [api.reload, api.restart])

@@ -174,6 +174,39 @@ async def test_a_client_that_stops_reading_is_disconnected(tmp_path: Path, monke
     assert received < 1 << 24
 
 
+async def test_a_stall_of_the_daemon_does_not_count_against_the_client(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The client shares the event loop with the daemon, so it is never slower than the daemon."""
+    answer = bytes(1 << 20) + b"\n"
+
+    async def picture() -> bytes:
+        return answer
+
+    async def record(request: RecordRequest) -> str:
+        raise AssertionError
+
+    def stall() -> None:
+        time.sleep(0.6)
+
+    monkeypatch.setattr(control, "_TIMEOUT_SECONDS", 0.5)
+    monkeypatch.setattr(control, "_STEP_SECONDS", 0.005)
+    monkeypatch.setattr(control, "_MIN_BYTES_PER_SECOND", 1e9)
+    server = Control(str(tmp_path), picture, record)
+    await server.open()
+    reader, writer = await asyncio.open_unix_connection(socket_path(os.getpid(), str(tmp_path)))
+    await asyncio.sleep(0.01)
+    stall()  # before the request
+    await asyncio.sleep(0.01)
+    writer.write(REQUEST)
+    beginning = await reader.readexactly(1000)
+    stall()  # in the middle of the answer
+    rest = await reader.read()
+    writer.close()
+    server.close()
+    assert (beginning + rest).lstrip(b" ") == answer
+
+
 async def test_clients_that_wait_together_get_one_reading(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(control, "_KEEPALIVE_SECONDS", 0.01)
     begun, go_on, readings = [0], asyncio.Event(), SharedReadings()
