@@ -13,7 +13,7 @@ import re
 import signal
 from collections.abc import Container
 from contextlib import closing, suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error
@@ -24,6 +24,9 @@ _NETLINK_NETFILTER: Final = 12
 _GROUP_NFTABLES: Final = 1 << 6
 _SUBSYSTEM: Final = 10
 _GET_TABLE: Final = 1
+_TABLE_NAME, _TABLE_FLAGS = 1, 2
+_DORMANT: Final = 1
+_FAMILIES: Final = {1: "inet", 2: "ip", 3: "arp", 5: "netdev", 7: "bridge", 10: "ip6"}
 _DELETIONS: Final = frozenset({2, 5, 8, 11, 14})
 """NFT_MSG_DELTABLE, DELCHAIN, DELRULE, DELSET, DELSETELEM. The first attribute of each is the name of the table."""
 _NFGENMSG: Final = 4
@@ -114,10 +117,29 @@ class LinuxFirewall:
         return lost or any(_deletes(kind, body, table) for kind, body in messages)
 
 
-def has_tables() -> bool:
-    """Whether nftables has a table of any family. It needs no library. Raises KernelError."""
+class Table(NamedTuple):
+    family: str
+    name: str
+    is_dormant: bool
+    """Its chains see no packets."""
+
+
+def read_tables() -> list[Table]:
+    """The tables of all families. It needs no library. Raises KernelError."""
     with closing(Netlink(_NETLINK_NETFILTER)) as netlink:
-        return bool(netlink.dump(_SUBSYSTEM << 8 | _GET_TABLE, 0, bytes(_NFGENMSG), "list the tables of nftables"))
+        bodies = netlink.dump(_SUBSYSTEM << 8 | _GET_TABLE, 0, bytes(_NFGENMSG), "list the tables of nftables")
+    tables = []
+    for body in bodies:
+        parts = attributes(body, _NFGENMSG)
+        name = parts[_TABLE_NAME].rstrip(b"\0").decode(errors="replace")
+        flags = int.from_bytes(parts.get(_TABLE_FLAGS, b""), "big")
+        tables.append(Table(_FAMILIES.get(body[0], str(body[0])), name, is_dormant=bool(flags & _DORMANT)))
+    return tables
+
+
+def has_tables() -> bool:
+    """Whether nftables has a table of any family. Raises KernelError."""
+    return bool(read_tables())
 
 
 def _sockets() -> frozenset[str]:

@@ -11,6 +11,7 @@ from typing import Final
 
 from pyvrrp.kernel.netlink import NLM_F_APPEND, NLM_F_CREATE, Message, Netlink, attribute
 
+TABLE_PREFIX: Final = "pyvrrp-silence-"
 _NETLINK_NETFILTER: Final = 12
 _BATCH_BEGIN, _BATCH_END, _NEWTABLE, _NEWCHAIN, _NEWRULE = 0x10, 0x11, 0xA00, 0xA03, 0xA06
 _BATCH, _NETDEV = b"\0\0\0\x0a", b"\5\0\0\0"
@@ -27,7 +28,7 @@ _ETHERTYPES_VLAN: Final = (b"\x81\x00", b"\x88\xa8")
 def silence(device: str) -> Netlink:
     """Drop the packets until the returned socket is closed. Raises KernelError, for example before Linux 5.16."""
     owner = Netlink(_NETLINK_NETFILTER)
-    table = f"pyvrrp-silence-{owner.port} "
+    table = f"{TABLE_PREFIX}{owner.port} "
     messages: list[Message] = [(_NEWTABLE, NLM_F_CREATE, _NETDEV + _encode({1: table, 2: _OWNER}))]
     for name, number in _HOOKS.items():
         chain = {1: table, 3: name, 4: {1: number, 2: _PRIORITY, 3: device}, 5: _DROP, 7: "filter"}  # NFTA_CHAIN_*

@@ -34,6 +34,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | the service of pyvrrpd, other programs and the clock; sysctls that a reboot loses | `programs`, `saved_settings` |
 | capabilities and sysctls that a container or service withholds | `rights` |
 | what the firewall must accept; the daemon's own rules | `openings`, `own_rules` |
+| forward rules that name the parent of a VMAC device | `vmac_rules` |
 | a service on the director, such as HAProxy; its ports in the firewall | `local_services`, `service_firewall` |
 | whether the check of `pyvrrp init` can ask a database | `database_logins` |
 | tracked processes in other containers | `tracked_containers` |
@@ -45,7 +46,7 @@ An examination is a function that gets a `Case`, which has the facts, and yields
 | missing firewall marks; stateful firewalls and source NAT; FTP | `pool_marks`, `pool_nat`, `pool_ftp` |
 | HTTP_GET and SSL_GET before the start; the reasons of failed ones | `web_checks` |
 | real servers with DR or TUN that do not serve the VIP | `pool_servers` |
-| dhcp_address; the API of a cloud | `internet`, `clouds` |
+| dhcp_address; the API of a cloud | `internet`, `dhcp_clients`, `clouds` |
 | **Examinations of the daemon and the network, for doctor** | |
 | the status of the running daemon; weights that are too small | `running`, `weights` |
 | other masters, and other machines that have our addresses | `network` |

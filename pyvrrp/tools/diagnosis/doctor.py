@@ -95,6 +95,7 @@ from pyvrrp.tools.diagnosis.severity import is_minor
 from pyvrrp.tools.diagnosis.stop_order import stop_order
 from pyvrrp.tools.diagnosis.tracked_containers import tracked_containers
 from pyvrrp.tools.diagnosis.tracked_gateway import missing_keywords, missing_routers
+from pyvrrp.tools.diagnosis.vmac_rules import bypassed_forward_rules
 from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
@@ -519,6 +520,7 @@ MACHINE: Final[tuple[Examination, ...]] = (
     left_behind,
     own_devices,
     firewall,
+    bypassed_forward_rules,
     local_services,
     database_logins,
     stop_order,

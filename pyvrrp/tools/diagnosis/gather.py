@@ -27,6 +27,7 @@ from pyvrrp.kernel.obstacles import is_script
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.kernel.route_lookups import summarize_routes
+from pyvrrp.kernel.silence import TABLE_PREFIX
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,
@@ -40,6 +41,7 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.program_settings import read_settings
 from pyvrrp.observe.selection import is_elsewhere, own_namespace
+from pyvrrp.tools.diagnosis.dhcp_clients import ClientProcess, ipv4_clients
 from pyvrrp.tools.diagnosis.facts import (
     CONNTRACKD,
     DAEMONS,
@@ -48,7 +50,6 @@ from pyvrrp.tools.diagnosis.facts import (
     NEEDS_ROOT,
     SOCKETS,
     Daemon,
-    DhcpClient,
     Host,
     LostProgram,
     Module,
@@ -130,7 +131,7 @@ def gather() -> Host:
         routing_daemon=find_routing_daemon(own_namespace()) is not None,
         synchronised=read("the clock", _is_clock_synchronized),
         processes=tuple(_processes()),
-        dhcp_clients=tuple(_dhcp_clients(network.devices)),
+        dhcp_clients=tuple(ipv4_clients(_dhcp_processes(), network.devices)),
         is_virtual=" hypervisor" in "".join(read_lines(Path("/proc/cpuinfo"))),
         daemons=daemons,
         programs=programs,
@@ -211,20 +212,37 @@ def _firewall() -> Firewall:
                 texts.append(text)
                 if suffix == ("-nft" if is_legacy else ""):  # nft lists these, too
                     listed |= {(chain.family, chain.table, chain.name) for chain in found}
-    rules = _run("nft", "-j", "list", "ruleset")
-    if rules is None and not texts and _may_have_rules():
-        raise UnreadableError("neither nft nor iptables is installed", this_distribution().install("nftables"))
-    if rules is not None:
+    for subject in _nft_subjects():
+        rules = _run("nft", "-j", "list", *subject)
+        if rules is None:
+            if not texts and _may_have_rules():
+                raise UnreadableError("neither nft nor iptables is installed", this_distribution().install("nftables"))
+            break
         try:
             chains += read_nft(rules, without=listed)
         except (AttributeError, KeyError, TypeError, ValueError) as error:
             raise UnreadableError(f"the output of nft is not understood: {error!r}", "nft list ruleset") from error
-    every = "\n".join([*texts, rules or ""])
+        texts.append(rules)
+    every = "\n".join(texts)
     return Firewall(
         tuple(chains),
         sets_marks=re.search(_SETS_MARKS, every) is not None,
         assigns_helpers=re.search(_HELPERS, every) is not None,
     )
+
+
+def _nft_subjects() -> list[tuple[str, ...]]:
+    """Returns what `nft -j list` must list: the whole ruleset, or each table that matters.
+
+    If nft 1.0.6 lists a table with one flag, it prints a wrong flag, breaks off its output, or crashes. A dormant table
+    has such a flag, and so has the table that silences the uplink of a backup. A master uses neither.
+    """
+    try:
+        tables = nftables.read_tables()
+    except KernelError:  # nft reports the cause
+        return [("ruleset",)]
+    wanted = [table for table in tables if not (table.is_dormant or table.name.startswith(TABLE_PREFIX))]
+    return [("ruleset",)] if wanted == tables else [("table", table.family, table.name) for table in wanted]
 
 
 def _may_have_rules() -> bool:
@@ -367,13 +385,11 @@ def _running(names: Collection[str]) -> Iterator[tuple[int, int, str]]:
                 yield pid, int(parent), name
 
 
-def _dhcp_clients(devices: Collection[str]) -> Iterator[DhcpClient]:
-    for pid, _, name in _running(DHCP_CLIENTS):
+def _dhcp_processes() -> Iterator[ClientProcess]:
+    for pid, parent, name in _running(DHCP_CLIENTS):
         with suppress(OSError):  # it has exited
             words = Path(f"/proc/{pid}/cmdline").read_text(errors="replace").replace("\0", " ").split()
-            # A client for IPv6 alone may run beside `dhcp_address`. dhcpcd shows its IP versions in its title.
-            if "[ip4]" in words or {"-6", "--ipv6only", "[ip6]"}.isdisjoint(words):
-                yield DhcpClient(name=name, pid=pid, devices=tuple(word for word in words if word in devices))
+            yield ClientProcess(pid, parent, name, words)
 
 
 def _unit(pid: int) -> str:
