@@ -22,7 +22,6 @@ from tests.packaging.helpers.director import BootedDirector
 from tests.packaging.helpers.gateway_site import FAILOVER_TEST, SECTION, SERVERS, GatewaySite
 from tests.topology.helpers.gateways import PORT, Talk
 from tests.topology.helpers.net import Host, inside
-from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 
@@ -125,13 +124,13 @@ FAULTS = {
         "sysctl net.ipv4.ip_forward=0",
         APPLY_SAVED_SYSCTLS,
         by_doctor="this machine does not forward IPv4",
-        by_test="does not forward IPv4",
+        by_test="it would not forward IPv4",
     ),
     "IPv6 forwarding": Fault(
         "sysctl net.ipv6.conf.all.forwarding=0",
         APPLY_SAVED_SYSCTLS,
         by_doctor="this machine does not forward IPv6",
-        by_test="does not forward IPv6",
+        by_test="it would not forward IPv6",
     ),
     "forward rule": Fault("nft flush chain inet filter forward", RELOAD_FIREWALL, untested="forward rules"),
     "source NAT": Fault("nft delete table ip nat", RELOAD_FIREWALL, untested="source NAT"),
@@ -154,7 +153,7 @@ def test_a_broken_backup_does_not_pass(site: GatewaySite, fault: Fault) -> None:
     site.second(fault.cause)
     try:
         if fault.by_doctor:
-            until(lambda: "would take over" not in site.first("pyvrrp show", None), "the master learns of the fault")
+            site.until_master_shows("10.9.0.3 would take over, but")
             problems = [found["message"] for found in findings(site.second) if found["severity"] == "problem"]
             assert any(fault.by_doctor in problem for problem in problems), problems
         if fault.by_test:

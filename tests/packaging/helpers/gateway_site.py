@@ -102,7 +102,13 @@ class GatewaySite:
     def until_ready(self) -> None:
         """Wait until the first director serves the client, and knows that the second one would take over."""
         self.until_served()
-        until(lambda: "10.9.0.3 would take over" in self.first("pyvrrp show", None), "the backup is ready", within=60)
+        self.until_master_shows("10.9.0.3 would take over.")
+
+    def until_master_shows(self, text: str) -> None:
+        def shown() -> str:
+            return self.first("pyvrrp show", None)
+
+        until(lambda: text in shown(), f"the master shows: {text}", within=60, describe=shown)
 
     def is_served(self, version: int) -> bool:
         return is_answered(self.client, self.internet, SERVERS[version])
