@@ -93,7 +93,7 @@ PLACES: Mapping[str, str] = {
     "virtual_server/real_server/BFD_CHECK": DEFINED + REAL % "BFD_CHECK {\n%s\n}",
     "virtual_server/real_server/HTTP_GET": REAL % "HTTP_GET {\nurl {\npath /\n}\n%s\n}",
     "virtual_server/real_server/SSL_GET": REAL % "SSL_GET {\nurl {\npath /\n}\n%s\n}",
-    "virtual_server/real_server/HTTP_GET/url": REAL % "HTTP_GET {\nurl {\npath /\nregex a\n%s\n}\n}",
+    "virtual_server/real_server/HTTP_GET/url": REAL % "HTTP_GET {\nurl {\npath /\nregex well\n%s\n}\n}",
     "connection": REAL % "TCP_CHECK {\n%s\n}",
     "timing": REAL % "TCP_CHECK {\n%s\n}",
     "virtual_server_group": "virtual_server_group G {\n%s\n}\n",
