@@ -134,3 +134,9 @@ BY_PROCESS: Final = {
 def find_write_check(command: Command) -> WriteCheck | None:
     """The check from which a command comes, even if the operator has changed the command."""
     return next((check for check in BY_PROCESS.values() if f"cannot ask {check.database}:" in str(command)), None)
+
+
+def reports_failure(text: str) -> bool:
+    """Whether a text quotes a result of a check that no healthy replica has."""
+    names = (check.database for check in BY_PROCESS.values())
+    return any(f"cannot ask {name}:" in text or f"{name} is down:" in text for name in names)

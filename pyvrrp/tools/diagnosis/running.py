@@ -20,6 +20,7 @@ from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
 from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
 from pyvrrp.tools.diagnosis.weights import small_weights
+from pyvrrp.tools.write_checks import reports_failure
 from pyvrrp.units import SECOND
 
 if TYPE_CHECKING:
@@ -119,7 +120,8 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
         if sentence.command and sentence.check != "status":
             is_replica = bool(sentence.backup_checks) and roles.issuperset(sentence.backup_checks)
             severity = Severity.NOTICE if sentence.can_be_meant or is_replica else Severity.WARNING
-            hint = "this is right on a replica: the address follows the primary" if is_replica else sentence.hint
+            is_healthy = is_replica and not reports_failure(sentence.text)
+            hint = "this is right on a replica: the address follows the primary" if is_healthy else sentence.hint
             yield finding(
                 sentence.check,
                 sentence.text.removesuffix("."),

@@ -6,13 +6,16 @@ import time
 from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.scripts import Command
+from pyvrrp.observe.verdicts import Sentence
 from pyvrrp.tools.diagnosis import database_logins as module
+from pyvrrp.tools.diagnosis import running
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins, run_as_daemon
 from pyvrrp.tools.diagnosis.local_services import local_services
@@ -77,6 +80,17 @@ def test_a_password_goes_into_a_private_file(before_start: bool) -> None:
     assert problem.message == "vrrp_script writes cannot ask Redis (NOAUTH Authentication required.)"
     assert f"chmod 600 {REDIS.password_file} && " in problem.command
     assert problem.command.endswith(f"${{EDITOR:-vi}} {REDIS.password_file}")
+
+
+@pytest.mark.parametrize(("outcome", "is_right"), [(READ_ONLY, True), (DOWN, False), (NO_PASSWORD, False)])
+def test_only_read_only_is_right_on_a_replica(
+    monkeypatch: pytest.MonkeyPatch, outcome: Outcome, is_right: bool
+) -> None:
+    text = f"Its track_script writes fails ({outcome.message})."
+    sentence = Sentence(text, "", "tracker", "pyvrrp show writes", backup_checks=("writes",))
+    monkeypatch.setattr(running, "summarize", lambda status: [sentence])
+    (notice,) = running.shown(replace(redis_case(), status=Mock()))
+    assert ("this is right" in (notice.suggestion or "")) == is_right
 
 
 def test_a_missing_client() -> None:
