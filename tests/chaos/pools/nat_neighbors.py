@@ -4,17 +4,27 @@ from __future__ import annotations
 
 import json
 import re
+import subprocess
 from contextlib import ExitStack
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from tests.chaos.pools.guest import prepare
-from tests.kernel.helpers.web_service_page import ADDRESSES, ON, played, serve
-from tests.topology.helpers.machines import Machines
+from tests.kernel.helpers.web_service_page import ADDRESSES, ON, played
+from tests.topology.helpers.machines import Machines, commands
 from tests.waiting import until
 
+PAGE = (Path(__file__).parents[3] / "docs/reference/source-nat.md").read_text()
 DIRECTORS = ON["each director"]
 OUTSIDE = "192.0.2.99"
+
+
+def serve(machines: Machines, name: str, stack: ExitStack) -> None:
+    """Start a web server whose page is its name."""
+    script = f"mkdir /run/web; cd /run/web; echo {name} >index.html; exec python3 -m http.server 80"
+    process = subprocess.Popen(machines.command(name, script), stderr=subprocess.DEVNULL, text=True)
+    stack.callback(process.wait)
+    stack.callback(process.kill)
 
 
 def pages(machines: Machines, client: str, address: str = "192.0.2.10") -> set[str]:
@@ -45,7 +55,7 @@ def try_the_cure_of_doctor(machines: Machines) -> None:
 def try_the_guide(machines: Machines) -> None:
     assert pages(machines, "web1") == {"failed"}
     assert pages(machines, "web1", OUTSIDE) == {"failed"}
-    for where, block in played("Connections from the web servers"):
+    for where, block in commands(PAGE, ON):
         machines.play(where, block)
     until_served(machines, "web1", "client", *DIRECTORS)
     until(lambda: pages(machines, "web1", OUTSIDE) == {"client"}, "a web server reaches the outside")
@@ -67,8 +77,9 @@ def main() -> None:
             serve(machines, name, stack)
         for where, block in played("Two networks"):
             if where != ["client"]:
+                plain = re.sub(r"--server \S+:443", "", block)  # these web servers have no HTTPS
                 # This guest is slow: right after the start, a reload can time out. The page's own test runs all.
-                machines.play(where, re.sub(r"pyvrrp doctor .*&& (systemctl .*) && pyvrrp reload", r"\1", block))
+                machines.play(where, re.sub(r"pyvrrp doctor .*&& (systemctl .*) && pyvrrp reload", r"\1", plain))
         until_served(machines, "client")
         try_the_cure_of_doctor(machines)
         try_the_guide(machines)

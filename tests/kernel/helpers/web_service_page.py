@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import re
-import subprocess
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack
 from pathlib import Path
 
-from tests.topology.helpers.machines import Machines, commands
+from tests.topology.helpers.machines import commands
 
 PAGE = (Path(__file__).parents[3] / "docs/balance-a-web-service.md").read_text()
 ON = {
@@ -48,11 +46,3 @@ def played(section: str) -> Iterator[tuple[Sequence[str], str]]:
         return
     text = PAGE.partition(f"\n## {section}\n")[2].partition("\n## ")[0]
     yield from commands(text, ON)
-
-
-def serve(machines: Machines, name: str, stack: ExitStack) -> None:
-    """Start a web server whose page is its name."""
-    script = f"mkdir /run/web; cd /run/web; echo {name} >index.html; exec python3 -m http.server 80"
-    process = subprocess.Popen(machines.command(name, script), stderr=subprocess.DEVNULL, text=True)
-    stack.callback(process.wait)
-    stack.callback(process.kill)
