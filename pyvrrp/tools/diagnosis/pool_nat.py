@@ -318,7 +318,7 @@ def untested(case: Case) -> Iterator[str]:
         yield f"No client has got an answer from {listing(unused, short=True)} through this machine yet."
     if direct:
         yield (
-            f"The answers of {listing(direct, short=True)} bypass this machine, so they cannot be tested here."
+            f"The answers of {listing(direct, short=True)} bypass this machine, so their way to clients is not tested."
             " Run pyvrrp doctor --real-server there."
         )
     if any(path.frontend.ports[-1] == FTP_PORT for path in paths):

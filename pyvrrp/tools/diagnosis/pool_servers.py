@@ -33,7 +33,7 @@ _IPIP: Final = Tunnel(type=TunnelType.IPIP)
 _MAX_QUESTIONS: Final = 20_000
 """A group of addresses multiplies the servers of a pool. There is no time for more questions."""
 _FAULTS: Final = {
-    Result.REFUSED: ("refuses connections to", "refuse connections to"),
+    Result.REFUSED: ("refuses requests to", "refuse requests to"),
     Result.SILENT: ("does not answer on", "do not answer on"),
     Result.OTHER_ADDRESS: ("answers from another address than", "answer from another address than"),
 }

@@ -105,9 +105,9 @@ def test_the_servers_of_a_large_site_are_in_the_complete_status(
 @pytest.mark.parametrize(
     ("results", "severity", "message"),
     [
-        ((ANSWERED, REFUSED), Severity.WARNING, f"server {SECOND} is up, but refuses connections to {VIP}:80"),
+        ((ANSWERED, REFUSED), Severity.WARNING, f"server {SECOND} is up, but refuses requests to {VIP}:80"),
         ((SILENT, ANSWERED), Severity.WARNING, f"server {FIRST} is up, but does not answer on {VIP}:80"),
-        ((REFUSED, REFUSED), Severity.WARNING, f"servers {FIRST} and {SECOND} are up, but refuse connections"),
+        ((REFUSED, REFUSED), Severity.WARNING, f"servers {FIRST} and {SECOND} are up, but refuse requests"),
         ((SILENT, SILENT), Severity.NOTICE, f"servers {FIRST} and {SECOND} are up, but do not answer"),
     ],
 )
