@@ -14,7 +14,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe import ports
-from pyvrrp.reachability.answers import Place, Port, Vip
+from pyvrrp.reachability.answers import Port, Vip, VipPort
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.ipvs_table import Destination, Table
@@ -43,7 +43,7 @@ class _Pool(NamedTuple):
     """This many connections leave enough room for clients."""
 
 
-def place_of(port: ports.Port) -> Place:
+def place_of(port: ports.Port) -> VipPort:
     """Convert a port that `ports.find_ports` has found."""
     return port.address, Port(port.number, port.protocol)
 
@@ -151,7 +151,7 @@ class VipMaker:
         found = self._balanced.get((address, port.number, port.protocol), for_all_ports)
         return replace(found, number=port.number, protocol=port.protocol)
 
-    def vips(self, instance: VrrpInstance, wanted: Iterable[Place], *, is_here: bool) -> list[Vip]:
+    def vips(self, instance: VrrpInstance, wanted: Iterable[VipPort], *, is_here: bool) -> list[Vip]:
         """Return all VIPs of the instance, with the ports that are `wanted` on each. `is_here`: it is MASTER."""
         by_address: dict[Address, set[Port]] = {}
         for address, port in wanted:

@@ -50,7 +50,7 @@ class Port:
         return f"{self.number}/{self.protocol}"
 
 
-Place: TypeAlias = tuple[Address, Port]
+VipPort: TypeAlias = tuple[Address, Port]
 """A port of one VIP."""
 
 

@@ -1,4 +1,4 @@
-"""Decides from the pings of `gateway` where the packets for a VIP go, and makes sentences about that."""
+"""Decides from the results of `gateway_pings` where the packets for a VIP go, and makes sentences about that."""
 
 from __future__ import annotations
 

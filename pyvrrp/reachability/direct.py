@@ -35,7 +35,6 @@ _JUMP_AT_LEAST: Final = 0x35
 _MIN_TTL_OPTIONS: Final = {4: (socket.IPPROTO_IP, 21), 6: (socket.IPPROTO_IPV6, 73)}
 """IP_MINTTL and IPV6_MINHOPCOUNT, which Python lacks."""
 _HIGHEST_TTL: Final = 255
-_SOURCE_MAC: Final = slice(6, 12)
 
 
 def _ports_filter(protocol_at: int, icmp: int, ports_at: int) -> list[bpf.Instruction]:
@@ -101,15 +100,15 @@ class Direct:
         for frame in self._socket.receive():
             if frame.is_outgoing or frame.device == "lo":
                 continue
-            if (found := probes.owner(frame.data)) is not None:
-                for note in self._owners.get((frame.device, found[0]), ()):
-                    note(found[1])
+            if (found := neighbors.decode_ownership(frame.data)) is not None and found.is_answer:
+                for note in self._owners.get((frame.device, found.address), ()):
+                    note(found.mac)
             elif (seen := probes.decode(frame.data)) is not None:
                 ports = (
                     (seen.target_port, seen.source_port) if isinstance(seen, Segment) else (seen.original.source_port,)
                 )
                 for port in self._listeners.keys() & ports:
-                    self._listeners[port](seen, frame.data[_SOURCE_MAC])
+                    self._listeners[port](seen, frame.data[neighbors.SOURCE_MAC])
 
     async def _wait(self, event: asyncio.Event, seconds: float) -> bool:
         with suppress(TimeoutError):

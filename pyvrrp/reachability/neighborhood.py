@@ -17,7 +17,7 @@ from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
 from pyvrrp.reachability.places import MAX_PROBES
 from pyvrrp.units import Micros
 from pyvrrp.wire import neighbors
-from pyvrrp.wire.frames import Advert, Carp, claimed_address, decode, is_virtual_mac
+from pyvrrp.wire.frames import Advert, Carp, decode, is_virtual_mac
 
 STEADY: Final = 2
 """Advertisements that make a sender a master. A single one may be its last."""
@@ -183,21 +183,17 @@ class Neighborhood:
                 yield at, device, seen
             elif isinstance(seen, Carp):
                 self.carp[device, seen.virtual_host_id] = seen.source
-            elif self._ordinary_answers:
-                self._note_ordinary_answer(device, frame)
-            elif (answer := claimed_address(frame, answers_only=True)) is not None:
-                address, mac = answer
-                if (device, address) in self._places and self._is_foreign(mac):
-                    self.answers.setdefault((device, address), mac)
-                    self.all_answers.setdefault((device, address), set()).add(mac)
+            elif (answer := neighbors.decode_ownership(frame)) is not None and answer.is_answer:
+                self._note_answer((device, answer.address), answer)
 
-    def _note_ordinary_answer(self, device: str, frame: bytes) -> None:
-        from pyvrrp.wire.probes import owner  # the search of the daemon does not load it
-
-        if (answer := owner(frame)) is not None:
-            address, mac = answer
-            if (device, address) in self._ordinary_answers and self._is_foreign(mac):
-                self._ordinary_answers[device, address].add(mac)
+    def _note_answer(self, place: Place, answer: neighbors.Ownership) -> None:
+        if not self._is_foreign(answer.mac):
+            return
+        if place in self._ordinary_answers:
+            self._ordinary_answers[place].add(answer.mac)
+        elif not self._ordinary_answers and answer.is_for_all and place in self._places:
+            self.answers.setdefault(place, answer.mac)
+            self.all_answers.setdefault(place, set()).add(answer.mac)
 
     def _is_foreign(self, mac: bytes) -> bool:
         """Another of our interfaces can be in the same network. All masters have the same virtual MAC address."""

@@ -28,9 +28,8 @@ _POLL_SECONDS: Final = 0.01
 """A packet counts from the time when it is read, so it must be read soon."""
 _SHORT_SECONDS: Final = 0.001
 """An event loop cannot wait for less than this time."""
-_ARP_ADDRESSES: Final = (slice(28, 32), slice(38, 42))
+_ARP_ADDRESSES: Final = (neighbors.ARP_SENDER, neighbors.ARP_TARGET)
 """The sender and the target in a frame with ARP."""
-_NEIGHBOR_TARGET: Final = slice(62, 78)
 _FILTER: Final[tuple[bpf.Instruction, ...]] = (
     (bpf.LOAD_HALF, 0, 0, 12),
     (bpf.JUMP_EQUAL, 7, 0, neighbors.ETHERTYPE_ARP),
@@ -108,8 +107,8 @@ class ArpPace:
 
     def note(self, device: str, frame: bytes, *, is_own: bool) -> None:
         """Count a frame with ARP or neighbor discovery. Of other machines, only frames about a VIP count."""
-        is_arp = int.from_bytes(frame[12:14], "big") == neighbors.ETHERTYPE_ARP
-        addresses = [frame[part] for part in (_ARP_ADDRESSES if is_arp else [_NEIGHBOR_TARGET])]
+        is_arp = int.from_bytes(frame[neighbors.ETHERTYPE]) == neighbors.ETHERTYPE_ARP
+        addresses = [frame[part] for part in (_ARP_ADDRESSES if is_arp else [neighbors.NEIGHBOR_TARGET])]
         if not is_own and self._vips.isdisjoint(addresses):
             return
         key = self.limits.key(device, 4 if is_arp else 6)

@@ -24,16 +24,8 @@ _MAX_COMPARISONS: Final = 100
 _DIRECTION: Final = 0xFFFFF004
 """SKF_AD_PKTTYPE: a load from here gives one of the constants `socket.PACKET_*`."""
 
-# Offsets in a frame.
-_ETHERTYPE: Final = 12
-_IP_HEADER: Final = 14
-_ARP_SENDER: Final = 28
-_ARP_TARGET: Final = 38
 _IPV4_PROTOCOL: Final = 23
-_IPV6_PROTOCOL: Final = 20
-_IPV6_PAYLOAD: Final = 54
-_END_OF_NEIGHBOR_TARGET: Final = 74
-
+"""The offset in a frame."""
 _VIRTUAL_ROUTER_ID: Final = 1
 """The offset in a VRRP message."""
 
@@ -62,28 +54,33 @@ def _filter(vips: Collection[Address], virtual_router_ids: Collection[int]) -> l
     our_ipv4 = _keep_any_of({int(vip) for vip in vips if vip.version == 4})
     our_ipv6 = _keep_any_of({int(vip) & 0xFFFFFFFF for vip in vips if vip.version == 6})
     arp = [
-        (bpf.LOAD_WORD, 0, 0, _ARP_TARGET),
-        *_if_equal(0, (bpf.LOAD_WORD, 0, 0, _ARP_SENDER), *our_ipv4),  # the answer to a probe goes to 0.0.0.0
+        (bpf.LOAD_WORD, 0, 0, neighbors.ARP_TARGET.start),
+        # The answer to a probe goes to 0.0.0.0.
+        *_if_equal(0, (bpf.LOAD_WORD, 0, 0, neighbors.ARP_SENDER.start), *our_ipv4),
     ]
     ipv4 = [
-        (bpf.LOAD_HEADER_LENGTH, 0, 0, _IP_HEADER),
+        (bpf.LOAD_HEADER_LENGTH, 0, 0, neighbors.PACKET.start),
         (bpf.LOAD_BYTE, 0, 0, _IPV4_PROTOCOL),
-        *_if_equal(IPPROTO_VRRP, (bpf.LOAD_BYTE_INDEXED, 0, 0, _IP_HEADER + _VIRTUAL_ROUTER_ID), *our_ids),
-        *_if_equal(IPPROTO_AH, (bpf.LOAD_BYTE_INDEXED, 0, 0, _IP_HEADER + AH_LENGTH + _VIRTUAL_ROUTER_ID), *our_ids),
+        *_if_equal(IPPROTO_VRRP, (bpf.LOAD_BYTE_INDEXED, 0, 0, neighbors.PACKET.start + _VIRTUAL_ROUTER_ID), *our_ids),
+        *_if_equal(
+            IPPROTO_AH, (bpf.LOAD_BYTE_INDEXED, 0, 0, neighbors.PACKET.start + AH_LENGTH + _VIRTUAL_ROUTER_ID), *our_ids
+        ),
     ]
     icmpv6 = [
-        (bpf.LOAD_BYTE, 0, 0, _IPV6_PAYLOAD),
-        *_if_equal(neighbors.NEIGHBOR_ADVERTISEMENT, (bpf.LOAD_WORD, 0, 0, _END_OF_NEIGHBOR_TARGET), *our_ipv6),
+        (bpf.LOAD_BYTE, 0, 0, neighbors.IPV6_PAYLOAD),
+        *_if_equal(
+            neighbors.NEIGHBOR_ADVERTISEMENT, (bpf.LOAD_WORD, 0, 0, neighbors.NEIGHBOR_TARGET.stop - 4), *our_ipv6
+        ),
     ]
     ipv6 = [
-        (bpf.LOAD_BYTE, 0, 0, _IPV6_PROTOCOL),
-        *_if_equal(IPPROTO_VRRP, (bpf.LOAD_BYTE, 0, 0, _IPV6_PAYLOAD + _VIRTUAL_ROUTER_ID), *our_ids),
+        (bpf.LOAD_BYTE, 0, 0, neighbors.IPV6_NEXT_HEADER),
+        *_if_equal(IPPROTO_VRRP, (bpf.LOAD_BYTE, 0, 0, neighbors.IPV6_PAYLOAD + _VIRTUAL_ROUTER_ID), *our_ids),
         *_if_equal(neighbors.IPPROTO_ICMPV6, *icmpv6),
     ]
     return [
         (bpf.LOAD_WORD, 0, 0, _DIRECTION),
         *_if_equal(socket.PACKET_OUTGOING),
-        (bpf.LOAD_HALF, 0, 0, _ETHERTYPE),
+        (bpf.LOAD_HALF, 0, 0, neighbors.ETHERTYPE.start),
         *_if_equal(neighbors.ETHERTYPE_ARP, *arp),
         *_if_equal(neighbors.ETHERTYPE_IPV4, *ipv4),
         *_if_equal(neighbors.ETHERTYPE_IPV6, *ipv6),

@@ -21,6 +21,7 @@ from pyvrrp.net import Address
 from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Result
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import Turns
+from pyvrrp.wire import neighbors
 from pyvrrp.wire.checksum import checksum
 from pyvrrp.wire.probes import Path
 
@@ -31,8 +32,6 @@ TIMEOUT_SECONDS: Final = 1.5
 _AT_ONCE: Final = 256
 """Maximum number of servers that are asked at the same time."""
 _NO_MAC: Final = bytes(6)
-_ETHERTYPE: Final = slice(12, 14)
-_PACKET: Final = slice(14, None)
 _GRE_HAS_CHECKSUM: Final = b"\x80\x00"
 _IP_PROTOCOLS: Final = {4: socket.IPPROTO_IPIP, 6: socket.IPPROTO_IPV6}
 """The numbers for a packet inside another one, by its IP version."""
@@ -150,9 +149,9 @@ def _open_tunnel(question: Question, tunnel: Tunnel) -> Iterator[Callable[[bytes
         if tunnel.type is TunnelType.GUE:
             header = struct.pack("!BBH", 0, inner, 0)
         elif tunnel.type is TunnelType.GRE:
-            header = _gre_header(frame[_ETHERTYPE], frame[_PACKET], tunnel)
+            header = _gre_header(frame[neighbors.ETHERTYPE], frame[neighbors.PACKET], tunnel)
         with suppress(OSError):  # an ICMP error about an earlier packet; the server then counts as silent
-            opened.send(header + frame[_PACKET])
+            opened.send(header + frame[neighbors.PACKET])
 
     with opened:
         opened.setblocking(False)

@@ -199,21 +199,6 @@ def _vrrp(datagram: _Datagram, missing: int) -> Advert | Carp | TruncatedPacket:
     )
 
 
-def claimed_address(frame: bytes, *, answers_only: bool = False) -> tuple[Address, bytes] | None:
-    """The address that the sender of the frame claims, and its MAC address.
-
-    `answers_only`: of ARP packets, only the answers to `neighbors.question` count.
-    """
-    try:
-        packet = neighbors.decode_arp(frame)
-    except WireError:
-        seen = decode(frame)
-        return (seen.address, seen.mac) if isinstance(seen, Announcement) else None
-    is_answer = packet.operation == neighbors.REPLY and packet.target.is_unspecified
-    counts = is_answer if answers_only else not packet.sender.is_unspecified
-    return (packet.sender, packet.sender_mac) if counts else None
-
-
 def is_virtual_mac(mac: bytes) -> bool:
     """Whether it is a virtual MAC address: 00-00-5E-00-01-{VRID}, or 00-00-5E-00-02-{VRID} for IPv6 (RFC 9568 §7.3)."""
     return mac[:4] == b"\0\0\x5e\0" and mac[4] in (1, 2)

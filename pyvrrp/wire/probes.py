@@ -1,4 +1,4 @@
-"""Frames that test a port of a neighbor or ping it; the replies to them, and to ARP and neighbor discovery."""
+"""Frames that test a port of a neighbor or ping it, and the replies to them."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from struct import Struct
 from struct import error as struct_error
 from typing import Final
 
-from pyvrrp.errors import WireError
 from pyvrrp.net import Address
 from pyvrrp.wire import icmp, neighbors
 from pyvrrp.wire.checksum import checksum, pseudo_header4, pseudo_header6
@@ -136,22 +135,6 @@ def _frame(path: Path, protocol: int, message: bytes, checksum_at: int, ttl: int
     total = checksum(covered) or (0xFFFF if protocol == UDP else 0)
     message = message[:checksum_at] + total.to_bytes(2, "big") + message[checksum_at + 2 :]
     return _ETHERNET.pack(path.target_mac, path.source_mac, kind) + header + message
-
-
-def owner(frame: bytes) -> tuple[Address, bytes] | None:
-    """The address and the MAC address in an ARP reply or a neighbor advertisement; None for other frames."""
-    try:
-        packet = neighbors.decode_arp(frame)
-    except WireError:
-        found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
-        if found is None or found[0] != neighbors.IPPROTO_ICMPV6:
-            return None
-        message = found[3]
-        if len(message) < 24 or message[0] != neighbors.NEIGHBOR_ADVERTISEMENT:
-            return None
-        has_option = len(message) >= 32 and message[24] == neighbors.TARGET_LINK_LAYER_ADDRESS
-        return IPv6Address(message[8:24]), message[26:32] if has_option else frame[6:12]
-    return (packet.sender, packet.sender_mac) if packet.operation == neighbors.REPLY else None
 
 
 def decode(frame: bytes) -> Segment | Unreachable | None:

@@ -26,7 +26,7 @@ from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.vips import VipMaker
-from pyvrrp.reachability.answers import Place, Port, PortAnswer, Reaction, Result, Vip
+from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result, Vip, VipPort
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.log import Log
@@ -68,7 +68,7 @@ class Questions:
         self._task: asyncio.Task[None] | None = None
         self._answered: deque[tuple[float, str]] = deque(maxlen=_MAX_QUESTIONS)
         """The times and tokens of the last questions of others."""
-        self._granted: tuple[str, set[Place], float] = ("", set(), 0.0)
+        self._granted: tuple[str, set[VipPort], float] = ("", set(), 0.0)
         """The last master for which this backup has asked, the ports, and the time."""
 
     def receive(self, topic: str, peer: str, text: str) -> None:
@@ -83,7 +83,7 @@ class Questions:
 
     # The director that runs the test.
 
-    async def ask(self, places: Collection[Place], wait_seconds: float) -> dict[str, dict[Place, PortAnswer]]:
+    async def ask(self, places: Collection[VipPort], wait_seconds: float) -> dict[str, dict[VipPort, PortAnswer]]:
         """The answers of each director that accepts the question within `wait_seconds`."""
         wanted = {(str(address), str(port)): (address, port) for address, port in list(places)[:MAX_PORTS]}
         self._token, self._replies = token_hex(8), {}
@@ -126,7 +126,7 @@ class Questions:
         self._answered.append((now, token))
         self._task = asyncio.get_running_loop().create_task(self._answer(peer, token, places))
 
-    async def _answer(self, peer: str, token: str, places: set[Place]) -> None:
+    async def _answer(self, peer: str, token: str, places: set[VipPort]) -> None:
         try:
             self._publish({ANSWERS: to_json_text(_Reply(token))})
             maker, found = VipMaker(self._config()), {}
@@ -143,7 +143,9 @@ class Questions:
         finally:
             self._task = None
 
-    def _allowed(self, maker: VipMaker, peer: str, places: set[Place], known: Iterable[InstanceSnapshot]) -> list[Vip]:
+    def _allowed(
+        self, maker: VipMaker, peer: str, places: set[VipPort], known: Iterable[InstanceSnapshot]
+    ) -> list[Vip]:
         """The ports that this director asks for that peer."""
         states = {state.name: state for state in known}
         instances = [

@@ -25,7 +25,7 @@ from pyvrrp.observe.failover_report import Report
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.claims import claim
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer, describe, name_gateways, name_vips
-from pyvrrp.reachability.gateway import Question, ask_gateways
+from pyvrrp.reachability.gateway_pings import Question, ask_gateways
 from pyvrrp.sentences import listing
 from pyvrrp.units import seconds
 

@@ -26,7 +26,7 @@ from pyvrrp.observe.failover_report import Named, PortRow, Verdict
 from pyvrrp.observe.master_actions import master_actions
 from pyvrrp.observe.script_texts import Read, read_script
 from pyvrrp.observe.vips import VipMaker, has_thresholds, place_of
-from pyvrrp.reachability.answers import ARP_LIMIT, Place, Port, PortAnswer, Reaction, Result, Vip, VipAnswer
+from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Reaction, Result, Vip, VipAnswer, VipPort
 from pyvrrp.reachability.vips import ask
 from pyvrrp.wire.dns import RCODES
 
@@ -183,9 +183,9 @@ class _Found:
     """The VIPs with the ports to test, and what is known about these ports."""
 
     vips: list[Vip]
-    clients: Collection[Place] = ()
+    clients: Collection[VipPort] = ()
     """See `Observed.may_be_client`."""
-    on_all_addresses: Collection[Place] = ()
+    on_all_addresses: Collection[VipPort] = ()
     is_guessed: bool = False
     may_start_late: bool = False
 
@@ -229,7 +229,7 @@ class Survey:
         """Whether a takeover starts something that the service may need: a script, a unit, or a call of a cloud."""
         self.has_marks = _has_marks(config)
         places = ((vip.address.ip, port) for vip in found.vips for port in vip.ports)
-        self.observed: dict[Place, Observed] = {
+        self.observed: dict[VipPort, Observed] = {
             place: Observed(may_be_client=place in found.clients, is_on_all_addresses=place in found.on_all_addresses)
             for place in places
         }
@@ -260,7 +260,7 @@ class Survey:
             observed.is_named, observed.is_pinned = named is not None, place in (named or ())
         return survey
 
-    def only(self, places: Collection[Place], *, is_here: bool) -> list[Vip]:
+    def only(self, places: Collection[VipPort], *, is_here: bool) -> list[Vip]:
         """The VIPs that have one of these ports, with only those."""
         vips = (
             replace(vip, is_here=is_here, ports=tuple(port for port in vip.ports if (vip.address.ip, port) in places))
@@ -304,13 +304,13 @@ class Survey:
             answer = replace(answer, macs=earlier.macs)
         self._addresses[answer.vip.address.ip] = answer
 
-    async def ask_again(self, places: Collection[Place]) -> list[Place]:
+    async def ask_again(self, places: Collection[VipPort]) -> list[VipPort]:
         """Return those of the ports on which this director does not answer as master. Raises OSError."""
         answers = by_place(await self._ask(self.only(places, is_here=True)))
         return [place for place, answer in answers.items() if answer.result is not Result.ANSWERED]
 
     @property
-    def served(self) -> list[Place]:
+    def served(self) -> list[VipPort]:
         """The ports that answered before the handover."""
         return [
             place
@@ -319,7 +319,7 @@ class Survey:
         ]
 
     @property
-    def wrong_sources(self) -> list[Place]:
+    def wrong_sources(self) -> list[VipPort]:
         """The DNS ports on which this director has answered a backup from another address than the VIP.
 
         `before` cannot show that: the kernel chooses another source for an answer that stays on this machine.
@@ -331,7 +331,7 @@ class Survey:
         ]
 
     @property
-    def partly_tested(self) -> list[Place]:
+    def partly_tested(self) -> list[VipPort]:
         """The ports whose test may have missed a real server."""
         return [place for place, observed in self.observed.items() if observed.is_partly_tested]
 
@@ -349,7 +349,7 @@ class Survey:
     def sources(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys(str(answer.source) for answer in self._addresses.values() if answer.source))
 
-    def verdicts(self) -> dict[Place, tuple[Verdict, str]]:
+    def verdicts(self) -> dict[VipPort, tuple[Verdict, str]]:
         served = {port for _, port in self.served} | {port for _, port in self.observed if port.is_virtual_server}
         devices: dict[Port, set[str]] = {}
         for (address, port), observation in self.observed.items():
@@ -477,7 +477,7 @@ def _to_address(text: str | None) -> Address | None:
     return None if text is None else ip_address(text)
 
 
-def by_place(answers: Iterable[VipAnswer]) -> dict[Place, PortAnswer]:
+def by_place(answers: Iterable[VipAnswer]) -> dict[VipPort, PortAnswer]:
     return {(answer.vip.address.ip, reply.port): reply for answer in answers for reply in answer.ports}
 
 
@@ -544,7 +544,7 @@ def _find_ports(
     return _Found(vips, on_all_addresses=guessed, is_guessed=True)
 
 
-def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]) -> set[Place]:
+def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]) -> set[VipPort]:
     """Find the ports on a wildcard address, and those that a program such as named binds on loopback too."""
     local = {(found.port, found.protocol, ports.program_of(found)) for found in listeners if found.address.is_loopback}
     return {
@@ -560,7 +560,7 @@ def _may_be_service(listener: Listener) -> bool:
     return can_be_tested and listener.port != _SSH and ports.program_of(listener) != "sshd"
 
 
-def _client_ports(found: Sequence[ports.Port]) -> set[Place]:
+def _client_ports(found: Sequence[ports.Port]) -> set[VipPort]:
     """The unprivileged UDP ports on all addresses, of programs that have other ports too."""
     doubtful = {
         place_of(port): port.program

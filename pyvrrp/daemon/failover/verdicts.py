@@ -12,7 +12,7 @@ from pyvrrp.daemon.failover.units import UnitsOutcome
 from pyvrrp.net import Address
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict, describe_rows
 from pyvrrp.observe.others import describe_failures, fault
-from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, Place
+from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, VipPort
 from pyvrrp.sentences import listing
 
 
@@ -30,7 +30,7 @@ def conclude(
     check: CheckOutcome | None,
     *,
     has_unknown_ports: bool = False,
-    partly_tested: Iterable[Place] = (),
+    partly_tested: Iterable[VipPort] = (),
     limited: Sequence[Address] = (),
 ) -> Report:
     """Add the result to a report that has the rows of the new master.
@@ -50,7 +50,7 @@ def conclude(
 def _ending(
     report: Report,
     check: CheckOutcome | None,
-    partly_tested: Iterable[Place],
+    partly_tested: Iterable[VipPort],
     *,
     has_unknown_ports: bool,
 ) -> tuple[Ending, str]:
@@ -97,7 +97,7 @@ def add_units(report: Report, units: UnitsOutcome, *, has_check: bool) -> Report
     return report if is_tested else replace(report, ending=Ending.INCONCLUSIVE, only_connected=False)
 
 
-def _select_rows(rows: Iterable[PortRow], places: Iterable[Place]) -> list[PortRow]:
+def _select_rows(rows: Iterable[PortRow], places: Iterable[VipPort]) -> list[PortRow]:
     wanted = {(str(address), str(port)) for address, port in places}
     return [row for row in rows if (row.address, row.port) in wanted]
 

@@ -22,7 +22,7 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.model.tracked_gateway import KEYWORD
 from pyvrrp.net import Address, Place
-from pyvrrp.reachability.holders import Claim, Holders
+from pyvrrp.reachability.holders import Holder, Holders
 from pyvrrp.reachability.pacing import ArpPace
 from pyvrrp.units import SECOND, Micros, seconds
 from pyvrrp.wire import neighbors
@@ -223,19 +223,19 @@ class GatewayProbes:
             self._has_socket_problem = False
 
     def _read(self) -> None:
-        for claim in self._holders.read():
-            if not self._is_own(claim.mac) and not (claim.may_be_proxy and claim.address in self._vips):
-                self._note(claim)
+        for holder in self._holders.read():
+            if not self._is_own(holder.mac) and not (holder.may_be_proxy and holder.address in self._vips):
+                self._note(holder)
 
-    def _note(self, claim: Claim) -> None:
-        place = self._parents.get(claim.device, claim.device), claim.address
+    def _note(self, holder: Holder) -> None:
+        place = self._parents.get(holder.device, holder.device), holder.address
         for rounds in self._listeners.get(place, ()):
-            if not claim.is_answer:
+            if not holder.is_answer:
                 rounds.announced.add(place)
                 continue
             macs = rounds.answers.setdefault(place, set())
             if len(macs) < MAX_MACS:
-                macs.add(claim.mac.hex(":"))
+                macs.add(holder.mac.hex(":"))
 
     def _is_own(self, mac: bytes) -> bool:
         """Two interfaces of this machine can be in one network. A virtual MAC address belongs to all directors."""

@@ -15,7 +15,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
 from pyvrrp.observe.ports import find_ports, program_of
 from pyvrrp.observe.vips import VipMaker, place_of
-from pyvrrp.reachability.answers import ARP_LIMIT, Place, Port, PortAnswer, Result, Vip, VipAnswer
+from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Result, Vip, VipAnswer, VipPort
 from pyvrrp.reachability.deliveries import MANUAL
 from pyvrrp.reachability.vips import ask
 from pyvrrp.sentences import listing
@@ -68,7 +68,7 @@ def ask_vips(case: Case, named: Sequence[Port] = ()) -> Seen:
     config, host = case.written or case.config, case.host
     ports = {} if named else find_ports(config, host.listeners, case.programs.read, host.own_addresses)
     mastered, vips = case.mastered, list[Vip]()
-    of_master: dict[str, list[Place]] = {}
+    of_master: dict[str, list[VipPort]] = {}
     closed_here = () if case.status is None else case.status.closed_ports
     for closed in closed_here:
         place = ip_address(closed.address), Port(closed.port, closed.protocol)

@@ -11,7 +11,7 @@ from pyvrrp.errors import ConfigProblem, KernelError, Severity, reason_of
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.reachability.answers import Vip, VipAnswer
 from pyvrrp.reachability.deliveries import MANUAL, Delivery, GatewayAnswer, describe, name_gateways, name_vips
-from pyvrrp.reachability.gateway import Question, ask_gateways
+from pyvrrp.reachability.gateway_pings import Question, ask_gateways
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.real_server import BEST_SOURCE

@@ -19,7 +19,7 @@ from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.reachability import real_servers
-from pyvrrp.reachability.answers import Place, Port, Result
+from pyvrrp.reachability.answers import Port, Result, VipPort
 from pyvrrp.reachability.real_servers import Answers, Question
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.asking import Seen, other_master
@@ -45,7 +45,7 @@ class Survey:
     """What the real servers have answered."""
 
     findings: list[ConfigProblem] = field(default_factory=list)
-    broken: set[Place] = field(default_factory=set)
+    broken: set[VipPort] = field(default_factory=set)
     """The ports for which a server is known to fail."""
     not_tested: list[str] = field(default_factory=list)
 

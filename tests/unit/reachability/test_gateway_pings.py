@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.kernel.packet_socket import Frame
 from pyvrrp.net import Address
-from pyvrrp.reachability import gateway
+from pyvrrp.reachability import gateway_pings
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import Delivery, GatewayAnswer
 from pyvrrp.wire import icmp, probes
@@ -45,7 +45,9 @@ class PingedNetwork:
     def ask(self, *, is_master: bool) -> GatewayAnswer:
         vip = Vip(address=ip_interface(self.vip), device="eth0", interface="eth0", is_here=is_master)
         earlier = GatewayAnswer(vip=str(self.vip), gateway=str(self.gateway), gateway_mac=GATEWAY_MAC.hex(":"))
-        (answer,) = gateway.ask_gateways([gateway.Question(vip, earlier, "" if is_master else OTHER_MAC.hex(":"))])
+        (answer,) = gateway_pings.ask_gateways(
+            [gateway_pings.Question(vip, earlier, "" if is_master else OTHER_MAC.hex(":"))]
+        )
         return answer
 
     def _respond(self, frame: Frame) -> Iterator[bytes]:
@@ -88,10 +90,10 @@ class PingedNetwork:
 def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> PingedNetwork:
     made = PingedNetwork(request.param)
     way = Mock(device="eth0", source_device="eth0", source=ip_interface(made.own), local=[made.own, made.vip])
-    monkeypatch.setattr(gateway, "Machine", lambda _: Mock(way_to=lambda _: way))
-    monkeypatch.setattr(gateway, "PacketSocket", made.network.open)
-    monkeypatch.setattr(gateway, "_WAITS_SECONDS", (0, 0, 0))
-    monkeypatch.setattr(gateway, "_GAP_SECONDS", 0)
+    monkeypatch.setattr(gateway_pings, "Machine", lambda _: Mock(way_to=lambda _: way))
+    monkeypatch.setattr(gateway_pings, "PacketSocket", made.network.open)
+    monkeypatch.setattr(gateway_pings, "_WAITS_SECONDS", (0, 0, 0))
+    monkeypatch.setattr(gateway_pings, "_GAP_SECONDS", 0)
     return made
 
 

@@ -54,7 +54,7 @@ def test_no_released_name_is_missing() -> None:
     removed = {
         f"pyvrrp.{module}.{name}" for module, *names in map(str.split, REMOVED.strip().splitlines()) for name in names
     }
-    assert not missing - removed, "these released names cannot be imported"
+    assert sorted(missing - removed) == [], "these released names cannot be imported"
     assert not removed - missing, "remove these names from REMOVED"
 
 

@@ -34,12 +34,12 @@ def test_checksums_and_fields(source: str, target: str) -> None:
 @pytest.mark.parametrize(("source", "target"), PAIRS)
 def test_damaged_frames_raise_nothing(source: str, target: str) -> None:
     for frame in (*frames(source, target), neighbors.question(bytes(6), ip_address(target), ip_address(source))):
-        assert probes.owner(frame) is None
+        assert neighbors.decode_ownership(frame) is None
         for place in range(len(frame)):
             for byte in (b"", b"\0", b"\1", b"\x3a", b"\x88", b"\xff"):
                 damaged = frame[:place] + (byte and byte + frame[place + 1 :])
                 probes.decode(damaged)
-                probes.owner(damaged)
+                neighbors.decode_ownership(damaged)
 
 
 @pytest.mark.parametrize(("source", "target"), PAIRS)
