@@ -17,8 +17,12 @@ TOLERANCE_SECONDS = 0.45
 the first one announces its VIPs in its next round. Without the keyword, the next advertisement causes that."""
 ARP_LIMIT = 15
 """The packets a second above which ARP inspection shuts a port down."""
-MOST_ADDED_PACKETS = 9
-"""If the election alone comes near that limit, the keyword adds at most four quick rounds and an answer."""
+ONE_BURST = 5
+"""The gratuitous ARPs of a takeover with one VIP."""
+MOST_ADDED_PACKETS = 10
+"""If the election alone comes near that limit, the keyword adds at most four quick rounds and an announcement."""
+PREEMPTION_PACKETS = 10
+"""A master that returns from FAULT preempts. With `higher_prio_send_advert`, that costs a second burst for two VIPs."""
 FOUND = {
     286: "a cut-off master announced the gateway just after its successor",
     273: "the switch in front failed, and both masters left",
@@ -31,8 +35,11 @@ def check_is_no_worse(seed: int, surroundings: Surroundings = USUAL) -> None:
     history = generate(seed, surroundings)
     plain, tracked = play(history, ""), play(history, "track_gateway")
     assert tracked.outage <= plain.outage + TOLERANCE_SECONDS, describe(history)
-    if plain.arp_peak() <= ARP_LIMIT:
-        assert tracked.arp_peak() <= max(ARP_LIMIT, plain.arp_peak() + MOST_ADDED_PACKETS), describe(history)
+    if plain.arp_peak() <= ONE_BURST:
+        assert tracked.arp_peak() <= ARP_LIMIT, describe(history)
+    elif plain.arp_peak() <= ARP_LIMIT:
+        added = MOST_ADDED_PACKETS + (PREEMPTION_PACKETS if history.site.preempts else 0)
+        assert tracked.arp_peak() <= plain.arp_peak() + added, describe(history)
     assert tracked.is_served(), describe(history)
     assert len(tracked.masters()) == 1, describe(history)
     # With neither a router nor probes in front, a new backup sees the same as one that cannot send.

@@ -115,7 +115,9 @@ def test_the_successor_stays_although_its_router_never_answers(routes) -> None:
 
 def test_the_successor_stays_if_the_vip_brings_another_router() -> None:
     site = NatSite().start()
+    site.run(0.4)  # so that the takeover comes between two rounds
     site.cut("a0")
+    site.a.is_running = False  # it keeps its VIPs
     while not site.b.held:
         site.run(0.1)
     site.default_gateways = (ROUTER - 1,)
