@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Sequence
+from contextlib import redirect_stdout
 from functools import partial
 from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
-from pyvrrp.cli.failover_report import print_answers, print_report
+from pyvrrp.cli.failover_report import print_answers, print_json_report, print_report
 from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
@@ -153,6 +154,7 @@ def try_failover(
     ports: Sequence[str] = (),
     timeout: Micros | None = None,
     check: str | None = None,
+    json_output: bool = False,
     force: bool = False,
     drain: Micros | None = None,
     allow_database: bool = False,
@@ -175,9 +177,11 @@ def try_failover(
     if not force:
         check_successor(status, name)
     _warn_of_differences(status)
-    if sys.stdout.isatty() and any(
+    is_master = any(
         name == (instance.sync_group or instance.name) for instance in status.instances if instance.state == "MASTER"
-    ):
+    )
+    print_result = print_json_report if json_output else partial(print_report, name=name)
+    if is_master and sys.stdout.isatty() and not json_output:
         say(f"Testing the failover of {name}. This takes some seconds; Ctrl-C ends it.\n")
     warned = () if drain is None else _warn_of_scripts(name, daemon.path, None)
     try:
@@ -194,13 +198,14 @@ def try_failover(
     except KeyboardInterrupt:
         print_error("interrupted; the daemon takes the addresses back", 0)
         if (last := end_test(daemon.path)) is not None:
-            print_report(last, name)
+            print_result(last)
         raise
     except SilentError as error:
         error.advice = "If the daemon was stopped, the other director keeps the addresses. See pyvrrp show on both."
         raise
-    print_report(report, name)
-    drain_status = _wait_for_drain(report.drain, daemon.path, None, warned)
+    print_result(report)
+    with redirect_stdout(sys.stderr if json_output else sys.stdout):
+        drain_status = _wait_for_drain(report.drain, daemon.path, None, warned)
     return drain_status if report.ending is Ending.PASSED else REFUSED
 
 

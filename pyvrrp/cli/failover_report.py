@@ -8,8 +8,9 @@ from functools import partial
 from shlex import quote
 from typing import Final
 
-from pyvrrp.cli.output import say
+from pyvrrp.cli.output import print_json, say
 from pyvrrp.cli.show import print_lines
+from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict, describe_rows, row_lines
 from pyvrrp.reachability.answers import Result
 from pyvrrp.reachability.deliveries import MANUAL
@@ -62,6 +63,10 @@ def print_report(report: Report, name: str) -> None:
     if report.ending is not Ending.INTERRUPTED:
         for text in _advice(report):
             say(text)
+
+
+def print_json_report(report: Report) -> None:
+    print_json(to_json(report))
 
 
 def _port_options(rows: Sequence[PortRow]) -> str:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import sys
 from collections.abc import Iterator, Mapping
@@ -76,7 +77,16 @@ def print_error(message: str, status: int, advice: str | None = None) -> int:
 def say(text: str, stream: TextIO | None = None) -> None:
     """Print a line of a command that changes the daemon. The command continues if the pipe is closed (`| head`)."""
     stream = stream or sys.stdout
+    _print(wrap_for(stream, text), stream)
+
+
+def print_json(document: object) -> None:
+    """Unlike `say`, this breaks no long line on a terminal."""
+    _print(json.dumps(document, indent=2), sys.stdout)
+
+
+def _print(text: str, stream: TextIO) -> None:
     try:
-        print(wrap_for(stream, text), file=stream, flush=True)
+        print(text, file=stream, flush=True)
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), stream.fileno())

@@ -2,40 +2,74 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pyvrrp.cli.new_program import check_drains, check_release, replace_program
-from pyvrrp.cli.output import REFUSED, fail, print_error, say, showing_waits
+from pyvrrp.cli.output import REFUSED, fail, print_error, print_json, say, showing_waits
 from pyvrrp.cli.reload import ask_for_reload, print_plan
+from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import (
     COMMAND_TIMEOUT_SECONDS,
     SOCKET_DIRECTORY,
     ControlError,
+    RefusedError,
     run_command,
 )
-from pyvrrp.observe.selection import find_daemon
+from pyvrrp.observe.selection import FoundDaemon, find_daemon
 
 
 @showing_waits()
 def restart(
-    *, plan: bool = False, socket: str | None = None, netns: str | None = None, directory: str = SOCKET_DIRECTORY
+    *,
+    plan: bool = False,
+    json_output: bool = False,
+    socket: str | None = None,
+    netns: str | None = None,
+    directory: str = SOCKET_DIRECTORY,
 ) -> int:
-    """Restart the daemon without a change of state, or only show what that changes. Returns the exit status."""
+    """Restart the daemon without a change of state, or only show what that changes. Returns the exit status.
+
+    `json_output`: print the plan as JSON.
+    """
     try:
         daemon = find_daemon(path=socket, netns=netns, directory=directory, timeout=COMMAND_TIMEOUT_SECONDS)
         check_drains(daemon.status)
         if plan:
             check_release(daemon, "show what a restart changes")
+            if json_output:
+                return _print_json_plan(daemon)
         if daemon.status.daemon.own_program:
             planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
             if plan or planned.changes or planned.applied is False:
                 print_plan(planned, previous=False, status=daemon.status)
         if plan:
-            answer = run_command(daemon.path, "restart", {"plan": True})
-            assert isinstance(answer, dict)
+            program = _ask_for_program(daemon)
             if planned.applied is False:
                 return print_error(f"the restart would be refused: {'; '.join(planned.problems)}", REFUSED)
-            say(f"{answer['program']} can take over.")
+            say(f"{program} can take over.")
         else:
             say(replace_program(daemon))
     except ControlError as error:
         return fail(error)
     return 0
+
+
+def _ask_for_program(daemon: FoundDaemon) -> str:
+    """Let the daemon try the installed program, and return its name. Raises RefusedError if it cannot take over."""
+    answer = run_command(daemon.path, "restart", {"plan": True})
+    assert isinstance(answer, dict)
+    return str(answer["program"])
+
+
+def _print_json_plan(daemon: FoundDaemon) -> int:
+    """Print the plan of a reload, with the additional key `program`. Returns the exit status."""
+    planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
+    program = None
+    try:
+        program = _ask_for_program(daemon)
+    except RefusedError as error:
+        planned = replace(planned, applied=False, problems=(*planned.problems, str(error)))
+    members = to_json(planned)
+    assert isinstance(members, dict)
+    print_json({**members, "program": program})
+    return REFUSED if planned.applied is False else 0

@@ -32,7 +32,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.observe.control import DAEMON as DAEMON_PART
 from pyvrrp.observe.control import OVERVIEW, PATIENCE, ControlError, NotAllowedError, run_command
 from pyvrrp.observe.others import Successor
-from pyvrrp.observe.selection import find_daemon, own_namespace
+from pyvrrp.observe.selection import find_daemon, namespace_name, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.deliveries import GatewayAnswer
@@ -129,12 +129,14 @@ def check_director(
     netns: str | None,
     ports: Sequence[Port] = (),
     before_start: bool = False,
+    socket: str | None = None,
 ) -> int:
     """Check this machine against a configuration. Returns the exit status.
 
     `listen`: how long to wait for advertisements, in seconds; None: 2.5 advertisement intervals, at most ten seconds.
     `ports`: test these ports of the VIPs, instead of those that are found.
     `before_start`: leave out the state of the daemon, because the caller will start or reload it.
+    `socket`: the control socket of the daemon; None: the daemon in the network namespace.
     """
     source = expand_pattern(path, config_id)
     loaded = load(source)
@@ -150,7 +152,7 @@ def check_director(
         sys.stderr.write(render(texts, width=_width(sys.stderr)))
         return UNUSABLE
     place = netns if netns is not None else loaded.config.global_defs.net_namespace
-    status, plan = (None, None) if before_start else _running(path, place)
+    status, plan = (None, None) if before_start else _running(path, place, socket)
 
     def examine() -> tuple[list[ConfigProblem], Seen]:
         # The files with sysctls are for the namespace in which the machine boots. An image does not have them.
@@ -219,13 +221,13 @@ def _examine_director(
     return found, replace(seen, not_tested=not_tested, gateway_note=gateway.describe_success(deliveries))
 
 
-def _running(path: str, netns: str | None) -> tuple[Status | None, Mapping[str, Any] | None]:
+def _running(path: str, netns: str | None, socket: str | None = None) -> tuple[Status | None, Mapping[str, Any] | None]:
     """The status of the running daemon if it uses this configuration, and what a reload would change."""
     try:
-        found = find_daemon(netns=netns, part=OVERVIEW)
+        found = find_daemon(path=socket, netns=netns, part=OVERVIEW)
         if any(pool.unanswered is not None for pool in found.status.virtual_servers):
             time.sleep(UPDATE_SECONDS)  # right after a repair, the counters do not have the first answers yet
-            found = find_daemon(netns=netns, part=OVERVIEW)
+            found = find_daemon(path=socket, netns=netns, part=OVERVIEW)
     except ControlError:
         return None, None
     if os.path.realpath(path) != os.path.realpath(found.status.daemon.config_file):
@@ -257,6 +259,22 @@ def running_config(netns: str | None) -> str | None:
     except ControlError:
         return None
     return daemon.config_file if netns is not None or daemon.net_namespace_id == own_namespace() else None
+
+
+def locate_daemon(socket: str) -> tuple[str, str | None]:
+    """The configuration file and the network namespace of the daemon with this socket. None: this namespace."""
+    try:
+        daemon = find_daemon(path=socket, part=DAEMON_PART).status.daemon
+    except ControlError as error:
+        _complain(f"pyvrrp doctor: {error}")
+        raise SystemExit(UNUSABLE) from None
+    if daemon.net_namespace_id == own_namespace():
+        return daemon.config_file, None
+    netns = daemon.net_namespace or namespace_name(daemon.net_namespace_id)
+    if netns is None:
+        _complain("pyvrrp doctor: that daemon runs in another network namespace, which has no name. Run doctor there")
+        raise SystemExit(UNUSABLE)
+    return daemon.config_file, netns
 
 
 def check_real_server(service: Service, *, json_output: bool, netns: str | None = None) -> int:

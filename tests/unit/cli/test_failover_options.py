@@ -14,6 +14,7 @@ from pyvrrp.cli.main import main
     [
         ("--port 80", "--port needs --test"),
         ("--timeout 5", "--timeout needs --test"),
+        ("--json", "--json needs --test"),
         ("--check true", "--check needs --test"),
         ("--test --check=", "--check needs a command"),
         ("--test --timeout 11m", "--timeout can be 600s at most"),

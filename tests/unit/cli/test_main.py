@@ -37,8 +37,8 @@ def test_help_names_the_commands(arguments: list[str]) -> None:
     [
         ("server weight 192.0.2.1:80 x", "'x' is not a whole number"),
         ("server weight 192.0.2.1:80 2147483648", "2147483648 is too large: the maximum is 2147483647"),
-        ("show --watch=0", "0 is too small: the minimum is 0.1"),
-        ("show --watch=nan", "'nan' is not a number"),
+        ("show --watch=0", "0 is too small: the minimum is 0.1s"),
+        ("show --watch=nan", "'nan' is not a duration; examples: 10s, 1.5s, 200ms, 1h30m"),
     ],
 )
 def test_a_wrong_number_is_explained(arguments: str, reason: str) -> None:

@@ -37,6 +37,8 @@ DEADLINE = 30.0
         (["show", "--watch", "0.5", "VI_1"], ["show", "--watch", "0.5", "VI_1"]),
         (["show", "--watch=2", "lvs"], ["show", "--watch=2", "lvs"]),
         (["show", "--watch", "192.0.2.1"], ["show", "--watch", "1", "192.0.2.1"]),
+        (["show", "--watch", "2s"], ["show", "--watch", "2s"]),
+        (["show", "--watch", "10.10.10.10"], ["show", "--watch", "1", "10.10.10.10"]),
         (["show", "lvs"], ["show", "lvs"]),
     ],
 )
