@@ -19,6 +19,7 @@
 | the names of an instance's counters in these formats | `counter_names` |
 | **History** | |
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
+| the causes of an event as sentences | `causes` |
 | who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
 | **Reloads** | |
 | what changes; risks of a split brain; predicted states | `reload_changes`, `reload_risks`, `reload_forecast` |

@@ -10,6 +10,7 @@ from typing import Final
 from pyvrrp.core.notes import Kind
 from pyvrrp.model.tracked import DOWN_STATES, UP_STATES
 from pyvrrp.observe import view_vrrp
+from pyvrrp.observe.causes import describe_causes
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.layout import Column, Piece, Row, Style, Table
 from pyvrrp.observe.page import pair
@@ -35,12 +36,13 @@ def last_events(events: Sequence[Event]) -> Html:
 
 def _item(event: Event) -> Html:
     merged = f" (the last of {event.times} similar events)" if event.times > 1 else ""
+    causes = (tag("div", f"because {cause}", class_="faint") for cause in describe_causes(event.causes, event.text))
     return tag(
         "li",
         tag("time", local_time(event.at).partition(".")[0]),
         tag("span", event.state or event.kind, class_=f"badge {_style(event).name.lower()}"),
         tag("strong", event.subject or "pyvrrpd"),
-        tag("div", event.text + merged, *(tag("div", f"because {cause}", class_="faint") for cause in event.causes)),
+        tag("div", event.text + merged, *causes),
     )
 
 

@@ -89,7 +89,7 @@ def test_an_instance_waits_for_its_interface(lab: Lab) -> None:
     host = lab.hosts["d1"]
     lab.start("d1", OURS, instance(device="late0", vips=(f"{VIP}/24",)))
     lab.until(lambda: "Entering FAULT STATE" in lab.daemons["d1"].log(), what="the instance waits in FAULT")
-    lab.until_logged("d1", "interface missing: late0")
+    lab.until_logged("d1", "an interface is missing: late0")
 
     def create() -> None:
         lab.net.plug(host, "late0", "br0")

@@ -197,7 +197,7 @@ def test_it_can_be_read_in_a_terminal() -> None:
         "  192.0.2.2     ..................############xxxx",
         "                                 !            !!!!",
     ]
-    assert f"50 nobody had 192.0.2.10 for 3.61 s\n    because {SILENT[:20]}" in text
+    assert f"50 nobody had 192.0.2.10 for 3.61 s\n    because there was {SILENT[:20]}" in text
     assert "53.61 192.0.2.2 had 192.0.2.10 for 36.39 s\n" in text
     assert "90 nobody has 192.0.2.10\n    because 192.0.2.2: to FAULT\n    because eth0 is down\n" in text
 

@@ -54,7 +54,7 @@ def test_events_come_newest_first() -> None:
     assert len(times) == 3
     assert times == sorted(times, reverse=True)
     assert '<span class="badge bad">fails</span><strong>fit</strong>' in text
-    assert "because exit status 3" in text
+    assert "because the script ended with exit status 3" in text
     assert '<span class="badge calm">BACKUP</span>' in text
     assert "MASTER to BACKUP (the last of 7 similar events)" in text
 
