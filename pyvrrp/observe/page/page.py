@@ -9,7 +9,10 @@ from typing import Final
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.model.tracked import DOWN_STATES, UP_STATES
-from pyvrrp.observe import view_vrrp
+from pyvrrp.observe import (
+    lost_networks,  # noqa: F401  # the status imports it late, when this process has no rights
+    view_vrrp,
+)
 from pyvrrp.observe.causes import describe_causes
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.layout import Column, Piece, Row, Style, Table

@@ -32,7 +32,7 @@ LIMITS = {
     "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
     "units": ("import pyvrrp.daemon.units.program", 63, 194),
     "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
-    "web": ("import pyvrrp.daemon.web.program", 87, 158),
+    "web": ("import pyvrrp.daemon.web.program", 88, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
