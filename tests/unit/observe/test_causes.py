@@ -21,6 +21,7 @@ def test_each_reason_for_a_change_of_state_has_a_subject(cause):
 @pytest.mark.parametrize(
     ("effect", "causes", "sentences"),
     [
+        ("BACKUP to MASTER", ["pyvrrp failover: the test is over"], ["the failover test is over"]),
         ("INIT to BACKUP", ["startup"], ["the instance has started"]),
         (HANDOVER, ["pyvrrp failover", "pyvrrp failover web --force"], ["an operator ran pyvrrp failover web --force"]),
         (LOWERED, ["pyvrrp failover -99", "pyvrrp failover web"], ["an operator ran pyvrrp failover web"]),
