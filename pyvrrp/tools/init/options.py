@@ -21,7 +21,7 @@ from pyvrrp.tools.diagnosis.gather import has_director
 from pyvrrp.tools.diagnosis.own_network import find_mac, find_route, read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import METHODS, Pool, parse_server
-from pyvrrp.tools.init.port_groups import group_ports, service_of
+from pyvrrp.tools.init.port_groups import ends_like_web_port, group_ports, service_of
 from pyvrrp.tools.init.ports import find_profile
 from pyvrrp.tools.init.service import LocalService, parse_service
 
@@ -178,7 +178,7 @@ def _with_site_name(pools: Sequence[Pool], name: str | None) -> list[Pool]:
     """Give the name to the pools of the web site. Raises typer.BadParameter if there are none."""
     if name is None:
         return list(pools)
-    of_site = [pool for pool in pools if pool.profile.is_web]
+    of_site = [pool for pool in pools if pool.profile.is_web or (ends_like_web_port(pool.port) and _may_be_web(pool))]
     if not of_site:  # then the name shows what an unknown port is for
         of_site = [pool for pool in pools if _may_be_web(pool)]
     if not of_site:

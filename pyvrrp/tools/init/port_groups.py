@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -53,6 +53,8 @@ _WITHOUT_PROFILE: Final = {
 """Well-known ports that need no settings of their own."""
 _NEIGHBORS: Final = 20
 """Further processes of a service usually listen on the next ports, such as 8081 after 8080."""
+_WEB_ENDINGS: Final = {80: "HTTP", 443: "HTTPS"}
+"""The last three digits of ports such as 30080 and 9443."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +74,10 @@ def service_of(port: int) -> str | None:
     return _WITHOUT_PROFILE.get(port)
 
 
+def ends_like_web_port(port: int) -> bool:
+    return port % 1000 in _WEB_ENDINGS
+
+
 def group_ports(server_ports: Sequence[int], vip_ports: Sequence[int]) -> list[PortGroup]:
     """Return one group for each protocol. `vip_ports` are the values of --port.
 
@@ -88,7 +94,8 @@ def group_ports(server_ports: Sequence[int], vip_ports: Sequence[int]) -> list[P
         if service not in by_service or service in chosen:
             raise ValueError(
                 f"it is unclear which servers belong to port {port}. Write one --port for each protocol"
-                " of the servers, such as --port 80 --port 443 for servers on the ports 8080 and 8443"
+                " of the servers, such as --port 80 --port 443 for servers on the ports 8080 and 8443."
+                " For unusual ports, write only the servers of one protocol, and copy their block in the files"
             )
         chosen[service] = port
     return [
@@ -98,17 +105,25 @@ def group_ports(server_ports: Sequence[int], vip_ports: Sequence[int]) -> list[P
 
 
 def _by_service(ports: Sequence[int]) -> dict[str | None, list[int]]:
-    known = [port for port in ports if service_of(port) is not None]
+    known = _known_services(ports)
     groups: dict[str | None, list[int]] = {}
     for port in ports:
-        groups.setdefault(service_of(port) or _guess_service(port, known), []).append(port)
+        groups.setdefault(known.get(port) or _guess_service(port, known), []).append(port)
     return groups
 
 
-def _guess_service(port: int, known_ports: Collection[int]) -> str | None:
+def _known_services(ports: Sequence[int]) -> dict[int, str]:
+    """The last digits of a port count only on a web site: beside 5060, the port 5080 is for SIP too."""
+    known = {port: service for port in ports if (service := service_of(port))}
+    if not set(known.values()) <= set(_WEB_ENDINGS.values()):
+        return known
+    return {port: _WEB_ENDINGS[port % 1000] for port in ports if ends_like_web_port(port)} | known
+
+
+def _guess_service(port: int, known: Mapping[int, str]) -> str | None:
     """An unknown port belongs to the only known service, or else to that of a port just below it."""
-    services = set(map(service_of, known_ports))
+    services = set(known.values())
     if len(services) == 1:
         return services.pop()
-    below = [known for known in known_ports if 0 < port - known <= _NEIGHBORS]
-    return service_of(max(below)) if below else None
+    below = [other for other in known if 0 < port - other <= _NEIGHBORS]
+    return known[max(below)] if below else None

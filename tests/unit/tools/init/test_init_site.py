@@ -64,6 +64,11 @@ def requested_names(virtual: VirtualServer) -> set[tuple[str | None, str | None]
         ([8001, 8002], [80, 80], {80: (8001, 8002)}),
         ([80], [443], {443: (80,)}),
         ([5000, 5060], [7000], {7000: (5000, 5060)}),
+        ([80, 9443], [], {80: (80,), 9443: (9443,)}),
+        ([30080, 30443], [80, 443], {80: (30080,), 443: (30443,)}),
+        ([8080, 9443, 9444], [80, 443], {80: (8080,), 443: (9443, 9444)}),
+        ([9080, 9081], [], {9080: (9080, 9081)}),
+        ([5060, 5080], [5060], {5060: (5060, 5080)}),
     ],
 )
 def test_each_protocol_is_one_pool(
@@ -110,6 +115,7 @@ def test_all_pools_have_one_method(tmp_path: Path) -> None:
         (f"{servers(80, 443, 7000)} {NAMED}", {80: "HTTP_GET", 443: "SSL_GET", 7000: "TCP_CHECK"}),
         (f"{servers(7000)} {NAMED}", {7000: "HTTP_GET"}),
         (f"{servers(9443)} {NAMED}", {9443: "SSL_GET"}),
+        (f"{servers(80, 9443)} {NAMED}", {80: "HTTP_GET", 9443: "SSL_GET"}),
         (servers(80, 53), {80: "HTTP_GET", 53: "DNS_CHECK"}),
         (f"{servers(8080, 8443, network='10.0.0')} --port 80 --port 443", {80: "HTTP_GET", 443: "SSL_GET"}),
     ],
