@@ -8,6 +8,7 @@ its process can have any name. A database is tracked by a script that asks wheth
 from __future__ import annotations
 
 import os
+import pwd
 import re
 import subprocess
 from collections.abc import Iterator, Sequence
@@ -284,10 +285,29 @@ def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
         f"A director also needs {check.database} to accept writes. The user {check.user} asks it each second with"
         f" `{client}`. If that needs a password, doctor says where to write it."
     )
+    yield from _missing_for_check(check, client)
     if check in (MARIADB, MYSQL):
         yield "Set read_only in the configuration of each replica. Without it, a replica can get the address."
     if re.search(r"@|_\d+$", name) and not re.fullmatch(_DEBIAN_CLUSTER, name):
         yield (
             f"The check asks the default port or socket. If {name} has another one,"
             f" write the option for it after `{client}` in each file."
+        )
+
+
+def _missing_for_check(check: WriteCheck, client: str) -> Iterator[str]:
+    """If the database runs in a container, its client program and its user are only in there."""
+    if not any(map(which, check.clients)):
+        yield (
+            f"This machine has no `{check.clients[0]}`, and without it no director gets the address."
+            " Install it where pyvrrpd runs, even if the database runs in a container."
+            f" For a container, also write `-h 127.0.0.1` after `{client}` in each file."
+        )
+    try:
+        pwd.getpwnam(check.user)
+    except KeyError:
+        yield (
+            f"This machine has no user {check.user}. On such a director, the daemon ignores the check, so a replica"
+            " can get the address. If the database runs in a container, write `user root` in each file,"
+            f" and `-h 127.0.0.1 -U {check.user}` after `{client}`."
         )

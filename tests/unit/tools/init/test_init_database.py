@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -93,6 +94,19 @@ def test_the_steps_leave_the_database_alone(tmp_path: Path, name: str) -> None:
 )
 def test_warnings(tmp_path: Path, options: str, words: str) -> None:
     assert words in written(tmp_path, *options.split())[1]
+
+
+@pytest.mark.parametrize("has_client", [True, False])
+@pytest.mark.parametrize("has_user", [True, False])
+def test_it_names_what_the_check_lacks_if_the_database_is_in_a_container(
+    monkeypatch: pytest.MonkeyPatch, has_client: bool, has_user: bool
+) -> None:
+    monkeypatch.setattr(init_service, "which", lambda program, **_: program if has_client else None)
+    check = replace(POSTGRESQL, user="root" if has_user else "no-such-user")
+    monkeypatch.setitem(init_service.BY_PROCESS, "postgres", check)
+    said = " ".join(init_service.parse_service("postgresql").warnings)
+    assert ("This machine has no `psql`" in said) == (not has_client)
+    assert ("write `user root` in each file" in said) == (not has_user)
 
 
 @pytest.mark.parametrize(
