@@ -14,7 +14,8 @@ from tests.waiting import eventually
 
 async def test_a_new_reason_is_reported_once_although_its_numbers_change(tmp_path: Path) -> None:
     flag = tmp_path / "started"
-    text = f'[ -e {flag} ] && state=read-only; echo "pid $$: the database is ${{state:-down}}" >&2; exit 1'
+    noise = "pid $$, object at 0x$(od -An -N8 -tx8 /dev/urandom | tr -d ' ')"  # as in the errors of Python's requests
+    text = f'[ -e {flag} ] && state=read-only; echo "{noise}: the database is ${{state:-down}}" >&2; exit 1'
     details: list[str] = []
     runs: list[Process] = []
 
