@@ -159,8 +159,7 @@ def _script_signs(config: Config, read: Read) -> dict[str, Sign]:
     def first_sign(scripts: Iterable[tuple[str, Command | None]]) -> Sign | None:
         for keyword, command in scripts:
             if command is not None and (change := change_of(command)):
-                # The arguments may have secrets, and the other directors get this text.
-                return Sign(f"{keyword} {command.words[0]} changes the role of a database with {change}")
+                return Sign(f"{_title(keyword, command)} changes the role of a database with {change}")
         return None
 
     of_fifos = first_sign(_fifo_scripts(config))
@@ -172,6 +171,15 @@ def _script_signs(config: Config, read: Read) -> dict[str, Sign]:
         if sign := first_sign(_notify_scripts(instance)) or of_groups.get(instance.name) or of_fifos:
             signs[instance.name] = sign
     return signs
+
+
+def _title(keyword: str, command: Command) -> str:
+    """Names a script without its secrets, because the other directors get this text.
+
+    Even the first word can have a secret, if it sets a variable or is a whole command in quotes.
+    """
+    program = command.words[0]
+    return keyword if re.search(r"[\s=]", program) else f"{keyword} {program}"
 
 
 def _notify_scripts(block: VrrpInstance | SyncGroup) -> Iterator[tuple[str, Command | None]]:

@@ -155,3 +155,11 @@ def test_the_sign_of_another_instance_does_not_count() -> None:
     other = web("192.0.2.11/24", 'notify_master "/usr/bin/pg_ctl promote"').replace("web", "db")
     config = load(source(web() + other.replace("virtual_router_id ", "virtual_router_id 1"))).config
     assert list(find_signs(config, (), lambda path: None)) == ["db"]
+
+
+@pytest.mark.parametrize(
+    "command", ["REDISCLI_AUTH=hunter2 redis-cli replicaof no one", "'/usr/bin/redis-cli -a hunter2 replicaof no one'"]
+)
+def test_a_sign_has_no_password_from_the_first_word(command: str) -> None:
+    sign = script_sign(web(more=f'notify_master "{command}"'), {})
+    assert sign == "notify_master changes the role of a database with REPLICAOF"
