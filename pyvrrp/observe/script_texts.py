@@ -17,7 +17,12 @@ Read: TypeAlias = Callable[[str], str | None]
 """A function like `read_script`."""
 
 SHELLS: Final = frozenset({"sh", "bash", "dash", "ash", "ksh", "zsh", "python", "python3", "perl"})
-_FORWARDING: Final = r"(?:ip_forward|[./]forwarding)\s*=\s*1|\b1\W*>\s*\S*(?:ip_forward|/forwarding)\b"
+_ON: Final = r"(?:\b1|\$\{?\w+)"
+"""The value 1, or a variable that may have it."""
+_FORWARDING: Final = (
+    rf"""(?:ip_forward|[./]forwarding)\s*=\s*["']?{_ON}"""
+    rf"|{_ON}\W*(?:>|\|\s*(?:sudo\s+)?tee\b)\s*\S*(?:ip_forward|/forwarding)\b"
+)
 _TEXT_MAX: Final = 256 * 1024
 """Maximum number of bytes that are read of a script."""
 _MAX_NESTED: Final = 20
@@ -57,9 +62,10 @@ def texts_of(words: tuple[str, ...], read: Callable[[str], str | None]) -> Itera
 
 
 def enables_forwarding(commands: Collection[tuple[str, ...]], read: Read) -> bool:
-    """Whether one of these commands, or a script in it, switches IP forwarding on."""
-    texts = [text for words in commands for _, text in texts_of(words, read)]
-    return any(re.search(_FORWARDING, without_comments(text)) for text in (*map(" ".join, commands), *texts))
+    """Whether one of these commands, or a script that it calls, switches IP forwarding on."""
+    as_written = [text for words in commands for _, text in texts_of(words, read)]  # a variable can have two values
+    expanded = [with_called_scripts(Command(words), read) for words in commands]
+    return any(re.search(_FORWARDING, without_comments(text)) for text in (*as_written, *expanded))
 
 
 def command_text(command: Command, read: Read) -> str:

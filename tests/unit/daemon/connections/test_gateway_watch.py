@@ -21,7 +21,7 @@ from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.daemon.units import UnitsProcess
 from pyvrrp.kernel.forwarding import is_guest_bridge
 from pyvrrp.kernel.throttle import Throttle
-from pyvrrp.observe.forwarding import configured_gateways
+from pyvrrp.observe.forwarding import configured_gateways, switched_by_scripts
 from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, predict_takeovers
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.observe.summary import summarize
@@ -163,6 +163,24 @@ async def test_a_notify_script_may_switch_forwarding_on(settle, tmp_path: Path, 
     (script := tmp_path / "master.sh").write_text(f"#!/bin/sh\n{line}\n")
     more = f"{TWO_SIDES}\nnotify_master {script}"
     assert (await settle(Director("MASTER", more, 4), Director("BACKUP", more))).outlook is outlook
+
+
+@pytest.mark.parametrize(
+    ("line", "is_switched"),
+    [
+        ('[ "$3" = MASTER ] && /etc/keepalived/master.sh', True),
+        ('sysctl -w net.ipv4.ip_forward="1"', True),
+        ("sysctl -w net.ipv4.ip_forward=$is_master", True),
+        ('echo "$is_master" > /proc/sys/net/ipv4/ip_forward', True),
+        ("echo 1 | sudo tee /proc/sys/net/ipv6/conf/all/forwarding", True),
+        ("sysctl -w net.ipv4.ip_forward=0", False),
+        ("ip_forward=$(cat /proc/sys/net/ipv4/ip_forward)", False),
+    ],
+)
+def test_the_ways_in_which_a_script_switches_forwarding_on(line: str, is_switched: bool) -> None:
+    config = load(source(instance(more="notify /notify.sh"))).config
+    files = {"/notify.sh": line, "/etc/keepalived/master.sh": "#!/bin/sh\nsysctl -w net.ipv4.ip_forward=1"}
+    assert bool(switched_by_scripts(config, files.get)) == is_switched
 
 
 @pytest.mark.parametrize(
