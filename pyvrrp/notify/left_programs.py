@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.processlist import is_zombie, process_command, process_ids
+from pyvrrp.kernel.processlist import is_zombie, process_command, process_ids, read_stat
 from pyvrrp.kernel.rights import use_permitted_capabilities
 
 _POLL_SECONDS: Final = 0.02
@@ -30,12 +30,24 @@ def has_reader(group: int, path: str, descriptor: int) -> bool:
     if _has_members(group):
         return True
     whole_path = re.compile(rb"(?<![\w./-])%s(?![\w./-])" % re.escape(os.fsencode(path)))
-    if any(whole_path.search(process_command(pid) or b"") for pid in process_ids()):
+    others = set(process_ids()) - _ancestors()  # the command that has started the daemon may have made the FIFO
+    if any(whole_path.search(process_command(pid) or b"") for pid in others):
         return True
     with suppress(KernelError):  # a worker has dropped the right to see the files of other processes
         use_permitted_capabilities()
     fifo = os.fstat(descriptor)
     return any(_has_open_for_reading(pid, fifo) for pid in process_ids())
+
+
+def _ancestors() -> set[int]:
+    found: set[int] = set()
+    pid = os.getppid()
+    with suppress(OSError):  # it has ended, or is hidden
+        while pid and pid not in found:
+            found.add(pid)
+            _, (_, parent, *_) = read_stat(pid)
+            pid = int(parent)
+    return found
 
 
 def _has_members(group: int) -> bool:
