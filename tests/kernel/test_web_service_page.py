@@ -129,7 +129,7 @@ def check_announced_shutdown(site: WebSiteBed) -> None:
         site.machines.run(director, "pyvrrp reload")
     staying, stopping = site.servers
     site.machines.run(stopping, "touch /run/web/stopping")
-    site.until_in_use(staying)
+    site.until(lambda: site.shown("director1", "alive") == site.real_servers([staying]), f"{stopping} is down")
     assert site.status(stopping, 443) == 200
     assert site.visit() == {staying}
     site.machines.run(stopping, "rm /run/web/stopping")
