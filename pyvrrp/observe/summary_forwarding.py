@@ -15,8 +15,14 @@ def missing_forwarding(status: Status) -> Iterator[Sentence]:
     if not missing:
         return
     masters = {instance.name for instance in status.instances if instance.is_master}
-    has_clients = any(entry.instance in masters for entry in missing)
-    effect = "Clients are cut off" if has_clients else "After a takeover, clients would be cut off"
+    on_master = [entry for entry in missing if entry.instance in masters]
+    has_clients = any(entry.has_clients for entry in on_master)
+    if has_clients:
+        effect = "Clients are cut off"
+    elif on_master:  # the other director may forward for another reason, such as a VPN
+        effect = "Clients that use this gateway would be cut off"
+    else:
+        effect = "After a takeover, clients would be cut off"
     versions = listing(sorted({f"IPv{entry.version}" for entry in missing}))
     sysctls = sorted({entry.sysctl for entry in missing})
     cause = f"{listing(sysctls, short=True)} {'are' if sysctls[1:] else 'is'} 0"

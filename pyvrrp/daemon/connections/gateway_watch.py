@@ -35,7 +35,7 @@ _THROTTLE: Final = Throttle(factor=200, minimum=0.5, maximum=30.0)
 """The pause after reading the sysctls. `update` is called each second."""
 _LISTEN_SECONDS: Final = 5.0
 _LISTEN_PAUSE_SECONDS: Final = 30.0
-"""A master listens for clients this often, but only while a backup forwards less than it does."""
+"""A master listens for clients this often, but only while a backup forwards more or less than it does."""
 _DISK_TIMEOUT_SECONDS: Final = 10.0
 
 
@@ -114,12 +114,19 @@ class GatewayWatch:
             return
         for version, sysctl in self._settings[ours.name].items():
             if sysctl is not None and version in (theirs.forwards or ()):
-                yield MissingForwarding(instance=ours.name, version=version, sysctl=sysctl, gateway=address)
+                has_clients = ours.name in self._with_clients
+                yield MissingForwarding(
+                    instance=ours.name, version=version, sysctl=sysctl, gateway=address, has_clients=has_clients
+                )
 
     def _may_be_gateway(self, name: str, theirs: OtherInstance) -> bool:
-        """Whether the other director forwards less, and it is not known yet whether clients need that."""
+        """Whether the directors differ in what they forward, and it is not known yet whether clients need that."""
         own = self.own[name]
-        return not own.is_gateway and theirs.forwards is not None and not set(own.forwards) <= set(theirs.forwards)
+        if theirs.forwards is None or name in self._with_clients:
+            return False
+        forwards_more = not set(own.forwards) <= set(theirs.forwards)
+        forwards_less = not set(theirs.forwards) <= set(own.forwards)
+        return (forwards_more and not own.is_gateway) or (forwards_less and theirs.is_gateway)
 
     async def _read_scripts(self, config: Config) -> None:
         try:

@@ -125,16 +125,17 @@ async def test_a_backup_must_forward_what_its_master_forwards(settle, on_master,
     assert takeover.harms_clients(MASTER) == bool(sysctl)
     assert [entry.sysctl for entry in backup.watch.missing] == ([sysctl] if sysctl else [])
     assert sysctl in takeover.text
-    assert not master.listen.called
+    assert master.listen.called == (len(on_master) < len(on_backup)), "only then can clients decide the verdict"
 
     backup.forwards = (4, 6)
     assert (await settle(master, backup)).outlook is Outlook.SERVED
 
 
-async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle) -> None:
-    master, backup = Director("MASTER", TWO_SIDES, 6), Director("BACKUP", TWO_SIDES, 4, 6)
+@pytest.mark.parametrize("has_clients", [False, True])
+async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle, has_clients: bool) -> None:
+    master, backup = Director("MASTER", TWO_SIDES, 6, has_clients=has_clients), Director("BACKUP", TWO_SIDES, 4, 6)
     await settle(master, backup)
-    assert [entry.version for entry in master.watch.missing] == [4]
+    assert [(entry.version, entry.has_clients) for entry in master.watch.missing] == [(4, has_clients)]
     assert seen(backup.others, backup.own).instances[0].failed_trackers == ()
 
 
@@ -184,12 +185,18 @@ def test_the_ways_in_which_a_script_switches_forwarding_on(line: str, is_switche
 
 
 @pytest.mark.parametrize(
-    ("own", "start", "verdict"),
-    [(BACKUP, "After a takeover, clients would be", Verdict.WARNING), (MASTER, "Clients are", Verdict.CRITICAL)],
-    ids=["backup", "master"],
+    ("own", "has_clients", "start", "verdict"),
+    [
+        (BACKUP, True, "After a takeover, clients would be", Verdict.WARNING),
+        (MASTER, True, "Clients are", Verdict.CRITICAL),
+        (MASTER, False, "Clients that use this gateway would be", Verdict.WARNING),
+    ],
+    ids=["backup", "master", "master without such clients"],
 )
-def test_show_and_the_plugin_name_the_sysctl(own, start: str, verdict: Verdict) -> None:
-    missing = MissingForwarding(instance=own.name, version=4, sysctl="net.ipv4.ip_forward", gateway=B)
+def test_show_and_the_plugin_name_the_sysctl(own, has_clients: bool, start: str, verdict: Verdict) -> None:
+    missing = MissingForwarding(
+        instance=own.name, version=4, sysctl="net.ipv4.ip_forward", gateway=B, has_clients=has_clients
+    )
     status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=(own,)), lvs=None, missing_forwarding=(missing,))
     first, *others = summarize(status)
     assert first.text.startswith(f"{start} cut off: {B} forwards IPv4, but this machine does not (net.ipv4.ip_forward")
