@@ -28,6 +28,7 @@
 | the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
 | the time of a takeover, and whether it is too long | `down_timer` |
 | IPv6 VIPs whose device has no IPv6 | `disabled_ipv6` |
+| networks that all directors have lost; scripts that only choose a director | `lost_networks`, `role_scripts` |
 | which instances are a gateway; the sentence about one that does not forward | `forwarding`, `summary_forwarding` |
 | instances that a NAT pool needs on the same director | `nat_sides` |
 | which ports of the master would be closed here after a takeover | `port_comparison` |

@@ -101,5 +101,5 @@ def open_fifos_at_once(patch: pytest.MonkeyPatch) -> None:
         with suppress(StopIteration):
             work.send(None)
 
-    patch.setattr("pyvrrp.notify.fifo.in_child", call)
+    patch.setattr("pyvrrp.notify.open_fifo.in_child", call)
     patch.setattr(Fifos, "_run", run)

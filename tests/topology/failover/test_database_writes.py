@@ -43,7 +43,7 @@ class Layout(Enum):
     """`notify_master` promotes the replica."""
 
 
-class Site:
+class DatabaseSite:
     """Two directors with a database each, and a client. `master` is the director that should have the VIP."""
 
     def __init__(self, kind: type[Database], layout: Layout, directory: Path, stack: ExitStack) -> None:
@@ -135,7 +135,7 @@ class Site:
         assert refusal in " ".join(done.stderr.split())
 
 
-def stop_keepalived(site: Site) -> None:
+def stop_keepalived(site: DatabaseSite) -> None:
     """The control. A VIP that follows the primary has no other place, so it returns with keepalived."""
     stopped = site.master
     stopped.run("systemctl stop keepalived")
@@ -146,7 +146,7 @@ def stop_keepalived(site: Site) -> None:
     site.start_keepalived(stopped)
 
 
-def replace_keepalived(site: Site) -> None:
+def replace_keepalived(site: DatabaseSite) -> None:
     """Use the commands of the guide, in the order of the page about databases if a script promotes."""
     # The machines have no systemd. So doctor would report keepalived as a stray process, and nothing can be disabled.
     (line,) = re.findall(
@@ -167,30 +167,30 @@ def replace_keepalived(site: Site) -> None:
             site.expect_takeover()
 
 
-def reload(site: Site) -> None:
+def reload(site: DatabaseSite) -> None:
     for director in (site.backup, site.master):
         director.run(f"sed -i '/nopreempt/a keep_connections' {FILE}")
         site.pyvrrp(director, "reload")
 
 
-def restart(site: Site) -> None:
+def restart(site: DatabaseSite) -> None:
     site.pyvrrp(site.master, "restart")
 
 
-def start(site: Site) -> None:
+def start(site: DatabaseSite) -> None:
     site.backup.run("systemctl stop pyvrrp && systemctl start pyvrrp")
     site.until_connected()
 
 
-def failover_test(site: Site) -> None:
+def failover_test(site: DatabaseSite) -> None:
     site.pyvrrp(site.master, "failover --test --force", refusal=DATABASE)
 
 
-def drain(site: Site) -> None:
+def drain(site: DatabaseSite) -> None:
     site.pyvrrp(site.master, "failover --drain 10s --force", refusal=DATABASE)
 
 
-def failover(site: Site) -> None:
+def failover(site: DatabaseSite) -> None:
     if site.layout is Layout.FOLLOWS:
         site.pyvrrp(site.master, "failover", refusal=NO_SUCCESSOR)
     else:
@@ -199,15 +199,15 @@ def failover(site: Site) -> None:
         site.expect_takeover()
 
 
-def resume_with_drain(site: Site) -> None:
+def resume_with_drain(site: DatabaseSite) -> None:
     site.pyvrrp(site.backup, "resume --drain 10s", refusal=DATABASE)
 
 
-def resume(site: Site) -> None:
+def resume(site: DatabaseSite) -> None:
     site.pyvrrp(site.backup, "resume")
 
 
-COMMANDS: tuple[Callable[[Site], None], ...] = (
+COMMANDS: tuple[Callable[[DatabaseSite], None], ...] = (
     replace_keepalived,
     reload,
     restart,
@@ -220,7 +220,7 @@ COMMANDS: tuple[Callable[[Site], None], ...] = (
 )
 
 
-def play_table(site: Site) -> None:
+def play_table(site: DatabaseSite) -> None:
     site.start_keepalived(site.master)
     site.until_served()
     site.start_keepalived(site.backup)
@@ -231,7 +231,7 @@ def play_table(site: Site) -> None:
         assert site.count_lost() <= control, command.__name__
 
 
-def allow_a_drain(site: Site) -> None:
+def allow_a_drain(site: DatabaseSite) -> None:
     site.rebuild_replica()
     site.until_connected()
     site.master.run("pyvrrp failover --drain 5m --allow-database > /dev/null 2>&1 &")
@@ -240,9 +240,9 @@ def allow_a_drain(site: Site) -> None:
 
 
 @pytest.fixture
-def site(kind: type[Database], layout: Layout, tmp_path: Path) -> Iterator[Site]:
+def site(kind: type[Database], layout: Layout, tmp_path: Path) -> Iterator[DatabaseSite]:
     with ExitStack() as stack:
-        yield Site(kind, layout, tmp_path, stack)
+        yield DatabaseSite(kind, layout, tmp_path, stack)
 
 
 def before_release(*values: object) -> Any:
@@ -260,7 +260,7 @@ def before_release(*values: object) -> Any:
         before_release(MariaDB, Layout.DUAL),
     ],
 )
-def test_no_command_loses_more_writes_than_stopping_keepalived(site: Site) -> None:
+def test_no_command_loses_more_writes_than_stopping_keepalived(site: DatabaseSite) -> None:
     play_table(site)
     if site.layout is Layout.PROMOTES:
         allow_a_drain(site)
@@ -269,7 +269,7 @@ def test_no_command_loses_more_writes_than_stopping_keepalived(site: Site) -> No
 
 @pytest.mark.release
 @pytest.mark.parametrize(("kind", "layout"), [(Redis, Layout.FOLLOWS)])
-def test_the_same_with_sentinel_which_then_chooses_another_primary(site: Site) -> None:
+def test_the_same_with_sentinel_which_then_chooses_another_primary(site: DatabaseSite) -> None:
     settings = f"sentinel monitor shop {ADDRESSES[site.master.name]} 6379 1\nsentinel down-after-milliseconds shop 5000"
     site.client.run(f"echo {quote(settings)} > sentinel.conf; redis-server sentinel.conf --sentinel --daemonize yes")
     play_table(site)

@@ -34,7 +34,7 @@ def before_release(*values: object, marks: tuple[pytest.MarkDecorator, ...] = ()
     return pytest.param(*values, marks=(pytest.mark.release, *marks))
 
 
-class Site:
+class DatabasePair:
     """Two directors with a database each, and a client."""
 
     def __init__(self, kind: type[Database], directory: Path, stack: ExitStack) -> None:
@@ -86,9 +86,9 @@ class Site:
 
 
 @pytest.fixture
-def site(kind: type[Database], tmp_path: Path) -> Iterator[Site]:
+def site(kind: type[Database], tmp_path: Path) -> Iterator[DatabasePair]:
     with ExitStack() as stack:
-        yield Site(kind, tmp_path, stack)
+        yield DatabasePair(kind, tmp_path, stack)
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def site(kind: type[Database], tmp_path: Path) -> Iterator[Site]:
         *(before_release(kind, KEEPALIVED, marks=(pytest.mark.keepalived,)) for kind in (PostgreSQL, MariaDB)),
     ],
 )
-def test_the_vip_follows_the_primary(site: Site, program: str) -> None:
+def test_the_vip_follows_the_primary(site: DatabasePair, program: str) -> None:
     site.create_pair()
     site.init()
     site.start(SECOND, program)  # a replica may start first
@@ -124,7 +124,7 @@ def test_the_vip_follows_the_primary(site: Site, program: str) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("kind", [MariaDB])
-def test_a_dual_master(site: Site) -> None:
+def test_a_dual_master(site: DatabasePair) -> None:
     assert isinstance(site.first, MariaDB)
     assert isinstance(site.second, MariaDB)
     site.create_pair()
@@ -161,7 +161,7 @@ def require_password(database: Database) -> str:
 
 
 @pytest.mark.parametrize("kind", [Redis, *map(before_release, (PostgreSQL, MariaDB, MySQL, Valkey))])
-def test_doctor_stops_the_start_until_the_check_has_the_password(site: Site, tmp_path: Path) -> None:
+def test_doctor_stops_the_start_until_the_check_has_the_password(site: DatabasePair, tmp_path: Path) -> None:
     site.first.create()
     site.init()
     (tmp_path / "typed").write_text(require_password(site.first) + "\n")
@@ -179,7 +179,7 @@ def test_doctor_stops_the_start_until_the_check_has_the_password(site: Site, tmp
 
 
 @pytest.mark.parametrize("kind", [Redis, *map(before_release, (PostgreSQL, MariaDB))])
-def test_a_stopped_database_does_not_block_the_start(site: Site) -> None:
+def test_a_stopped_database_does_not_block_the_start(site: DatabasePair) -> None:
     site.init()
     _, (notice,) = site.doctor()
     assert notice["severity"] == "notice"
@@ -191,7 +191,7 @@ def test_a_stopped_database_does_not_block_the_start(site: Site) -> None:
 
 @pytest.mark.release
 @pytest.mark.parametrize("kind", [Redis])
-def test_doctor_finds_a_database_on_another_port(site: Site) -> None:
+def test_doctor_finds_a_database_on_another_port(site: DatabasePair) -> None:
     site.first.create()
     site.first.run("redis-cli config set port 6380")
     site.init()

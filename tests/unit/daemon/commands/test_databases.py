@@ -37,7 +37,7 @@ def only_the_configuration_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(databases, "_PAUSE_SECONDS", 0)
 
 
-class Director:
+class AskedDirector:
     """One end of the connection between the directors."""
 
     is_configured = True
@@ -45,7 +45,7 @@ class Director:
     def __init__(self, address: str, conf: str) -> None:
         self.address = address
         self.config = load(source(conf)).config
-        self.others: list[Director] = []
+        self.others: list[AskedDirector] = []
         self.database_questions: Any = DatabaseQuestions(self)
 
     @property
@@ -62,9 +62,9 @@ class Director:
 
 
 def master_of(*confs: str) -> Any:
-    master = Director("192.0.2.1", web())
+    master = AskedDirector("192.0.2.1", web())
     for number, conf in enumerate(confs, 2):
-        backup = Director(f"192.0.2.{number}", conf)
+        backup = AskedDirector(f"192.0.2.{number}", conf)
         backup.others.append(master)
         master.others.append(backup)
     return master

@@ -65,7 +65,7 @@ def test_the_bridges_of_guests() -> None:
     assert list(filter(is_guest_bridge, names)) == names[:4]
 
 
-class Director:
+class WatchingDirector:
     def __init__(self, role: str, more: str, *forwards: int, is_old: bool = False, has_clients: bool = False) -> None:
         config = load(source(instance("web", more=more))).config
         addresses = [{"address": str(vip.interface)} for vip in config.vrrp_instances[0].addresses]
@@ -78,7 +78,7 @@ class Director:
     def read_sysctl(self, path: str) -> str:
         return "1" if int(path.removeprefix("net/ipv")[0]) in self.forwards else "0"
 
-    async def hear(self, other: Director, monkeypatch: pytest.MonkeyPatch) -> None:
+    async def hear(self, other: WatchingDirector, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(gateway_watch, "LinuxSysctls", lambda: SimpleNamespace(read=self.read_sysctl))
         monkeypatch.setattr(gateway_watch, "has_routed_clients", self.listen)
         told(self.others, other.texts, {"director": "{}"})
@@ -99,7 +99,7 @@ def settle(monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
     monkeypatch.setattr(gateway_watch, "has_guest_bridge", lambda: False)
     monkeypatch.setattr(gateway_watch, "in_child", in_child)
 
-    async def settle(master: Director, backup: Director) -> Takeover:
+    async def settle(master: WatchingDirector, backup: WatchingDirector) -> Takeover:
         for _ in range(6):
             await backup.hear(master, monkeypatch)
             await master.hear(backup, monkeypatch)
@@ -120,7 +120,10 @@ def settle(monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
     ],
 )
 async def test_a_backup_must_forward_what_its_master_forwards(settle, on_master, on_backup, sysctl: str) -> None:
-    master, backup = Director("MASTER", TWO_SIDES, *on_master), Director("BACKUP", TWO_SIDES, *on_backup)
+    master, backup = (
+        WatchingDirector("MASTER", TWO_SIDES, *on_master),
+        WatchingDirector("BACKUP", TWO_SIDES, *on_backup),
+    )
     takeover = await settle(master, backup)
     assert takeover.harms_clients(MASTER) == bool(sysctl)
     assert [entry.sysctl for entry in backup.watch.missing] == ([sysctl] if sysctl else [])
@@ -133,7 +136,10 @@ async def test_a_backup_must_forward_what_its_master_forwards(settle, on_master,
 
 @pytest.mark.parametrize("has_clients", [False, True])
 async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle, has_clients: bool) -> None:
-    master, backup = Director("MASTER", TWO_SIDES, 6, has_clients=has_clients), Director("BACKUP", TWO_SIDES, 4, 6)
+    master, backup = (
+        WatchingDirector("MASTER", TWO_SIDES, 6, has_clients=has_clients),
+        WatchingDirector("BACKUP", TWO_SIDES, 4, 6),
+    )
     await settle(master, backup)
     assert [(entry.version, entry.has_clients) for entry in master.watch.missing] == [(4, has_clients)]
     assert seen(backup.others, backup.own).instances[0].failed_trackers == ()
@@ -141,7 +147,7 @@ async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle, ha
 
 @pytest.mark.parametrize(("has_clients", "outlook"), [(False, Outlook.SERVED), (True, Outlook.IMPAIRED)])
 async def test_with_one_vip_only_clients_make_a_gateway(settle, has_clients: bool, outlook: Outlook) -> None:
-    master, backup = Director("MASTER", "", 4, has_clients=has_clients), Director("BACKUP", "", 4)
+    master, backup = WatchingDirector("MASTER", "", 4, has_clients=has_clients), WatchingDirector("BACKUP", "", 4)
     await settle(master, backup)
     assert not master.listen.called, "a pair that agrees needs no capture"
     backup.forwards = ()
@@ -151,8 +157,8 @@ async def test_with_one_vip_only_clients_make_a_gateway(settle, has_clients: boo
 
 @pytest.mark.parametrize("old", ["MASTER", "BACKUP"])
 async def test_an_earlier_release_causes_no_alarm(settle, old: str) -> None:
-    master = Director("MASTER", TWO_SIDES, 4, 6, is_old=old == "MASTER")
-    backup = Director("BACKUP", TWO_SIDES, is_old=old == "BACKUP")
+    master = WatchingDirector("MASTER", TWO_SIDES, 4, 6, is_old=old == "MASTER")
+    backup = WatchingDirector("BACKUP", TWO_SIDES, is_old=old == "BACKUP")
     assert (await settle(master, backup)).outlook is Outlook.SERVED
     assert master.watch.missing == backup.watch.missing == ()
 
@@ -163,7 +169,7 @@ async def test_an_earlier_release_causes_no_alarm(settle, old: str) -> None:
 async def test_a_notify_script_may_switch_forwarding_on(settle, tmp_path: Path, line: str, outlook: Outlook) -> None:
     (script := tmp_path / "master.sh").write_text(f"#!/bin/sh\n{line}\n")
     more = f"{TWO_SIDES}\nnotify_master {script}"
-    assert (await settle(Director("MASTER", more, 4), Director("BACKUP", more))).outlook is outlook
+    assert (await settle(WatchingDirector("MASTER", more, 4), WatchingDirector("BACKUP", more))).outlook is outlook
 
 
 @pytest.mark.parametrize(

@@ -65,7 +65,7 @@ class InstantLoop(asyncio.SelectorEventLoop):
 
 
 @dataclass
-class Site:
+class FakeSite:
     """A pair. All times are seconds since the last change of the master."""
 
     more: str = ""
@@ -101,7 +101,7 @@ class FakeDirector:
     partly_tested = limited = sources = histories = ()
     extra_seconds = 0
 
-    def __init__(self, site: Site) -> None:
+    def __init__(self, site: FakeSite) -> None:
         self.site, self.is_master, self.changed_at = site, True, 0.0
         self.seconds_as_backup = 0.0
         self.config = load(source(instance(MASTER.name, more=site.more))).config
@@ -177,7 +177,7 @@ async def run_unwatched(check: Any, *_: object) -> tuple[str, str]:
     return await check(), ""
 
 
-def play(site: Site, monkeypatch: pytest.MonkeyPatch) -> tuple[Report, FakeDirector]:
+def play(site: FakeSite, monkeypatch: pytest.MonkeyPatch) -> tuple[Report, FakeDirector]:
     director = FakeDirector(site)
     monkeypatch.setattr(testing, "Survey", Mock(find=AsyncMock(return_value=director)))
     monkeypatch.setattr(testing, "GatewayTest", lambda *_: director)
@@ -206,79 +206,103 @@ def play(site: Site, monkeypatch: pytest.MonkeyPatch) -> tuple[Report, FakeDirec
         return runner.run(run()), director
 
 
-def settings_of(site: Site) -> Any:
+def settings_of(site: FakeSite) -> Any:
     return lambda path: None if "force_forwarding" in path else site.forwarding
 
 
 NEW, OLD = "0.14.0", "0.13.0"
-CASES: dict[str, tuple[Site, Ending, str]] = {
+CASES: dict[str, tuple[FakeSite, Ending, str]] = {
     # The ports, the gateway and the check
-    "a healthy pair": (Site(port_opens=0), PASSED, "answered on 192.0.2.100 80/tcp"),
-    "a closed port": (Site(port_opens=NEVER), FAILED, "does not serve 192.0.2.100 80/tcp"),
-    "a slow service": (Site(port_opens=6), FAILED, "does not serve"),
-    "a slow service, --timeout": (Site(port_opens=6, timeout=20), PASSED, "answered on"),
+    "a healthy pair": (FakeSite(port_opens=0), PASSED, "answered on 192.0.2.100 80/tcp"),
+    "a closed port": (FakeSite(port_opens=NEVER), FAILED, "does not serve 192.0.2.100 80/tcp"),
+    "a slow service": (FakeSite(port_opens=6), FAILED, "does not serve"),
+    "a slow service, --timeout": (FakeSite(port_opens=6, timeout=20), PASSED, "answered on"),
     "this director answers DNS from another address": (
-        Site(port_opens=0, wrong_sources=[DNS]),
+        FakeSite(port_opens=0, wrong_sources=[DNS]),
         FAILED,
         "this director answers DNS queries for 192.0.2.100 from another address",
     ),
-    "the gateway does not follow": (Site(gateway_follows=NEVER), FAILED, "took over, but the gateway stays here"),
-    "the check fails before": (Site(check={Stage.BEFORE: "status 1"}), INCONCLUSIVE, "nothing was handed over"),
-    "the check fails there": (Site(check={Stage.OTHER: "status 1"}), FAILED, "but the check failed (status 1)"),
+    "the gateway does not follow": (FakeSite(gateway_follows=NEVER), FAILED, "took over, but the gateway stays here"),
+    "the check fails before": (FakeSite(check={Stage.BEFORE: "status 1"}), INCONCLUSIVE, "nothing was handed over"),
+    "the check fails there": (FakeSite(check={Stage.OTHER: "status 1"}), FAILED, "but the check failed (status 1)"),
     # The way back
-    "the check fails here": (Site(check={Stage.BACK: "status 1"}), FAILED, "master again, but the check fails"),
-    "the gateway returns late": (Site(gateway_returns=15), FAILED, "master again, but the gateway stays there"),
-    "the gateway returns late, --timeout": (Site(gateway_returns=15, timeout=20), PASSED, ""),
-    "the port returns late": (Site(port_opens=0, port_returns=15), FAILED, "master again, but no longer serves"),
-    "the port returns late, --timeout": (Site(port_opens=0, port_returns=15, timeout=20), PASSED, ""),
-    "a tracker recovers late": (Site(tracker_recovers=18), FAILED, "fails here, so the addresses stay on"),
-    "a tracker recovers late, --timeout": (Site(tracker_recovers=18, timeout=20), PASSED, ""),
+    "the check fails here": (FakeSite(check={Stage.BACK: "status 1"}), FAILED, "master again, but the check fails"),
+    "the gateway returns late": (FakeSite(gateway_returns=15), FAILED, "master again, but the gateway stays there"),
+    "the gateway returns late, --timeout": (FakeSite(gateway_returns=15, timeout=20), PASSED, ""),
+    "the port returns late": (FakeSite(port_opens=0, port_returns=15), FAILED, "master again, but no longer serves"),
+    "the port returns late, --timeout": (FakeSite(port_opens=0, port_returns=15, timeout=20), PASSED, ""),
+    "a tracker recovers late": (FakeSite(tracker_recovers=18), FAILED, "fails here, so the addresses stay on"),
+    "a tracker recovers late, --timeout": (FakeSite(tracker_recovers=18, timeout=20), PASSED, ""),
     # Forwarding
-    "a healthy gateway": (Site(GATEWAY), PASSED, "forwards IPv4 and IPv6, and has a default route for IPv4 and IPv6"),
-    "what a gateway's test leaves out": (Site(GATEWAY), PASSED, "its source NAT and its other routes were not tested"),
-    "no IPv4": (Site(GATEWAY, hops={4: [SILENT]}), FAILED, "but does not forward IPv4 (it ignored a probe"),
-    "no IPv6": (Site(GATEWAY, hops={6: [SILENT]}), FAILED, "net.ipv6.conf.all.forwarding is probably 0"),
-    "no IPv4, --check": (Site(GATEWAY, hops={4: [SILENT]}, check={}), FAILED, "does not forward IPv4"),
-    "two lost probes": (Site(GATEWAY, hops={4: [SILENT, SILENT, ROUTES]}), PASSED, "forwards IPv4 and IPv6"),
-    "no default route": (Site(GATEWAY, hops={6: [NO_ROUTE]}), FAILED, "but has no default route for IPv6"),
-    "no default route, rate limit": (Site(GATEWAY, hops={4: [NO_ROUTE, NEAR_ONLY]}), FAILED, "no default route"),
-    "a late default route": (Site(GATEWAY, hops={4: [NO_ROUTE] * 9 + [ROUTES]}, timeout=10), PASSED, ""),
-    "a strict firewall": (Site(GATEWAY, hops={4: [FILTERED]}), PASSED, "not tested whether the other director forw"),
-    "no own address": (Site(GATEWAY, hops={6: [HopAnswer()]}), PASSED, "IPv6: this director cannot send a probe"),
+    "a healthy gateway": (
+        FakeSite(GATEWAY),
+        PASSED,
+        "forwards IPv4 and IPv6, and has a default route for IPv4 and IPv6",
+    ),
+    "what a gateway's test leaves out": (
+        FakeSite(GATEWAY),
+        PASSED,
+        "its source NAT and its other routes were not tested",
+    ),
+    "no IPv4": (FakeSite(GATEWAY, hops={4: [SILENT]}), FAILED, "but does not forward IPv4 (it ignored a probe"),
+    "no IPv6": (FakeSite(GATEWAY, hops={6: [SILENT]}), FAILED, "net.ipv6.conf.all.forwarding is probably 0"),
+    "no IPv4, --check": (FakeSite(GATEWAY, hops={4: [SILENT]}, check={}), FAILED, "does not forward IPv4"),
+    "two lost probes": (FakeSite(GATEWAY, hops={4: [SILENT, SILENT, ROUTES]}), PASSED, "forwards IPv4 and IPv6"),
+    "no default route": (FakeSite(GATEWAY, hops={6: [NO_ROUTE]}), FAILED, "but has no default route for IPv6"),
+    "no default route, rate limit": (FakeSite(GATEWAY, hops={4: [NO_ROUTE, NEAR_ONLY]}), FAILED, "no default route"),
+    "a late default route": (FakeSite(GATEWAY, hops={4: [NO_ROUTE] * 9 + [ROUTES]}, timeout=10), PASSED, ""),
+    "a strict firewall": (
+        FakeSite(GATEWAY, hops={4: [FILTERED]}),
+        PASSED,
+        "not tested whether the other director forw",
+    ),
+    "no own address": (FakeSite(GATEWAY, hops={6: [HopAnswer()]}), PASSED, "IPv6: this director cannot send a probe"),
     "a strict firewall, reported off": (
-        Site(GATEWAY, hops={4: [FILTERED]}, link=NEW, reported_forwarding=(6,), reconnects=7),
+        FakeSite(GATEWAY, hops={4: [FILTERED]}, link=NEW, reported_forwarding=(6,), reconnects=7),
         FAILED,
         "does not forward IPv4 (check net.ipv4.ip_forward there)",
     ),
-    "silence, reported on": (Site(GATEWAY, hops={4: [SILENT]}, link=NEW, reconnects=7), PASSED, "forwards IPv4 and"),
-    "a healthy gateway with 0.13.0": (Site(GATEWAY, link=OLD), PASSED, "forwards IPv4 and IPv6"),
-    "neither forwards": (Site(GATEWAY, forwarding="0", hops={4: [SILENT]}), PASSED, ""),
-    "a proxy with Docker": (Site(GATEWAY, has_docker=True, hops={4: [SILENT]}), PASSED, ""),
-    "a gateway with Docker": (Site(GATEWAY, has_docker=True, has_clients=True, hops={4: [SILENT]}), FAILED, "IPv4"),
-    "one VIP, no clients": (Site(hops={4: [SILENT]}), PASSED, "Forwarding was not tested: no client sent packets"),
-    "one VIP, clients": (Site(has_clients=True, hops={4: [SILENT]}), FAILED, "does not forward IPv4"),
+    "silence, reported on": (
+        FakeSite(GATEWAY, hops={4: [SILENT]}, link=NEW, reconnects=7),
+        PASSED,
+        "forwards IPv4 and",
+    ),
+    "a healthy gateway with 0.13.0": (FakeSite(GATEWAY, link=OLD), PASSED, "forwards IPv4 and IPv6"),
+    "neither forwards": (FakeSite(GATEWAY, forwarding="0", hops={4: [SILENT]}), PASSED, ""),
+    "a proxy with Docker": (FakeSite(GATEWAY, has_docker=True, hops={4: [SILENT]}), PASSED, ""),
+    "a gateway with Docker": (FakeSite(GATEWAY, has_docker=True, has_clients=True, hops={4: [SILENT]}), FAILED, "IPv4"),
+    "one VIP, no clients": (FakeSite(hops={4: [SILENT]}), PASSED, "Forwarding was not tested: no client sent packets"),
+    "one VIP, clients": (FakeSite(has_clients=True, hops={4: [SILENT]}), FAILED, "does not forward IPv4"),
     # Units
-    "the unit runs": (Site(UNIT, link=NEW, units={0: STARTS, 2: RUNS}), PASSED, "it has started vpn.service"),
-    "the job has finished": (Site(UNIT, link=NEW, units={0: replace(RUNS, text="has finished")}), PASSED, ""),
-    "a late connection": (Site(UNIT, link=NEW, units={0: RUNS}, reconnects=7, timeout=1), PASSED, "has started"),
-    "the unit fails": (Site(UNIT, link=NEW, units={0: BROKEN}), FAILED, "unit vpn.service should run, but is failed"),
-    "the unit fails beside a port": (Site(UNIT, link=NEW, units={0: BROKEN}, port_opens=0), FAILED, "vpn.service"),
-    "the unit fails, --check": (Site(UNIT, link=NEW, units={0: BROKEN}, check={}), FAILED, "vpn.service"),
-    "the unit ends soon": (Site(UNIT, link=NEW, units={0: RUNS, 3: BROKEN}), FAILED, "should run"),
+    "the unit runs": (FakeSite(UNIT, link=NEW, units={0: STARTS, 2: RUNS}), PASSED, "it has started vpn.service"),
+    "the job has finished": (FakeSite(UNIT, link=NEW, units={0: replace(RUNS, text="has finished")}), PASSED, ""),
+    "a late connection": (FakeSite(UNIT, link=NEW, units={0: RUNS}, reconnects=7, timeout=1), PASSED, "has started"),
+    "the unit fails": (
+        FakeSite(UNIT, link=NEW, units={0: BROKEN}),
+        FAILED,
+        "unit vpn.service should run, but is failed",
+    ),
+    "the unit fails beside a port": (FakeSite(UNIT, link=NEW, units={0: BROKEN}, port_opens=0), FAILED, "vpn.service"),
+    "the unit fails, --check": (FakeSite(UNIT, link=NEW, units={0: BROKEN}, check={}), FAILED, "vpn.service"),
+    "the unit ends soon": (FakeSite(UNIT, link=NEW, units={0: RUNS, 3: BROKEN}), FAILED, "should run"),
     "the unit keeps restarting": (
-        Site(UNIT, link=NEW, units={second: replace(RUNS, failures=second) for second in range(60)}),
+        FakeSite(UNIT, link=NEW, units={second: replace(RUNS, failures=second) for second in range(60)}),
         FAILED,
         "vpn.service has failed and was started again",
     ),
-    "the second start works": (Site(UNIT, link=NEW, units={0: BROKEN, 3: replace(RUNS, failures=1)}), PASSED, ""),
-    "the unit still starts": (Site(UNIT, link=NEW, units={0: STARTS}, port_opens=0), INCONCLUSIVE, "not finished"),
-    "the unit still starts, --check": (Site(UNIT, link=NEW, units={0: STARTS}, check={}), PASSED, "not finished"),
-    "the unit of another instance": (Site(link=NEW, units={0: replace(BROKEN, owner="other")}), PASSED, ""),
-    "the other director has no unit": (Site(UNIT, link=NEW), INCONCLUSIVE, "could not see the state of vpn.service"),
-    "not connected": (Site(UNIT), INCONCLUSIVE, "To test the service of the unit, add --check COMMAND"),
-    "not connected, --check": (Site(UNIT, check={}), PASSED, "could not see the state of vpn.service there"),
-    "not connected, a port": (Site(UNIT, port_opens=0), PASSED, "To test the service of the unit, add --check"),
-    "0.13.0, a port": (Site(UNIT, link=OLD, port_opens=0), PASSED, "could not see the state of vpn.service there"),
+    "the second start works": (FakeSite(UNIT, link=NEW, units={0: BROKEN, 3: replace(RUNS, failures=1)}), PASSED, ""),
+    "the unit still starts": (FakeSite(UNIT, link=NEW, units={0: STARTS}, port_opens=0), INCONCLUSIVE, "not finished"),
+    "the unit still starts, --check": (FakeSite(UNIT, link=NEW, units={0: STARTS}, check={}), PASSED, "not finished"),
+    "the unit of another instance": (FakeSite(link=NEW, units={0: replace(BROKEN, owner="other")}), PASSED, ""),
+    "the other director has no unit": (
+        FakeSite(UNIT, link=NEW),
+        INCONCLUSIVE,
+        "could not see the state of vpn.service",
+    ),
+    "not connected": (FakeSite(UNIT), INCONCLUSIVE, "To test the service of the unit, add --check COMMAND"),
+    "not connected, --check": (FakeSite(UNIT, check={}), PASSED, "could not see the state of vpn.service there"),
+    "not connected, a port": (FakeSite(UNIT, port_opens=0), PASSED, "To test the service of the unit, add --check"),
+    "0.13.0, a port": (FakeSite(UNIT, link=OLD, port_opens=0), PASSED, "could not see the state of vpn.service there"),
 }
 
 
