@@ -131,6 +131,7 @@ _ABSENT: Final = (
 _GONE: Final = "its module was unloaded; `modprobe ip_vs` loads it again"
 _ONLY_IPIP: Final = "this kernel uses a tunnel of type ipip instead: gue needs Linux 5.2, and gre 5.3"
 _NAME: Final = b"IPVS\0"
+_DUMP_ATTEMPTS: Final = 5
 _WRITE_BATCH_SIZE: Final = 1000
 """Number of operations that are encoded at a time, so that the messages for a large table need little memory."""
 _SBIN: Final = "/usr/sbin:/sbin:/usr/bin:/bin"
@@ -242,12 +243,18 @@ class LinuxIpvs:
 
     def table(self, keys: Iterable[ServiceKey] | None = None) -> Table:
         """See `kernel.api.Ipvs`."""
-        found: dict[ServiceKey, tuple[Service, Mapping[Endpoint, Destination]]] = {}
-        bodies = self._dump(ip_vs.GET_SERVICE, b"") if keys is None else self._services(keys)
-        for body in bodies:
-            if body is not None and (service := _decode_service(body)) is not None:
-                found[service.key] = service, self._decode(service.key, self._destinations(service.key))
-        return found
+        services = self._list_services() if keys is None else _decode_services(self._services(keys))
+        return {
+            service.key: (service, self._decode(service.key, self._destinations(service.key))) for service in services
+        }
+
+    def _list_services(self) -> list[Service]:
+        """Linux 7.2 can resize its hash table during a dump. It then repeats some services, and leaves others out."""
+        for _ in range(_DUMP_ATTEMPTS):
+            services = _decode_services(self._dump(ip_vs.GET_SERVICE, b""))
+            if len({service.key for service in services}) == len(services):
+                break
+        return services
 
     def changes(self, keys: Iterable[ServiceKey]) -> tuple[Table, tuple[ServiceKey, ...]]:
         """See `kernel.api.Ipvs`."""
@@ -345,6 +352,10 @@ def _run_modprobe() -> None:
     """Load the module. For a child process, because the disk may hang. Raises OSError without modprobe."""
     nowhere, env = subprocess.DEVNULL, {**os.environ, "PATH": _SBIN}
     subprocess.run(["modprobe", "-q", "ip_vs"], stdin=nowhere, stdout=nowhere, stderr=nowhere, env=env, check=False)
+
+
+def _decode_services(bodies: Iterable[bytes | None]) -> list[Service]:
+    return [service for body in bodies if body is not None and (service := _decode_service(body)) is not None]
 
 
 def _decode_service(body: bytes) -> Service | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import subprocess
+import time
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
@@ -30,7 +31,7 @@ from pyvrrp.core.lvs.ipvs_table import (
 from pyvrrp.errors import KernelFault
 from pyvrrp.kernel import ipvs_messages
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.netlink import receive_buffers
+from pyvrrp.kernel.netlink import Netlink, receive_buffers
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, Tunnel, TunnelType
@@ -311,6 +312,26 @@ def test_large_tables_are_sent_in_batches(director: IpvsHost) -> None:
     assert director.ipvs.table() == wanted
     unknown: list[Operation] = [SetDestination(key, destination("10.71.12.70", 80)) for key in keys]
     assert [operation for operation, _ in director.ipvs.apply(unknown)] == unknown
+
+
+def test_the_table_is_complete_although_the_kernel_resizes_it(
+    director: IpvsHost, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The 257th service makes Linux 7.2 resize its hash table a moment later, which is during a slow dump."""
+    keys = [ServiceKey.of(at("10.77.0.1", port), Protocol.TCP) for port in range(1, 258)]
+    *first, last = (AddService(Service(key=key, scheduler="rr")) for key in keys)
+    receive = Netlink._receive
+
+    def receive_slowly(netlink: Netlink) -> object:
+        datagram = receive(netlink)
+        time.sleep(0.05)
+        return datagram
+
+    assert director.ipvs.apply(first) == []
+    time.sleep(0.1)  # for the earlier resizes; the test also passes without it
+    assert director.ipvs.apply([last]) == []
+    monkeypatch.setattr(Netlink, "_receive", receive_slowly)
+    assert len(director.ipvs.table()) == len(keys)
 
 
 def test_counters_are_the_same_as_in_ipvsadm(director: IpvsHost) -> None:
