@@ -64,7 +64,7 @@ def test_the_log_has_the_reason_of_a_fault(lab: Lab, tmp_path: Path) -> None:
     (fault,) = daemon.instance("VI_1")["faults"]
     assert fault.startswith(cause)
     assert fault.endswith(" s: too bad")
-    lab.until_logged("d1", f"(VI_1) {cause}")
+    lab.until_logged("d1", f"(VI_1) a {cause}")
     (tracker,) = daemon.part("vrrp")["trackers"]
     assert (tracker["kind"], tracker["name"], tracker["state"]) == ("track_script", "fit", "fails")
 
