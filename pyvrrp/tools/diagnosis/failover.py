@@ -17,7 +17,6 @@ from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.scripts import scripts_that_give_up
 from pyvrrp.units import SECOND, format_seconds
 
 GIVES_UP: Final = "if that director fails, this one changes to FAULT, and no director has the addresses"
@@ -84,6 +83,10 @@ def always_wins(priorities: tuple[int, int], other: int) -> bool:
 
 def useless_weights(case: Case) -> Iterator[ConfigProblem]:
     """Finds weights that cause no failover. A script that stops the daemon causes one by itself."""
+    if not any(weight for instance in case.instances for _, weight in tracked_weights(instance)):
+        return
+    from pyvrrp.tools.diagnosis.scripts import scripts_that_give_up  # `check` of a plain file does not need it
+
     giving_up = scripts_that_give_up(case)
     for instance in case.instances:
         weights = [(name, weight) for name, weight in tracked_weights(instance) if weight and name not in giving_up]
