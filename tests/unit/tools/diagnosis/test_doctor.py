@@ -817,7 +817,7 @@ def test_a_time_to_listen_that_is_refused(seconds: str, capsys: pytest.CaptureFi
     with pytest.raises(SystemExit) as end:
         app(["doctor", f"--listen={seconds}"])
     assert end.value.code == 2
-    assert re.search("the maximum is 3600|the minimum is 0|not a number", capsys.readouterr().err)
+    assert re.search("the maximum is 3600|the minimum is 0|not a duration", capsys.readouterr().err)
 
 
 def test_a_container_whose_root_may_not_read_the_names_of_tables(monkeypatch: pytest.MonkeyPatch) -> None:
