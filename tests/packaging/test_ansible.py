@@ -561,3 +561,26 @@ def test_the_next_deployment_repairs_each_failure(site: AnsibleProject) -> None:
     site.deploy(f"-e release={release} -e director=second", status=2)
     assert "-e director=NAME" in site.output
     assert site.deploy(f"-e release={release}") == dict.fromkeys(SERVERS, 0)
+
+
+@pytest.mark.release
+def test_a_deployment_covers_both_ports_of_a_server(site: AnsibleProject) -> None:
+    director = site.boot("192.0.2.1")
+    for server in boot_servers(site):
+        server("systemd-run --quiet --unit other python3 -m http.server --directory /srv 8080")
+    site.run(block("sh", "pyvrrp init"))
+    text = (site.folder / "first.conf").read_text()
+    pool = text[text.index("\nvirtual_server ") :]
+    director.write(CONF, text + pool.replace(" 80 {", " 8080 {"))
+    site.run("cat pyvrrp_*.deb | ../enter-192.0.2.1 'cat >/tmp/pyvrrp.deb'")
+    director("dpkg --force-unsafe-io -i /tmp/pyvrrp.deb")
+    director.start()
+
+    def drained() -> list[str]:
+        pools = json.loads(director("pyvrrp show --json"))["lvs"]["virtual_servers"]
+        return sorted(server["address"] for pool in pools for server in pool["real_servers"] if server["drained"])
+
+    site.deploy("-e release=broken", status=2)
+    assert drained() == [f"{SERVERS[0]}:80", f"{SERVERS[0]}:8080"]
+    site.deploy()
+    assert drained() == []
