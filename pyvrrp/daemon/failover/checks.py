@@ -10,6 +10,7 @@ import asyncio
 from contextlib import suppress
 from typing import Final
 
+from pyvrrp.daemon.waiting import wait_for_client
 from pyvrrp.observe.failover_report import Stage
 
 _SLACK_SECONDS: Final = 10.0
@@ -34,8 +35,7 @@ class Check:
         """Let the caller run the command. Returns why it failed; empty if it succeeded. Raises CallerSilentError."""
         self._stages.put_nowait(stage)
         try:
-            async with asyncio.timeout(self._limit + _SLACK_SECONDS):
-                return await self._failures.get()
+            return await wait_for_client(self._failures.get(), self._limit + _SLACK_SECONDS)
         except TimeoutError:
             raise CallerSilentError("the command did not report the result of the check") from None
 

@@ -20,6 +20,7 @@ from http import HTTPStatus
 from ipaddress import IPv6Address, ip_address
 from typing import Final
 
+from pyvrrp.daemon.waiting import wait_for_client
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, is_address
 
@@ -206,13 +207,13 @@ class Server:
     async def _serve(self, connection: _Connection, reader: asyncio.StreamReader) -> None:
         writer = connection.writer
         try:
-            async with asyncio.timeout(REQUEST_TIMEOUT_SECONDS):
-                request, response = await self._read(reader)
+            request, response = await wait_for_client(self._read(reader), REQUEST_TIMEOUT_SECONDS)
             connection.answering = True
             if request is not None:
                 response = await self.respond(request, parse_address(writer.get_extra_info("sockname")[0]))
-            async with asyncio.timeout(_ANSWER_TIMEOUT_SECONDS + len(response.body) / _MIN_BYTES_PER_SECOND):
-                await _write(writer, response, with_body=request is None or request.method != "HEAD")
+            with_body = request is None or request.method != "HEAD"
+            timeout = _ANSWER_TIMEOUT_SECONDS + len(response.body) / _MIN_BYTES_PER_SECOND
+            await wait_for_client(_write(writer, response, with_body=with_body), timeout)
             async with asyncio.timeout(_LINGER_SECONDS):
                 while await reader.read(_CHUNK):
                     pass

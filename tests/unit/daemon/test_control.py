@@ -190,7 +190,7 @@ async def test_a_stall_of_the_daemon_does_not_count_against_the_client(
         time.sleep(0.6)
 
     monkeypatch.setattr(control, "_TIMEOUT_SECONDS", 0.5)
-    monkeypatch.setattr(control, "_STEP_SECONDS", 0.005)
+    monkeypatch.setattr("pyvrrp.daemon.waiting._STEP_SECONDS", 0.005)
     monkeypatch.setattr(control, "_MIN_BYTES_PER_SECOND", 1e9)
     server = Control(str(tmp_path), picture, record)
     await server.open()

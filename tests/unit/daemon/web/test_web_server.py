@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import os
 import socket
+import time
 from collections.abc import AsyncIterator
 from ipaddress import IPv6Address
 from pathlib import Path
@@ -148,6 +149,31 @@ async def test_slow_clients_are_disconnected(running: Running, monkeypatch: pyte
     await eventually(lambda: running.paths == ["/large"])
     await eventually(lambda: running.server.connections == 0)
     writer.close()
+
+
+async def test_a_stall_of_the_server_does_not_count_against_the_client(
+    running: Running, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The client shares the event loop with the server, so it is never slower than the server."""
+
+    def stall() -> None:
+        time.sleep(0.6)
+
+    monkeypatch.setattr(web, "REQUEST_TIMEOUT_SECONDS", 0.5)
+    monkeypatch.setattr(web, "_ANSWER_TIMEOUT_SECONDS", 0.5)
+    monkeypatch.setattr(web, "_MIN_BYTES_PER_SECOND", 1e12)
+    monkeypatch.setattr("pyvrrp.daemon.waiting._STEP_SECONDS", 0.0005)
+    reader, writer = await running.connect()
+    await eventually(lambda: running.server.connections == 1)
+    await asyncio.sleep(0.01)
+    stall()  # before the request
+    await asyncio.sleep(0.01)
+    writer.write(b"GET /large HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    await reader.readuntil(b"\r\n\r\n")
+    stall()  # in the middle of the answer
+    body = await reader.read()
+    writer.close()
+    assert len(body) == len(LARGE)
 
 
 def test_one_network_of_ipv6_addresses_is_one_client() -> None:
