@@ -17,7 +17,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.ports import Origin, Port, find_ports, program_of, services
+from pyvrrp.observe.ports import Origin, Port, ServiceSockets, find_ports, program_of, services
 from pyvrrp.observe.script_texts import Read, with_called_scripts, without_comments
 
 MANUAL: Final = 'see "A VIP in front of a database" in databases.md'
@@ -29,12 +29,9 @@ _POSTGRES: Final = frozenset({"postgres", "postmaster"})
 _DATABASES: Final = _CACHES | _POSTGRES | {"mysqld", "mariadbd", "mongod", "sqlservr", "tnslsnr"}
 _DATABASE_PORTS: Final = frozenset({1433, 1521, 3306, 5432, _CACHE_PORT, 27017})
 """On these ports, an unknown program counts too. It may publish the port of a container, or its name may be hidden."""
-_PROXIES: Final = frozenset(
-    {
-        *("haproxy", "nginx", "openresty", "apache2", "httpd", "caddy", "envoy", "traefik"),
-        *("proxysql", "maxscale", "mysqlrouter", "pgpool", "pgbouncer", "pgcat", "nutcracker"),
-    }
-)
+_POOL_PROXIES: Final = frozenset({"haproxy", "proxysql", "maxscale", "mysqlrouter", "pgpool", "pgcat", "nutcracker"})
+"""These are usual in front of a pool of databases."""
+_PROXIES: Final = _POOL_PROXIES | {"nginx", "openresty", "apache2", "httpd", "caddy", "envoy", "traefik", "pgbouncer"}
 _WEB_PORTS: Final = frozenset({80, 443})
 _STATUS_PORTS: Final = frozenset({8008, 9200, 26379})
 """Here a check asks for the role of a database: Patroni, clustercheck of Galera, and Sentinel."""
@@ -82,7 +79,7 @@ def find_signs(
     config: Config,
     listeners: Collection[Listener],
     read: Read,
-    own_addresses: Iterable[Address] = (),
+    own_addresses: Collection[Address] = (),
     in_use: Collection[tuple[Address, int]] = (),
 ) -> dict[str, Sign]:
     """Returns a sign for each instance that has one, by its name.
@@ -91,9 +88,11 @@ def find_signs(
     """
     ports = find_ports(config, listeners, read, own_addresses)
     sockets = _Sockets(config, listeners, in_use)
+    trackers = ServiceSockets(config, listeners, read, own_addresses)
     signs = _script_signs(config, read)
     for instance in config.vrrp_instances:
-        if instance.name not in signs and (sign := next(sockets.signs(instance, ports[instance.name]), None)):
+        tracked = {target.name for target in trackers.targets(instance)}
+        if instance.name not in signs and (sign := next(sockets.signs(instance, ports[instance.name], tracked), None)):
             signs[instance.name] = sign
     return signs
 
@@ -110,12 +109,18 @@ class _Sockets:
         self._has_marks = any(key.fwmark for server in config.virtual_servers for key in server.services())
         self._in_use = in_use
 
-    def signs(self, instance: VrrpInstance, ports: Collection[Port]) -> Iterator[Sign]:
-        """Yields a sign for each socket with which a database serves a VIP. `ports`: those of the instance."""
+    def signs(self, instance: VrrpInstance, ports: Collection[Port], tracked: set[str]) -> Iterator[Sign]:
+        """Yields a sign for each socket with which a database serves a VIP.
+
+        `ports`: those of the instance. `tracked`: the names of the programs that it tracks.
+        """
+        # A confined daemon sees no owners of sockets. Then the trackers say whether the program is a proxy.
+        tracks_only_proxies = bool(tracked) and tracked <= _POOL_PROXIES
+        databases = [database for database in self._databases if program_of(database) or not tracks_only_proxies]
         balanced = {(port.address, port.number) for port in ports if port.origin is Origin.VIRTUAL_SERVER}
         served = {port.listener for port in ports if port.listener is None or port.number not in _STATUS_PORTS}
         for vip in (vip.address for vip in instance.addresses if not vip.address.is_link_local):
-            for database in self._databases:
+            for database in databases:
                 is_balanced = (vip, database.port) in balanced or (vip, 0) in balanced
                 if database.accepts(vip) and not is_balanced and self._serves(database, vip, served):
                     program = program_of(database)

@@ -51,6 +51,9 @@ def script_sign(conf: str, files: dict[str, str]) -> str:
         ("pidof pgbouncer", "pgbouncer 6432, postgres 127.0.0.1 5432", "pgbouncer serves port 6432"),
         ("", "docker-proxy 5432", "docker-proxy serves port 5432"),
         ("pidof mysqld", "? 3306", "a program serves port 3306"),
+        ("pidof haproxy; mysqladmin ping", "? 3306", "a program serves port 3306"),
+        ("pidof pgbouncer", "? 5432", "a program serves port 5432"),
+        ("pidof haproxy", f"haproxy 80, mariadbd {VIP} 3306", "mariadbd serves port 3306"),
     ],
 )
 def test_a_database_that_serves_the_vip(check: str, sockets: str, sign: str) -> None:
@@ -73,6 +76,12 @@ def test_a_database_that_serves_the_vip(check: str, sockets: str, sign: str) -> 
 )
 def test_a_cache_or_a_pool_behind_a_proxy_is_no_sign(check: str, sockets: str) -> None:
     assert socket_sign(check, sockets) == ""
+
+
+@pytest.mark.parametrize(("sockets", "in_use"), [("? 3306", 0), ("? 3306", 3306), (f"? {VIP} 5432", 0)])
+def test_a_hidden_program_is_the_tracked_proxy(sockets: str, in_use: int) -> None:
+    """With hardened.conf, the daemon sees the owner of no socket."""
+    assert socket_sign("systemctl is-active haproxy", sockets, in_use=in_use) == ""
 
 
 @pytest.mark.parametrize(("pool", "in_use"), [(POOL, 0), (POOL, 3306), (MARKED_POOL, 0)])
