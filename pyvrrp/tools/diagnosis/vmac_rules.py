@@ -13,6 +13,7 @@ from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.kernel.forwarding import is_guest_bridge
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
@@ -136,7 +137,7 @@ def _compare(rules: ForwardChain, named: Way, used: Way, *, is_gateway: bool) ->
             message = f"the firewall forwards packets {named}, but with use_vmac they go {used} ({place})"
             effect = "clients that use the VIP as their gateway are cut off while this director is master"
             # firewalld has such rules for each zone, and other rules may be for containers or virtual machines.
-            is_sure = is_gateway or (is_open and chain.table != "firewalld")
+            is_sure = not is_guest_bridge(used.oifname) and (is_gateway or (is_open and chain.table != "firewalld"))
             yield finding("firewall", message, effect, command, hint=hint, is_guess=not is_sure)
             return
         if any(_depends_on(match, named) for match in _missed("drop", intended, actual)):

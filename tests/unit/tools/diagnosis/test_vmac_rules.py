@@ -90,8 +90,10 @@ def test_each_way_needs_its_rule() -> None:
     assert "they go from vrrp.51 to eth2" in problem.message
 
 
-def test_a_rule_that_may_be_for_containers_is_a_notice() -> None:
-    (notice,) = found(INSIDE, "-i eth0 -o docker0 -p tcp --dport 80 -j ACCEPT")
+@pytest.mark.parametrize("conf", [INSIDE, GATEWAY])
+@pytest.mark.parametrize("condition", ["-p tcp --dport 80", ""])
+def test_a_rule_that_may_be_for_containers_is_a_notice(conf: str, condition: str) -> None:
+    (notice,) = found(conf, f"-i eth0 -o docker0 {condition} -j ACCEPT")
     assert notice.severity is Severity.NOTICE
 
 
