@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from ipaddress import ip_network
+from socket import IPPROTO_ICMP
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem
@@ -67,11 +69,14 @@ def _probable_gateways(case: Case, version: int) -> list[VrrpInstance]:
 
 
 def _has_source_nat(case: Case, instance: VrrpInstance, version: int) -> bool:
-    """Whether the firewall translates what comes from the network of a VIP. Only a gateway does that."""
+    """Whether the firewall translates whatever comes from the network of a VIP, as that of a gateway does.
+
+    A rule for one port or for the machine's own address lets a local service send from the VIP. So the test packet is
+    a ping, and a VIP stands for the client.
+    """
     firewall = case.host.firewall
     if firewall is None or version == 6:  # a rule in a table `inet` may be meant only for IPv4
         return False
-    vips = [vip for vip in instance.addresses if vip.address.version == version]
-    networks = tuple(dict.fromkeys(vip.interface.network for vip in vips))
-    packet: dict[str, Value] = {"family": f"ipv{version}", "state": "new", "saddr": networks, "mark": 0}
+    vips = tuple(ip_network(vip.address) for vip in instance.addresses if vip.address.version == version)
+    packet: dict[str, Value] = {"family": "ipv4", "state": "new", "protocol": IPPROTO_ICMP, "saddr": vips, "mark": 0}
     return bool(vips) and firewall.translates(packet)

@@ -55,3 +55,14 @@ def findings(more: str, *forwards: int, status=None, nat: str = "", docker: bool
 )
 def test_a_gateway_must_forward(more: str, forwards: tuple[int, ...], options, expected: list[str]) -> None:
     assert findings(more, *forwards, **options) == expected
+
+
+@pytest.mark.parametrize("condition", ["-p tcp --dport 25", "-s 198.51.100.7/32"])
+def test_source_nat_for_the_packets_of_a_local_service_shows_no_gateway(condition: str) -> None:
+    rule = f"-o eth1 {condition} -j SNAT --to-source 198.51.100.100"
+    assert findings(TWO_SIDES, 6, nat=rule) == [f"({NO_IPV4})"]
+
+
+def test_source_nat_for_the_network_of_a_vip_shows_a_gateway() -> None:
+    rule = "-s 192.0.2.0/24 -o eth1 -j SNAT --to-source 198.51.100.100"
+    assert findings(TWO_SIDES, 6, nat=rule) == [f"{NO_IPV4}, but its firewall has source NAT"]
