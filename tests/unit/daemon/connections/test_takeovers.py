@@ -22,7 +22,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import RefusedError
 from pyvrrp.observe.failover_report import Ending
-from pyvrrp.observe.others import OtherDirector
+from pyvrrp.observe.others import OtherDirector, describe_failures
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.running import successor
 from pyvrrp.units import MINUTE
@@ -183,6 +183,23 @@ def test_the_log_does_not_warn_if_the_backup_notices_a_failure_first(servers: st
     pair._others.seen = (other_director("up", servers),)
     pair._check_redundancy(0)
     assert log.call_count == warnings
+
+
+@pytest.mark.parametrize("in_fault", [False, True])
+def test_new_output_of_a_failed_script_is_not_logged_again(in_fault: bool) -> None:
+    """Such lines would use up the rate limit, and delay the warning that the backup has gone."""
+    log = Mock()
+    pair = Pair(Mock(), Mock(), log, Mock())
+    pair._own, _ = director("MASTER", "up", "192.0.2.10 80")
+    for name, output in (("web", "refused"), ("web", "timed out"), ("mail", "refused")):
+        failed = (replace(FAILED[0], name=name, detail=f"exit status 1: {output}"),)
+        problem = f"its {describe_failures(failed)}" if in_fault else ""
+        pair._others.seen = (backup(failed_trackers=failed, problem=problem),)
+        pair._check_redundancy(0)
+    first, second = (call.args[1] for call in log.call_args_list)
+    assert "track_script web fails" in first
+    assert first.endswith("(exit status 1: refused)")
+    assert "track_script mail fails" in second
 
 
 def test_an_instance_can_have_its_backup_on_a_third_director() -> None:
