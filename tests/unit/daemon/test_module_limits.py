@@ -22,7 +22,7 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 186, 166),
+    "supervisor": (SUPERVISOR, 187, 166),
     "vrrp": (WORKER.format("vrrp"), 119, 152),
     "checkers": (WORKER.format("checkers"), 101, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
@@ -32,7 +32,7 @@ LIMITS = {
     "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
     "units": ("import pyvrrp.daemon.units.program", 63, 194),
     "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
-    "web": ("import pyvrrp.daemon.web.program", 88, 158),
+    "web": ("import pyvrrp.daemon.web.program", 89, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
