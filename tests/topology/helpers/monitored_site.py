@@ -107,7 +107,16 @@ class MonitoredSite:
                 self.until_metric(name, f"keepalived_advertisements_{'sent' if is_first else 'received'}_total")
         if self.setup.kind in ("service", "pool"):
             self.until_metric("a", "pyvrrp_vrrp_takeover_possible")
-        self.hold(10)
+        self.until(self._hold_steady_state, "no instance changes its state")
+
+    def _hold_steady_state(self) -> bool:
+        """The directors are scraped one after the other, so a handover between them would look like a split brain."""
+        phase = self.observe(10)
+        states = [series for series in phase.second if series.startswith("keepalived_vrrp_state{")]
+        is_steady = all(phase.first.get(series) == phase.second[series] for series in states)
+        if is_steady:
+            self.phases.append(phase)
+        return is_steady
 
     def _prepare_machines(self) -> None:
         for name in self.addresses:
