@@ -24,17 +24,11 @@
 | **Reloads** | |
 | what changes; risks of a split brain; predicted states | `reload_changes`, `reload_risks`, `reload_forecast` |
 | the output of a dry run; what a reload has restored | `reload_plan`, `reload_repairs` |
-| **Ports and failovers** | |
-| the ports on which this machine serves its VIPs; the list of VIPs to test | `ports`, `vips` |
+| **Failovers** | |
 | the time of a takeover, and whether it is too long | `down_timer` |
 | IPv6 VIPs whose device has no IPv6 | `disabled_ipv6` |
 | networks that all directors have lost; scripts that only choose a director | `lost_networks`, `role_scripts` |
-| which instances are a gateway; the sentence about one that does not forward | `forwarding`, `summary_forwarding` |
-| instances that a NAT pool needs on the same director | `nat_sides` |
-| which ports of the master would be closed here after a takeover | `port_comparison` |
-| the programs that an instance tracks; when they bind their addresses | `tracked_programs`, `program_settings` |
-| what a new master starts or reloads; reading the user's scripts | `master_actions`, `script_texts` |
-| signs of a database, which the failover test and drains refuse | `databases` |
+| the sentence about a gateway that does not forward | `summary_forwarding` |
 | the result of pyvrrp failover and of its test | `failover_report` |
 | what pyvrrp drain and undrain learn about a real server | `server_report` |
 | the drain that a restart would end; a new Python that needs a restart | `restart_obstacle`, `replaced_python` |

@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.observe import script_texts
-from pyvrrp.observe.tracked_programs import Target as Target  # noqa: PLC0414
-from pyvrrp.observe.tracked_programs import TrackedPrograms
+from pyvrrp.site import script_texts
+from pyvrrp.site.tracked_programs import Target as Target  # noqa: PLC0414
+from pyvrrp.site.tracked_programs import TrackedPrograms
 from pyvrrp.tools.diagnosis.case import Case
 
 

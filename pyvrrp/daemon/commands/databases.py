@@ -1,6 +1,6 @@
 """Refuses `failover --test`, `failover --drain` and `resume --drain` if the VIPs are in front of a database.
 
-`observe.databases` knows the signs. Often only one director has a sign, such as the script that promotes a standby. So
+`site.stores` knows the signs. Often only one director has a sign, such as the script that promotes a standby. So
 a command looks at this director first, and then asks the connected ones. Releases up to 0.13.0 ignore the question.
 """
 
@@ -25,9 +25,9 @@ from pyvrrp.kernel.tcp_sockets import read_tcp_sockets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.databases import MANUAL, find_signs
-from pyvrrp.observe.ports import read_own_addresses
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.site.ports import read_own_addresses
+from pyvrrp.site.script_texts import read_script
+from pyvrrp.site.stores import MANUAL, find_signs
 from pyvrrp.terminal import printable
 
 if TYPE_CHECKING:

@@ -18,15 +18,15 @@ from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.forwarding import has_guest_bridge
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
-from pyvrrp.observe.forwarding import (
+from pyvrrp.observe.others import MissingForwarding, OtherDirector, OtherInstance
+from pyvrrp.site.gateways import (
     configured_gateways,
     failover_groups,
     forwarded_versions,
     read_forwarding,
     switched_by_scripts,
 )
-from pyvrrp.observe.others import MissingForwarding, OtherDirector, OtherInstance
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.site.script_texts import read_script
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config

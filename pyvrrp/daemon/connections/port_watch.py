@@ -28,10 +28,10 @@ from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import ClosedPort
-from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
-from pyvrrp.observe.ports import read_own_addresses
-from pyvrrp.observe.program_settings import read_settings
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
+from pyvrrp.site.ports import read_own_addresses
+from pyvrrp.site.program_settings import read_settings
+from pyvrrp.site.script_texts import read_script
 from pyvrrp.units import SECOND, Micros, seconds
 
 _LIST_THROTTLE: Final = Throttle(factor=100, minimum=1.5, maximum=60.0)

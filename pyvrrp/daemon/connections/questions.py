@@ -25,8 +25,8 @@ from pyvrrp.daemon.failover.ports import ask_in_child, by_place
 from pyvrrp.daemon.waiting import wait_until
 from pyvrrp.errors import KernelError
 from pyvrrp.observe.codec import from_json, parse_json, to_json_text
-from pyvrrp.observe.vips import VipMaker
 from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result, Vip, VipPort
+from pyvrrp.site.vips import VipMaker
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.log import Log

@@ -24,9 +24,9 @@ from pyvrrp.kernel.listeners import read_sockets
 from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
-from pyvrrp.observe.master_actions import master_actions
-from pyvrrp.observe.ports import EPHEMERAL
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.site.master_actions import master_actions
+from pyvrrp.site.ports import EPHEMERAL
+from pyvrrp.site.script_texts import read_script
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config

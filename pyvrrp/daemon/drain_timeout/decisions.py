@@ -128,7 +128,7 @@ def recovery_times(config: Config) -> dict[str, Micros]:
     A notify script or a unit may start or restart a service, which other instances may track too. A tracked script may
     need the VIP. Without any of these, an instance gets no time.
     """
-    from pyvrrp.observe.master_actions import master_actions  # a stop without a drain must be quick
+    from pyvrrp.site.master_actions import master_actions  # a stop without a drain must be quick
 
     actions = master_actions(config, lambda path: None)  # a stop must not wait for the disk
     may_start = any(action.may_start for action in actions.values())

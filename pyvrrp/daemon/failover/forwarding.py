@@ -15,8 +15,8 @@ from pyvrrp.daemon.gateway_clients import has_routed_clients
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
 from pyvrrp.kernel.forwarding import has_guest_bridge
 from pyvrrp.kernel.sysctl import LinuxSysctls
-from pyvrrp.observe.forwarding import configured_gateways, forwarded_versions, name_versions, read_forwarding
 from pyvrrp.reachability.next_hop import HopAnswer, ask_master, has_default_route
+from pyvrrp.site.gateways import configured_gateways, forwarded_versions, name_versions, read_forwarding
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.failover.new_master import NewMaster

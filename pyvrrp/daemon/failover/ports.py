@@ -21,13 +21,13 @@ from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe import ports
 from pyvrrp.observe.failover_report import Named, PortRow, Verdict
-from pyvrrp.observe.master_actions import master_actions
-from pyvrrp.observe.script_texts import Read, read_script
-from pyvrrp.observe.vips import VipMaker, has_thresholds, place_of
 from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Reaction, Result, Vip, VipAnswer, VipPort
 from pyvrrp.reachability.vips import ask
+from pyvrrp.site import ports
+from pyvrrp.site.master_actions import master_actions
+from pyvrrp.site.script_texts import Read, read_script
+from pyvrrp.site.vips import VipMaker, has_thresholds, place_of
 from pyvrrp.wire.dns import RCODES
 
 _ASK_TIMEOUT_SECONDS: Final = 120.0

@@ -13,12 +13,12 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.observe.others import master_timeout
-from pyvrrp.observe.ports import find_ports, program_of
-from pyvrrp.observe.vips import VipMaker, place_of
 from pyvrrp.reachability.answers import ARP_LIMIT, Port, PortAnswer, Result, Vip, VipAnswer, VipPort
 from pyvrrp.reachability.deliveries import MANUAL
 from pyvrrp.reachability.vips import ask
 from pyvrrp.sentences import listing
+from pyvrrp.site.ports import find_ports, program_of
+from pyvrrp.site.vips import VipMaker, place_of
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Value

@@ -36,7 +36,7 @@ def drained_databases(case: Case) -> Iterator[ConfigProblem]:
     groups = draining_groups(case.config)
     if not groups:
         return
-    from pyvrrp.observe.databases import MANUAL, find_signs
+    from pyvrrp.site.stores import MANUAL, find_signs
 
     signs = find_signs(case.written or case.config, case.host.listeners, case.programs.read, case.host.own_addresses)
     for group in groups:

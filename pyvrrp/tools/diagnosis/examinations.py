@@ -20,7 +20,7 @@ from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon.configuration import check_machine, read_key_files
 from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.observe.script_texts import read_script
+from pyvrrp.site.script_texts import read_script
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.down_timer import slow_takeovers

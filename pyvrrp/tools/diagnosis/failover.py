@@ -152,7 +152,7 @@ def gateways(case: Case) -> Iterator[ConfigProblem]:
 def _sides_of_nat_pools(case: Case) -> Iterator[ConfigProblem]:
     if not case.config.virtual_servers:  # otherwise the classes for LVS are not loaded
         return
-    from pyvrrp.observe.nat_sides import separate_sides
+    from pyvrrp.site.nat_sides import separate_sides
 
     instances = {instance.name: instance for instance in case.instances}
     separate = separate_sides(case.config, case.subnets)

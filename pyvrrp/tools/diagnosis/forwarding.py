@@ -10,7 +10,7 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.observe.forwarding import configured_gateways, switched_by_scripts
+from pyvrrp.site.gateways import configured_gateways, switched_by_scripts
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import Value

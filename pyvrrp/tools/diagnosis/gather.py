@@ -39,8 +39,8 @@ from pyvrrp.observe.control import (
     sockets,
 )
 from pyvrrp.observe.events import former_configurations
-from pyvrrp.observe.program_settings import read_settings
 from pyvrrp.observe.selection import is_elsewhere, own_namespace
+from pyvrrp.site.program_settings import read_settings
 from pyvrrp.tools.diagnosis.dhcp_clients import ClientProcess, ipv4_clients
 from pyvrrp.tools.diagnosis.facts import (
     CONNTRACKD,

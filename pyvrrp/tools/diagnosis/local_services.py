@@ -4,8 +4,8 @@ The service's sockets are those that are bound to a VIP, and those of the progra
 can also have ports for its statistics or its peers, which may be closed on purpose. So if only an unusual port is
 unreachable, the finding is a notice.
 
-The daemon compares the ports of two directors by the same rules: `observe.ports` finds the sockets of a service,
-`observe.program_settings` knows when a program binds, and `observe.master_actions` whether a takeover starts it.
+The daemon compares the ports of two directors by the same rules: `site.ports` finds the sockets of a service,
+`site.program_settings` knows when a program binds, and `site.master_actions` whether a takeover starts it.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.master_actions import MasterActions, Start, master_actions
-from pyvrrp.observe.ports import EPHEMERAL, ServiceSockets, owners_of, program_of
-from pyvrrp.observe.program_settings import DNSMASQ, Binding, binding
-from pyvrrp.observe.tracked_programs import Container, Target
 from pyvrrp.sentences import listing
+from pyvrrp.site.master_actions import MasterActions, Start, master_actions
+from pyvrrp.site.ports import EPHEMERAL, ServiceSockets, owners_of, program_of
+from pyvrrp.site.program_settings import DNSMASQ, Binding, binding
+from pyvrrp.site.tracked_programs import Container, Target
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes
 from pyvrrp.tools.diagnosis.evidence import Observation, trackers_succeed

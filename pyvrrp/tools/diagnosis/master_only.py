@@ -11,7 +11,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.script_texts import texts_of, without_comments
+from pyvrrp.site.script_texts import texts_of, without_comments
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.failover import GIVES_UP

@@ -16,7 +16,7 @@ from pyvrrp.model.routing import MAIN, RouteType
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Network
-from pyvrrp.observe.script_texts import enables_forwarding
+from pyvrrp.site.script_texts import enables_forwarding
 from pyvrrp.tools.diagnosis.case import Case
 
 

@@ -17,7 +17,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.observe.script_texts import SHELLS, command_text, texts_of, without_comments
+from pyvrrp.site.script_texts import SHELLS, command_text, texts_of, without_comments
 from pyvrrp.terminal import printable
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.drain_timeout.groups import draining_groups
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.observe.ports import services
+from pyvrrp.site.ports import services
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.diagnosis.local_services import find_services

@@ -9,8 +9,8 @@ from pyvrrp.config.process_searches import pipelines
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.scripts import PROCESS_SEARCHES
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.observe.script_texts import command_text
-from pyvrrp.observe.tracked_programs import Container, Target, TrackedPrograms
+from pyvrrp.site.script_texts import command_text
+from pyvrrp.site.tracked_programs import Container, Target, TrackedPrograms
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import trackers_succeed
 from pyvrrp.tools.diagnosis.finding import finding

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.observe.databases import MANUAL
+from pyvrrp.site.stores import MANUAL
 from tests.unit.cli.helpers.commands import run
 
 ROOT = Path(__file__).parents[3]

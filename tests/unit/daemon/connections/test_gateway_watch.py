@@ -21,11 +21,11 @@ from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.daemon.units import UnitsProcess
 from pyvrrp.kernel.forwarding import is_guest_bridge
 from pyvrrp.kernel.throttle import Throttle
-from pyvrrp.observe.forwarding import configured_gateways, switched_by_scripts
 from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, predict_takeovers
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict
+from pyvrrp.site.gateways import configured_gateways, switched_by_scripts
 from tests.topology.helpers.lab import instance, sync_group
 from tests.unit.config.helpers.files import source
 from tests.unit.daemon.connections.helpers.directors import B, seen, state, told

@@ -21,9 +21,9 @@ from pyvrrp.daemon.failover import forwarding, testing
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.others import OtherDirector, OtherUnit
-from pyvrrp.observe.vips import VipMaker
 from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.next_hop import HopAnswer
+from pyvrrp.site.vips import VipMaker
 from pyvrrp.units import SECOND
 from tests.topology.helpers.lab import VIP, instance
 from tests.unit.config.helpers.files import source

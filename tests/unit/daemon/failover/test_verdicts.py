@@ -20,10 +20,10 @@ from pyvrrp.daemon.failover.verdicts import CheckOutcome, conclude, new_problem
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Verdict
-from pyvrrp.observe.vips import VipMaker
 from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result, Vip
 from pyvrrp.reachability.direct import _Probe
 from pyvrrp.reachability.sockets import Datagrams
+from pyvrrp.site.vips import VipMaker
 from pyvrrp.wire import probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Segment, Unreachable
 from tests.unit.config.helpers.files import source

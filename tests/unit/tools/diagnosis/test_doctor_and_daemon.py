@@ -9,8 +9,8 @@ import pytest
 
 from pyvrrp.errors import Severity
 from pyvrrp.kernel.listeners import Listener
-from pyvrrp.observe.port_comparison import Comparison, LocalFacts, ServedPort, served_ports
-from pyvrrp.observe.ports import find_ports
+from pyvrrp.site.port_comparison import Comparison, LocalFacts, ServedPort, served_ports
+from pyvrrp.site.ports import find_ports
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.local_services import local_services, stopped_services
 from tests.unit.observe.helpers.listeners import VIP, listener

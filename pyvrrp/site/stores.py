@@ -17,8 +17,8 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.ports import Origin, Port, ServiceSockets, find_ports, program_of, services
-from pyvrrp.observe.script_texts import Read, with_called_scripts, without_comments
+from pyvrrp.site.ports import Origin, Port, ServiceSockets, find_ports, program_of, services
+from pyvrrp.site.script_texts import Read, with_called_scripts, without_comments
 
 MANUAL: Final = 'see "A VIP in front of a database" in databases.md'
 

@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.kernel.listeners import Listener, Process
-from pyvrrp.observe.databases import find_signs
+from pyvrrp.site.stores import find_signs
 from tests.unit.config.helpers.files import source
 from tests.unit.tools.diagnosis.helpers.hosts import web
 

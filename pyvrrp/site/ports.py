@@ -21,8 +21,8 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.script_texts import Read
-from pyvrrp.observe.tracked_programs import Target, TrackedPrograms
+from pyvrrp.site.script_texts import Read
+from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 
 EPHEMERAL: Final = 32768
 """From this port on, the kernel has probably chosen the number."""

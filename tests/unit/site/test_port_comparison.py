@@ -13,7 +13,7 @@ from pyvrrp.daemon.connections.other_directors import read_served_ports
 from pyvrrp.daemon.connections.this_director import describe_ports
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.observe.others import closed_port_failures, describe_failures
-from pyvrrp.observe.port_comparison import Comparison, LocalFacts, served_ports
+from pyvrrp.site.port_comparison import Comparison, LocalFacts, served_ports
 from tests.linear import Life, assert_linear
 from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from pyvrrp.kernel.forwarding import disabled_sysctl
-from pyvrrp.observe.script_texts import Read, enables_forwarding
+from pyvrrp.site.script_texts import Read, enables_forwarding
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config

@@ -13,8 +13,8 @@ from pyvrrp.model.lvs import ServiceFlag, VirtualServer
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe import ports
 from pyvrrp.reachability.answers import Port, Vip, VipPort
+from pyvrrp.site import ports
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.ipvs_table import Destination, Table

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.observe.program_settings import Binding, binding, read_settings
+from pyvrrp.site.program_settings import Binding, binding, read_settings
 from tests.unit.observe.helpers.listeners import program
 
 ONCE, DYNAMIC = "bind-interfaces\n", "bind-dynamic\n"

@@ -14,7 +14,7 @@ from pyvrrp.model.scripts import PROCESS_SEARCHES, Command
 from pyvrrp.model.tracked import Tracker, TrackProcess, program_name
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.script_texts import Read, command_text
+from pyvrrp.site.script_texts import Read, command_text
 
 _PROBES: Final = rf"{PROCESS_SEARCHES}|systemctl|service|rc-service|supervisorctl|docker|podman|ss|netstat|lsof"
 _QUERIES: Final = frozenset({"is-active", "is-failed", "status", "show", "inspect"})

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.kernel.listeners import Listener, read_sockets
-from pyvrrp.observe.ports import find_ports
+from pyvrrp.site.ports import find_ports
 from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 
 HAPROXY = "/usr/bin/killall -0 haproxy"

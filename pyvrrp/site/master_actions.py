@@ -10,8 +10,8 @@ from typing import Final, NamedTuple
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
-from pyvrrp.observe.program_settings import Binding
-from pyvrrp.observe.script_texts import SHELLS, Read, texts_of, with_called_scripts
+from pyvrrp.site.program_settings import Binding
+from pyvrrp.site.script_texts import SHELLS, Read, texts_of, with_called_scripts
 
 _HARMLESS: Final = frozenset(
     {

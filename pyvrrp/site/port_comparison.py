@@ -15,11 +15,11 @@ from zlib import crc32
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
-from pyvrrp.observe.master_actions import MasterActions, Start, master_actions
 from pyvrrp.observe.others import ClosedPort
-from pyvrrp.observe.ports import DHCP_PORTS, Origin, Port, find_ports, owners_of, virtual_server_ports
-from pyvrrp.observe.program_settings import DNSMASQ, Binding, binding
-from pyvrrp.observe.script_texts import Read
+from pyvrrp.site.master_actions import MasterActions, Start, master_actions
+from pyvrrp.site.ports import DHCP_PORTS, Origin, Port, find_ports, owners_of, virtual_server_ports
+from pyvrrp.site.program_settings import DNSMASQ, Binding, binding
+from pyvrrp.site.script_texts import Read
 
 _INTERPRETERS: Final = r"python[\d.]*|perl|ruby|node|java|php[\d.]*|(?:ba|da)?sh"
 """Programs whose name says nothing about the service."""

@@ -1,0 +1,10 @@
+"""Answers what kind of site this is. The daemon and the commands ask here, so that they give the same answers.
+
+| question | module | helpers |
+|---|---|---|
+| Which ports does it serve? | `ports` | `tracked_programs`; `vips` has the list of VIPs to test |
+| Would a port be closed here after a takeover? | `port_comparison` | `program_settings` |
+| Is it a gateway? | `gateways` | `nat_sides` finds the instances that a NAT pool needs together |
+| Does it store data? | `stores` | |
+| What does a takeover start? | `master_actions` | `script_texts` reads the user's scripts |
+"""
