@@ -38,11 +38,9 @@ class Sides(NamedTuple):
 
 def find_sides(config: Config) -> Iterator[tuple[VrrpInstance, Sides]]:
     """Yield each instance with its sides. The members of a sync group share their VIPs."""
-    single = {instance.name: instance for instance in config.vrrp_instances}
-    groups = [[single.pop(name) for name in group.members if name in single] for group in config.vrrp_sync_groups]
-    groups += [[instance] for instance in single.values()]
     parents = config.vmac_parents
-    for members in filter(None, groups):
+    for group in config.failover_groups:
+        members = group.members
         places = _first_vips(members, parents)
         takeover_time = max(member.longest_takeover for member in members)
         routers = _virtual_routers(members, parents)
