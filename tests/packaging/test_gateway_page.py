@@ -1,4 +1,4 @@
-"""Plays the pair of gateways of docs/keep-connections.md as it is printed, and breaks its backup in several ways.
+"""Plays the pair of gateways of docs/gateways.md as it is printed, and breaks its backup in several ways.
 
 All tests share one site. Each leaves it healthy, with the first director as master.
 """
@@ -19,7 +19,7 @@ from typing import NamedTuple
 import pytest
 
 from tests.packaging.helpers.director import BootedDirector
-from tests.packaging.helpers.gateway_site import FAILOVER_TEST, SECTION, SERVERS, GatewaySite
+from tests.packaging.helpers.gateway_site import FAILOVER_TEST, PAGE, SERVERS, GatewaySite
 from tests.topology.helpers.gateways import PORT, Talk
 from tests.topology.helpers.net import Host, inside
 
@@ -159,7 +159,7 @@ def test_a_broken_backup_does_not_pass(site: GatewaySite, fault: Fault) -> None:
         if fault.by_test:
             assert fault.by_test in site.first(PLAIN_TEST, 1)
         else:
-            limits = " ".join(SECTION.split()).partition("the test does not cover")[2].partition(".")[0]
+            limits = " ".join(PAGE.split()).partition("the test does not cover")[2].partition(".")[0]
             assert fault.untested in limits
             assert "Check on the other director: failed" in site.first(FAILOVER_TEST, 1)
     finally:

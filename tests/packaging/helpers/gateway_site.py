@@ -1,4 +1,4 @@
-"""The pair of gateways of docs/keep-connections.md under the real systemd, between a client and the Internet."""
+"""The pair of gateways of docs/gateways.md under the real systemd, between a client and the Internet."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from tests.releases import ROOT
 from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until
 
-SECTION = (ROOT / "docs/keep-connections.md").read_text().partition("## A pair of gateways")[2].partition("\n## ")[0]
-START, FAILOVER_TEST = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)
+PAGE = (ROOT / "docs/gateways.md").read_text()
+START, FAILOVER_TEST = re.findall(r"```sh\n(.*?)```", PAGE, re.DOTALL)
 CLIENT, GATEWAY, OUTSIDE = "10.9.0.100", "10.9.0.1", "203.0.113.1"
 SERVERS = {4: "198.51.100.7", 6: "2001:db8:ffff::7"}
 """Addresses in the Internet, which the directors reach by their default routes only."""
@@ -84,7 +84,7 @@ class GatewaySite:
             director("ip -4 address flush dev eth0; ip link add eth1 up type veth peer name peer")
             director.move_cable(net.switch.namespace, f"d{number}-eth1")
             net.switch.run_ip(f"link set d{number}-eth1 master br1 up")
-            for path, text in printed_files(SECTION).items():
+            for path, text in printed_files(PAGE).items():
                 director.write(path, text if director is self.first else for_second_director(text))
             director(ifup_commands(director(f"cat {INTERFACES}")))
             director(f"umask 077; echo {key} >{KEY}")

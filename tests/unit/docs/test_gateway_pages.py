@@ -10,7 +10,7 @@ import pytest
 DOCS = Path(__file__).parents[3] / "docs"
 
 
-@pytest.mark.parametrize("page", ["keep-connections.md", "internet-connection.md"])
+@pytest.mark.parametrize("page", ["gateways.md", "internet-connection.md"])
 def test_the_commands_save_forwarding_for_both_ip_versions(page: str) -> None:
     saved = re.findall(r"sysctl -w (.*) \| tee -a /etc/sysctl\.d/", (DOCS / page).read_text())
     assert set(" ".join(saved).split()) == {"net.ipv4.ip_forward=1", "net.ipv6.conf.all.forwarding=1"}
