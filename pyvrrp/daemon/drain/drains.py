@@ -439,7 +439,8 @@ def _states_with(states: Sequence[InstanceSnapshot], vips: Collection[str]) -> l
 
 def _name(config: Config, instance: VrrpInstance) -> str:
     """The name of the instance in commands: that of its sync group, if it is in one."""
-    return next((group.name for group in config.vrrp_sync_groups if instance.name in group.members), instance.name)
+    group = config.groups_by_member().get(instance.name)
+    return instance.name if group is None else group.name
 
 
 def _snapshot(drain: Drain) -> DrainSnapshot:

@@ -31,7 +31,7 @@ from pyvrrp.site.script_texts import read_script
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
     from pyvrrp.model.scripts import Command
-    from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
+    from pyvrrp.model.vrrp import VrrpInstance
 
 _SAMPLES: Final = 4
 """How many addresses and clients a segment names."""
@@ -69,11 +69,10 @@ def check_neighbor(peer: str) -> None:
 
 def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[BackupAction, ...]:
     """Return the units that stop and the scripts that run when these instances become backups."""
-    names, actions = {instance.name for instance in instances}, []
-    groups = [group for group in config.vrrp_sync_groups if not names.isdisjoint(group.members)]
-    blocks: list[VrrpInstance | SyncGroup] = [*instances, *groups]
+    groups = config.groups_with(instance.name for instance in instances)
+    actions: list[BackupAction] = []
     scripts: list[tuple[str, Command | None]] = []
-    for block in blocks:
+    for block in (block for group in groups for block in group.blocks):
         if block.notify:
             scripts += [("notify_backup", block.notify.notify_backup), ("notify", block.notify.notify)]
         if block.options:

@@ -50,12 +50,7 @@ def draining_groups(config: Config) -> list[Group]:
 
 
 def all_groups(config: Config) -> list[Group]:
-    group_of = {member: group.name for group in config.vrrp_sync_groups for member in group.members}
-    groups: dict[tuple[str, bool], Group] = {}
-    for instance in config.vrrp_instances:
-        name = group_of.get(instance.name, instance.name)
-        groups.setdefault((name, instance.name in group_of), Group(name, [])).instances.append(instance)
-    return list(groups.values())
+    return [Group(group.name, list(group.members)) for group in config.failover_groups]
 
 
 def merged(groups: Iterable[Group], key: Callable[[Group], Hashable]) -> list[Group]:

@@ -84,10 +84,7 @@ class History:
         """The last failover test of each instance or sync group of the configuration."""
         tests = {**self._writer.former_tests, **self._tests}
         config = self._config() if tests else Config()
-        names = {
-            *(instance.name for instance in config.vrrp_instances),
-            *(group.name for group in config.vrrp_sync_groups),
-        }
+        names = {block.name for block in config.blocks}
         return tuple(test for name, test in tests.items() if name in names)
 
     def add(self, notes: Iterable[Note]) -> None:

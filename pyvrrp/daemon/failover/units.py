@@ -34,10 +34,8 @@ class UnitsOutcome(NamedTuple):
 
 def units_of(config: Config, instances: Sequence[VrrpInstance]) -> list[str]:
     """Return the units that run while these instances are master."""
-    names = {instance.name for instance in instances}
-    groups = (group for group in config.vrrp_sync_groups if not names.isdisjoint(group.members))
-    options = [*(instance.options for instance in instances), *(group.options for group in groups)]
-    return [unit for block in options if block is not None for unit in block.run_unit]
+    groups = config.groups_with(instance.name for instance in instances)
+    return [unit for group in groups for unit in group.run_units]
 
 
 async def watch_units(

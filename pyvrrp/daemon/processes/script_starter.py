@@ -27,10 +27,9 @@ def _vrrp_scripts(config: Config) -> Iterator[Command | None]:
     if (fifos := config.global_defs.fifos) is not None:
         yield from (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script)
     yield from (tracked.script for tracked in config.vrrp_scripts)
-    for owners in (config.vrrp_instances, config.vrrp_sync_groups):
-        for notify in filter(None, (owner.notify for owner in owners)):
-            yield from (notify.notify_master, notify.notify_backup, notify.notify_fault, notify.notify_stop)
-            yield from (notify.notify_deleted, notify.notify_master_rx_lower_pri, notify.notify)
+    for notify in filter(None, (block.notify for block in config.blocks)):
+        yield from (notify.notify_master, notify.notify_backup, notify.notify_fault, notify.notify_stop)
+        yield from (notify.notify_deleted, notify.notify_master_rx_lower_pri, notify.notify)
 
 
 def _checkers_scripts(config: Config) -> Iterator[Command | None]:

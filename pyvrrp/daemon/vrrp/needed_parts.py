@@ -28,5 +28,5 @@ def needs_devices(config: Config) -> bool:
 def needs_notifications(config: Config) -> bool:
     """Whether it has notify scripts, FIFOs or mail."""
     definitions = config.global_defs
-    scripts = [i.notify for i in config.vrrp_instances] + [g.notify for g in config.vrrp_sync_groups]
+    scripts = (block.notify for block in config.blocks)
     return definitions.fifos is not None or definitions.mail is not None or any(scripts)

@@ -177,12 +177,9 @@ class _Group:
 
 def _groups(case: Case) -> Iterator[_Group]:
     stack = _Stack(case.host)
-    single = {instance.name: instance for instance in case.instances}
-    for group in case.config.vrrp_sync_groups:
-        members = [single.pop(name) for name in group.members if name in single]
-        yield _Group(case, stack, members, group.tracked)
-    for instance in single.values():
-        yield _Group(case, stack, [instance], [])
+    for group in case.config.failover_groups:
+        tracked = [] if group.sync_group is None else group.sync_group.tracked
+        yield _Group(case, stack, list(group.members), tracked)
 
 
 def hidden_cables(case: Case) -> Iterator[ConfigProblem]:

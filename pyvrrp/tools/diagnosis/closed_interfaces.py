@@ -16,8 +16,8 @@ def settled_vips(case: Case) -> set[Address]:
     fifos = case.config.global_defs.fifos
     if (fifos and (fifos.notify_fifo or fifos.vrrp_notify_fifo)) or any(instance.vmacs for instance in case.instances):
         return set()
-    for blocks in (case.instances, case.config.vrrp_sync_groups):
-        if any(one.notify or (one.options and (one.options.run_unit or one.options.dhcp_address)) for one in blocks):
+    for block in case.config.blocks:
+        if block.notify or (block.options and (block.options.run_unit or block.options.dhcp_address)):
             return set()
     masters = {snapshot.name for snapshot in case.snapshots if snapshot.is_master}
     return {vip.address for instance in case.instances if instance.name in masters for vip in instance.addresses}

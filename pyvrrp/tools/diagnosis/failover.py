@@ -10,6 +10,7 @@ from pyvrrp.config.vrrp.authentication import UNSIGNED
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.clouds import PROVIDERS
 from pyvrrp.model.config import Config
+from pyvrrp.model.failover_groups import run_units_of
 from pyvrrp.model.tracked import Tracker, program_name, unit_name
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import OWNER_PRIORITY, Address, Network
@@ -239,9 +240,8 @@ def quick_takeovers(case: Case) -> Iterator[ConfigProblem]:
 
 def units(case: Case) -> Iterator[ConfigProblem]:
     """Units of run_unit that more than one instance has, and how they are checked."""
-    defined: tuple[VrrpInstance | SyncGroup, ...] = (*case.instances, *case.config.vrrp_sync_groups)
     users: dict[str, list[VrrpInstance | SyncGroup]] = {}
-    for owner in defined:
+    for owner in case.config.blocks:
         if owner.options is None:
             continue
         for unit in dict.fromkeys(owner.options.run_unit):
@@ -255,9 +255,9 @@ def units(case: Case) -> Iterator[ConfigProblem]:
             yield case.problem(line, message, f"only {names[-1]} counts", fix, Severity.ERROR)
     if not users:
         return
+    group_of = case.config.groups_by_member()
     for instance in case.instances:
-        groups = [instance, *(group for group in case.config.vrrp_sync_groups if instance.name in group.members)]
-        runs = sorted(unit for unit, found in users.items() if any(group in found for group in groups))
+        runs = sorted(run_units_of(filter(None, (instance, group_of[instance.name].sync_group))))
         if not runs:
             continue
         for kind, track in instance.tracked:

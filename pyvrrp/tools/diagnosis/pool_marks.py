@@ -71,8 +71,7 @@ def _other_source(case: Case, marks: Marks, version: int, *, has_tc: bool) -> st
     """Returns what else could set a mark."""
     if marks.has_unknown_values(version):
         return "a rule that computes or restores marks"
-    notifies = [instance.notify for instance in case.instances] + [g.notify for g in case.config.vrrp_sync_groups]
-    if len(case.mastered) < len(case.instances) and any(n and (n.notify_master or n.notify) for n in notifies):
+    if len(case.mastered) < len(case.instances) and case.config.master_scripts:
         return "a notify script of the master"
     return "a tc filter" if has_tc else None
 

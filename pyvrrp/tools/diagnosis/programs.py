@@ -157,13 +157,7 @@ def clock(case: Case) -> Iterator[ConfigProblem]:
 def units(case: Case) -> Iterator[ConfigProblem]:
     """The units of run_unit, which only pyvrrpd may start."""
     config, host = case.loaded.config, case.host
-    options = [
-        *(instance.options for instance in config.vrrp_instances),
-        *(group.options for group in config.vrrp_sync_groups),
-    ]
-    found = list(
-        dict.fromkeys(unit for block_options in options if block_options is not None for unit in block_options.run_unit)
-    )
+    found = config.run_units
     if found and not host.has_dbus:
         message, effect = "the Python package dbus-fast is missing", "run_unit does nothing"
         yield finding("run-unit", message, effect, install_python_package("dbus-fast"))

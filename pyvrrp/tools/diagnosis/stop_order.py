@@ -38,11 +38,8 @@ def stop_order(case: Case) -> Iterator[ConfigProblem]:
     if not units:  # nothing shows which of the programs on all addresses is for the clients
         others = (socket for socket in services(case.host.listeners) if socket.port not in ADMIN_PORTS)
         units, severity = _units(others, vips), Severity.NOTICE
-    options = [
-        *(instance.options for instance in instances),
-        *(group.options for group in case.config.vrrp_sync_groups),
-    ]
-    units -= {own, *(unit for found in options if found for unit in found.run_unit)}  # the handover stops those
+    stopped_by_handover = {unit for group in case.config.groups_with(names) for unit in group.run_units}
+    units -= {own, *stopped_by_handover}
     if not units or (order := case.host.unit_order(own)) is None:
         return
     for unit in sorted(units - order.stop_later):

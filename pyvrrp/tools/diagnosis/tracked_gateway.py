@@ -125,8 +125,7 @@ def cut_off_instances(case: Case) -> set[str]:
 
 
 def _with_sync_groups(case: Case, names: set[str]) -> set[str]:
-    groups = (group for group in case.config.vrrp_sync_groups if not names.isdisjoint(group.members))
-    return names.union(*(group.members for group in groups))
+    return names.union(*(group.member_names for group in case.config.groups_with(names)))
 
 
 def silent_routers(case: Case) -> Iterator[ConfigProblem]:

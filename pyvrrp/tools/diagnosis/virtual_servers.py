@@ -77,11 +77,7 @@ def announced_to_neighbors(case: Case) -> Iterator[ConfigProblem]:
 def missing_addresses(case: Case) -> Iterator[ConfigProblem]:
     """Virtual servers whose address no director has, unless a script adds it."""
     config, held = case.config, case.host.own_addresses
-    notifies = [
-        *(instance.notify for instance in config.vrrp_instances),
-        *(group.notify for group in config.vrrp_sync_groups),
-    ]
-    if not held or not case.instances or any(notify and (notify.notify_master or notify.notify) for notify in notifies):
+    if not held or not case.instances or config.master_scripts:
         return
     lists = [instance.virtual_ipaddress + instance.virtual_ipaddress_excluded for instance in case.instances]
     reachable = {*held, *(vip.address for found in (*lists, config.static_ipaddress) for vip in found)}
