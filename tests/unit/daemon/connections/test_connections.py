@@ -371,10 +371,10 @@ async def test_a_master_that_may_not_read_conntrack_says_so_in_its_status() -> N
     table, supervisor = Mock(read_in_parts=Mock(side_effect=[denied, [], []])), Supervisor()
     role = master.Master(PLACE, table, cast(Any, supervisor))
     role._directors[Mock()] = Mock(withheld=False)
-    await role._forwarded()
+    await role._poll()
     assert role._check_problems() == [str(denied)]
     assert supervisor.events == [str(denied)]
-    await role._forwarded()
+    await role._poll()
     assert role._check_problems() == []
     role._directors.clear()
     await role.stop(taken_over=False)
