@@ -13,7 +13,7 @@ from tests.topology.helpers.lab import Lab, instance
 pytestmark = pytest.mark.root
 
 
-@pytest.mark.parametrize("page", ["keep-connections.md", "internet-connection.md"])
+@pytest.mark.parametrize("page", ["gateways.md", "internet-connection.md"])
 def test_the_command_adds_the_forward_rule_for_the_vmac_device(lab: Lab, page: str) -> None:
     (rules,) = re.findall(r"```nft\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
     host, file = lab.hosts["d1"], conf(lab.directory, instance(more="use_vmac"))
