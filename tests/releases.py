@@ -40,7 +40,7 @@ VERSIONS = {
 
 
 def require_upgrade_in_place(commit: str | None) -> None:
-    """Skip the test if a running daemon of this commit cannot use new files. CHANGELOG.md states this limit."""
+    """Skip the test if a running daemon of this commit cannot use new files. older-releases.md states this limit."""
     if commit == "287b4ef" and sys.version_info >= (3, 15):
         pytest.skip("with Python 3.15, dataclasses makes 287b4ef load its own table of old names before the upgrade")
 
