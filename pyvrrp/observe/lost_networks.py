@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import replace
 from typing import Final
 
-from pyvrrp.core.vrrp.snapshot import Cause, GatewaySnapshot, InstanceSnapshot
+from pyvrrp.core.vrrp.snapshot import DEVICE_FAULTS, Cause, GatewaySnapshot, InstanceSnapshot
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.observe.others import OtherDirector, may_be_cut_off, own_addresses
+from pyvrrp.observe.others import SERVICE_FAULTS, OtherDirector, may_be_cut_off, own_addresses
 from pyvrrp.units import SECOND, Instant, Micros
 
 _NOTICE_DELAY: Final[Micros] = 30 * SECOND
 """A master notices within this time that its connection to another director is dead."""
-_REPORTS_CUT_OFF: Final = "it is cut off"
-"""How the `problem` of another director begins if track_gateway keeps it in FAULT."""
-_DEVICE_FAULTS: Final = (Cause.INTERFACE_DOWN, Cause.INTERFACE_MISSING)
 
 
 # ---- The network of the advertisements, which is usually that of the clients.
@@ -46,7 +42,7 @@ def find_cut_off_masters(
 def _is_lost_too(other: OtherDirector, master: InstanceSnapshot, router_silent_since: Instant) -> bool:
     if other.is_there:  # they may be connected through another network
         theirs = other.counterparts({master.name: own_addresses(master)}).get(master.name)
-        return theirs is not None and theirs.problem.startswith(_REPORTS_CUT_OFF)
+        return theirs is not None and theirs.reports_cut_off
     if other.problem:  # it does not connect even if the network works
         return False
     # A director that was still connected without the router has shown that the network works.
@@ -106,12 +102,6 @@ def _would_hear_a_master(members: Sequence[InstanceSnapshot], silent: Collection
 def _lost_devices(instance: InstanceSnapshot) -> Iterable[str] | None:
     """The devices that keep the instance in FAULT. None if it also has another fault of the network."""
     failed = (tracker for tracker in instance.failed_trackers if tracker.kind == Tracker.INTERFACE)
-    devices = [tracker.name for tracker in failed if not tracker.weight]
-    other_faults = []
-    for fault in instance.faults:
-        cause, _, detail = fault.partition(": ")
-        if cause in _DEVICE_FAULTS:
-            devices.append(detail.partition(",")[0])  # `eth1, which carries a virtual address`
-        elif cause != Cause.TRACKED_INTERFACE:
-            other_faults.append(fault)
-    return None if may_be_cut_off(replace(instance, faults=tuple(other_faults))) else devices
+    tracked = [tracker.name for tracker in failed if not tracker.weight]
+    known_causes = {*DEVICE_FAULTS, Cause.TRACKED_INTERFACE, *SERVICE_FAULTS}
+    return [*tracked, *instance.devices_of_faults] if known_causes.issuperset(instance.causes_of_faults) else None

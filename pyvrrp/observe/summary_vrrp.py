@@ -114,7 +114,8 @@ def refused_signature(instance: InstanceSnapshot, taken: Micros) -> str | None:
         return None
     reason, at = instance.last_reject or "", instance.last_reject_at or 0
     is_current = at >= instance.since and taken - at <= master_timeout(instance.master_advert_int)
-    if is_current and "sign" in reason.partition("(")[0] and (instance.is_master or not has_master(instance, taken)):
+    has_no_other_master = instance.is_master or not has_master(instance, taken)
+    if is_current and instance.last_reject_was_for_signature and has_no_other_master:
         return reason.removesuffix(f", from {instance.last_reject_source}")
     return None
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from pyvrrp.core.vrrp.other_masters import SplitBrain
 from pyvrrp.core.vrrp.receiver import ReceivedAdvert
 from pyvrrp.core.vrrp.resources import routing_snapshots
-from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, AddressSnapshot, InstanceSnapshot
+from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, AddressSnapshot, Cause, InstanceSnapshot
 from pyvrrp.core.vrrp.unit_checks import describe_unnamed
 from pyvrrp.model.vrrp import State, describe_own_addresses, describe_unreachable
 from pyvrrp.sentences import listing
@@ -51,6 +51,7 @@ def take_snapshot(machine: Machine, group: str | None, listens_from: Micros = 0)
         last_advert=instance.current_master.last_advert_at,
         last_reject=instance.receiver.last_reject,
         last_reject_source=instance.receiver.last_reject_source,
+        last_reject_counter=instance.receiver.last_reject_counter,
         last_reject_at=instance.receiver.rejected_at,
         last_reject_membership=instance.receiver.rejected_membership,
         strangers=tuple(instance.strangers.by_source.values()),
@@ -64,6 +65,8 @@ def take_snapshot(machine: Machine, group: str | None, listens_from: Micros = 0)
         warnings=_warnings(machine),
         faults=tuple(f"{cause.value}: {text}" for cause, text in machine.faults.items())
         + tuple(f"waiting for the first result of script {name}" for name in machine.awaited_scripts),
+        fault_causes=(*machine.faults, *(Cause.STARTUP for _ in machine.awaited_scripts)),
+        lost_devices=instance.lost_devices() if machine.faults else (),
         sync_group=group,
         addresses=tuple(
             AddressSnapshot(

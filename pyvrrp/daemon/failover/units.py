@@ -6,7 +6,6 @@ import asyncio
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.daemon.units import FINISHED, RUNS
 from pyvrrp.sentences import listing
 
 if TYPE_CHECKING:
@@ -18,7 +17,6 @@ if TYPE_CHECKING:
 _STEADY_SECONDS: Final = 2.5
 """A unit must run this long without a failure. systemd calls most services active before they have read their files."""
 _POLL_SECONDS: Final = 0.1
-_STARTED: Final = (RUNS, FINISHED)
 
 
 class UnitsOutcome(NamedTuple):
@@ -55,7 +53,7 @@ async def watch_units(
             units, since = latest, now
         if not units and not expected:
             return UnitsOutcome()
-        have_started = bool(units) and all(unit.text in _STARTED for unit in units or ())
+        have_started = bool(units) and all(unit.has_started for unit in units or ())
         if have_started and now - since >= _STEADY_SECONDS:
             return UnitsOutcome(running=[unit.unit for unit in units or ()])
         has_failed = any(not unit.is_well or unit.failures for unit in units or ())
@@ -73,4 +71,4 @@ def _judge(units: Sequence[OtherUnit], expected: Sequence[str]) -> UnitsOutcome:
         return UnitsOutcome(failure=listing(failed, short=True))
     if unsteady := [f"its unit {unit.unit} has failed and was started again" for unit in units if unit.failures]:
         return UnitsOutcome(failure=listing(unsteady, short=True))
-    return UnitsOutcome(starting=[unit.unit for unit in units if unit.text not in _STARTED] or expected)
+    return UnitsOutcome(starting=[unit.unit for unit in units if not unit.has_started] or expected)

@@ -21,7 +21,7 @@ from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.daemon.units import UnitsProcess
 from pyvrrp.kernel.forwarding import is_guest_bridge
 from pyvrrp.kernel.throttle import Throttle
-from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, predict_takeovers
+from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, UnitPhase, predict_takeovers
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict
@@ -218,14 +218,15 @@ def test_the_units_reach_the_other_director_with_their_failures() -> None:
     told(others, {"director": "{}"})
     assert seen(others, own).units is None, "an earlier release"
 
-    def report(text: str) -> list[tuple[str, int]]:
-        units.reported(UnitSnapshot(owner="web", unit="vpn.service", is_well=True, text=text))
+    def report(text: str, phase: UnitPhase = UnitPhase.PENDING) -> list[tuple[str, int]]:
+        units.reported(UnitSnapshot(owner="web", unit="vpn.service", is_well=True, text=text, phase=phase))
         told(others, own.describe_units(units.describe()))
         return [(unit.text, unit.failures) for unit in seen(others, own).units]
 
-    assert report("should run, but has ended") == [("should run, but has ended", 1)]
-    assert report("runs") == [("runs", 1)]
-    assert report("is stopped") == [("is stopped", 0)]
+    assert report("should run, but has ended", UnitPhase.FAILED) == [("should run, but has ended", 1)]
+    assert report("works", UnitPhase.STARTED) == [("works", 1)]
+    assert seen(others, own).units[0].has_started
+    assert report("is stopped", UnitPhase.STOPPED) == [("is stopped", 0)]
     assert report("a\nb")[0][0].isprintable()
     told(others, {UNITS: '[{"unit": 1}]'})
     assert seen(others, own).units is None
