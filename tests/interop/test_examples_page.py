@@ -113,6 +113,8 @@ def test_both_programs_find_no_problem(lab: Lab, scripts: Path) -> None:
     host, file = lab.hosts["d1"], scripts / "keepalived.conf"
     host.add_address("eth0", "10.0.0.1/24")
     for title in SECTIONS:
+        if title == "Source NAT for real servers":  # it has only commands, which tests/chaos plays
+            continue
         text = example(title, scripts)
         file.write_text(combined(scripts, title) if "..." in text else text)
         assert theirs(host, file) == (0, ""), title

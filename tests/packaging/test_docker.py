@@ -34,9 +34,8 @@ def blocks(heading: str) -> list[str]:
 (BUILD,) = blocks("Build the image")
 INIT, START, TEST = blocks("Start a pair")
 (RUN,) = blocks("Docker and Podman")
-PUBLISH, WEB_CHECK, TRACK_WEB = blocks("A service in a container")
-(DNS_COMMAND,) = re.findall(r"`(/usr/bin/dig .*?)`", PAGE)
-CHECKS = f'{WEB_CHECK}vrrp_script dns {{\nscript "{DNS_COMMAND}"\ninterval 2\nfall 2\n}}\n'
+PUBLISH, SCRIPT_USER, WEB_CHECK, DNS_CHECK, TRACK_WEB = blocks("A service in a container")
+CHECKS = SCRIPT_USER + WEB_CHECK + DNS_CHECK
 TRACK = TRACK_WEB.replace("web", "web\ndns")
 
 VIP6 = "2001:db8::10"

@@ -14,7 +14,8 @@ from tests.kernel.helpers.web_service_page import ADDRESSES, ON, played
 from tests.topology.helpers.machines import Machines, commands
 from tests.waiting import until
 
-PAGE = (Path(__file__).parents[3] / "docs/reference/source-nat.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs/examples.md").read_text()
+SECTION = PAGE.split("\n## Source NAT for real servers\n")[1].partition("\n## ")[0]
 DIRECTORS = ON["each director"]
 OUTSIDE = "192.0.2.99"
 
@@ -55,7 +56,7 @@ def try_the_cure_of_doctor(machines: Machines) -> None:
 def try_the_guide(machines: Machines) -> None:
     assert pages(machines, "web1") == {"failed"}
     assert pages(machines, "web1", OUTSIDE) == {"failed"}
-    for where, block in commands(PAGE, ON):
+    for where, block in commands(SECTION, ON):
         machines.play(where, block)
     until_served(machines, "web1", "client", *DIRECTORS)
     until(lambda: pages(machines, "web1", OUTSIDE) == {"client"}, "a web server reaches the outside")
