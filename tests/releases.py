@@ -35,6 +35,7 @@ VERSIONS = {
     "60f2c43a": "0.11.0",
     "f364234e": "0.12.0",
     "585b7c90": "0.13.0",
+    "d224d33a": "0.14.0",
 }
 """The version of each commit, from the oldest."""
 
