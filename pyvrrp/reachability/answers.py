@@ -10,6 +10,7 @@ from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.net import Address, Interface
 
 DNS_PORT: Final = 53
+_SIP_PORT: Final = 5060
 PARTLY_TESTED: Final = "the test may not have reached every real server"
 ARP_LIMIT: Final = "the configuration's limit for ARP and neighbor discovery left no time"
 
@@ -45,6 +46,15 @@ class Port:
     @property
     def is_dns(self) -> bool:
         return self.protocol == "udp" and self.number == DNS_PORT
+
+    @property
+    def is_sip(self) -> bool:
+        return self.protocol == "udp" and self.number == _SIP_PORT
+
+    @property
+    def has_request(self) -> bool:
+        """Whether a test knows how to get an answer from it."""
+        return self.protocol == "tcp" or self.is_dns or self.is_sip
 
     def __str__(self) -> str:
         return f"{self.number}/{self.protocol}"

@@ -17,10 +17,11 @@ from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result
 from pyvrrp.units import seconds
-from pyvrrp.wire import dns
+from pyvrrp.wire import dns, sip
 
 NO_QUESTION: Final = "its protocol is unknown"
-"""Why a UDP port other than that of DNS cannot be asked."""
+"""Why a UDP port other than those of DNS and SIP cannot be asked."""
+_NO_SIP_RESPONSE: Final = "a SIP server may ignore OPTIONS from an unknown sender"
 _WATCH_SECONDS: Final = 0.3
 _RESET_AT_CLOSE: Final = struct.pack("ii", 1, 0)
 
@@ -110,7 +111,8 @@ class Datagrams:
     """What is sent to a UDP port, and what the replies mean.
 
     A name server gets a query for localhost, then one for its version. Nearly all answer one of them without their
-    upstream servers. Other ports get an empty datagram, which shows only whether the port is closed.
+    upstream servers. A SIP server gets one OPTIONS request, which it may ignore. Other ports get an empty datagram,
+    which shows only whether the port is closed.
     """
 
     COUNT: Final = 2
@@ -118,11 +120,14 @@ class Datagrams:
     def __init__(self, port: Port, vip: Address) -> None:
         self._port, self._vip = port, vip
         self._identifier = int.from_bytes(os.urandom(2), "big")
+        self._token = os.urandom(8).hex()
 
     def __iter__(self) -> Iterator[bytes]:
         if self._port.is_dns:
             yield dns.query(self._identifier, "localhost", "A")
             yield dns.query(self._identifier ^ 1, "version.bind", "TXT", dns.CHAOS)
+        elif self._port.is_sip:
+            yield sip.options(self._vip, self._token)
         else:
             yield b""
 
@@ -131,8 +136,10 @@ class Datagrams:
         code = dns.rcode(reply, self._identifier) if self._port.is_dns else None
         if self._port.is_dns and code is None and dns.rcode(reply, self._identifier ^ 1) is None:
             return None
+        if self._port.is_sip and not sip.is_response(reply, self._token):
+            return None
         if sender != self._vip:
-            is_reply = self._port.is_dns or sender in self._port.ops_servers
+            is_reply = self._port.has_request or sender in self._port.ops_servers
             return PortAnswer(self._port, Result.OTHER_ADDRESS, sender=sender) if is_reply else None
         return PortAnswer(self._port, Result.ANSWERED, rcode=code)
 
@@ -140,4 +147,4 @@ class Datagrams:
     def silence(self) -> PortAnswer:
         if self._port.is_dns:
             return PortAnswer(self._port, Result.SILENT)
-        return PortAnswer(self._port, Result.NOT_ASKED, NO_QUESTION)
+        return PortAnswer(self._port, Result.NOT_ASKED, _NO_SIP_RESPONSE if self._port.is_sip else NO_QUESTION)

@@ -57,7 +57,7 @@ async def ask_async(
     """Ask in the network namespace of this thread. Returns one answer for each VIP, in order. Raises KernelError.
 
     `virtual`: the VIPs of other instances, which are not this machine's own addresses. `timeout`: for each of at most
-    three steps (ARP, socket, frames). `thorough`: send other UDP ports than 53 an empty datagram, to find closed ones,
+    three steps (ARP, socket, frames). `thorough`: send unknown UDP ports an empty datagram, to find closed ones,
     watch the `Reaction` to TCP connections, and open several connections to each virtual server.
     If the configuration limits ARP, the first VIPs get the first turns, and all together can take some seconds longer.
     """
@@ -267,6 +267,8 @@ class _Asker:
         port = answer.port
         if not self._thorough:
             return answer
+        if port.is_sip and port.connections:  # a proxy may ban the sender of many requests
+            return _as_partial(answer, "it sends only one SIP request")
         if port.connections > self._connections_left:
             return _as_partial(answer, "there are too many ports. Name this one with --port")
         if any(server in way.local for server in port.tunnel_servers):  # this machine does not answer its own address
@@ -284,7 +286,7 @@ class _Asker:
     def _why_not(self, vip: Vip, way: Way, port: Port) -> str:
         if port.number == 0:
             return "the virtual server is for all ports"
-        if port.protocol != "tcp" and not port.is_dns and not (self._thorough and port.protocol == "udp"):
+        if not port.has_request and not (self._thorough and port.protocol == "udp"):
             return sockets.NO_QUESTION
         if vip.is_here and port.is_virtual_server:
             return "a virtual server must be tested from another machine"
@@ -315,6 +317,7 @@ def _why_no_proof(vip: Vip, way: Way, answer: PortAnswer) -> str:
         is_neighbor = answer.sender in way.source.network
         return f"the real server {answer.sender} is in this network, and answers directly" if is_neighbor else ""
     network = vip.address.network
-    if network.num_addresses > 1 and vip.address.ip not in way.source.network and answer.port.is_dns:
+    is_outside = network.num_addresses > 1 and vip.address.ip not in way.source.network
+    if is_outside and (answer.port.is_dns or answer.port.is_sip):
         return f"this machine is not in {network}, and gets the answer from {answer.sender}"
     return ""

@@ -2,6 +2,7 @@
 
 These are the ports of virtual servers, of sockets that are bound to a VIP, and of the programs that an instance tracks.
 Any other program on a wildcard address, such as sshd, is reachable through a VIP too, but is not its service.
+`temporary_ports` has the rules for ports that another director need not have.
 """
 
 from __future__ import annotations
@@ -21,13 +22,15 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.reachability import answers
 from pyvrrp.site.script_texts import Read
+from pyvrrp.site.temporary_ports import EPHEMERAL as EPHEMERAL  # noqa: PLC0414
+from pyvrrp.site.temporary_ports import by_program
 from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 
-EPHEMERAL: Final = 32768
-"""From this port on, the kernel has probably chosen the number."""
 DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))
 """DHCP clients send broadcasts, so a wildcard socket serves no VIP. Often only one of two DNS servers has it."""
+_SSH: Final = 22
 _DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.daemon\."
 """The name and the command line of a process of this daemon."""
 
@@ -39,6 +42,10 @@ class Origin(Enum):
     BOUND = "bound to the VIP"
     TRACKED = "tracked program"
     """It listens on a wildcard address."""
+    GUESSED = "any program"
+    """Only from `guess_ports`: it listens on a wildcard address."""
+    ELSEWHERE = "tracked program on another address"
+    """Only from `guess_ports`: it has forgotten the VIP, or a firewall rule leads clients to it, or it is a helper."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -54,6 +61,8 @@ class Port:
     """The name of the process; empty for a virtual server, or if this user may not see it."""
     listener: Listener | None = None
     """None for a virtual server."""
+    is_on_all_addresses: bool = False
+    """Its program has a wildcard address, or binds each address of the machine, as named does."""
 
 
 class ServiceSockets:
@@ -97,8 +106,23 @@ class ServiceSockets:
         Such a socket counts only if its program is tracked, or if it is a DNS server.
         """
         for listener in self._by_address.get(vip, ()):
-            if _place(listener) not in self._on_loopback or listener.port == 53 or _belongs_to(listener, targets):
+            if not self._is_on_all_addresses(listener) or listener.port == 53 or _belongs_to(listener, targets):
                 yield listener
+
+    def port(self, vip: Address, listener: Listener, origin: Origin) -> Port:
+        """Describes a socket as a port of a VIP."""
+        return Port(
+            address=vip,
+            protocol=listener.protocol,
+            number=listener.port,
+            origin=origin,
+            program=program_of(listener),
+            listener=listener,
+            is_on_all_addresses=self._is_on_all_addresses(listener),
+        )
+
+    def _is_on_all_addresses(self, listener: Listener) -> bool:
+        return listener.address.is_unspecified or _place(listener) in self._on_loopback
 
 
 def read_own_addresses() -> set[Address]:
@@ -124,10 +148,10 @@ def find_ports(
     def ports_of(instance: VrrpInstance, vip: VirtualAddress, targets: tuple[Target, ...]) -> Iterator[Port]:
         yield from balanced.get(vip.address, ())
         for listener in sockets.bound(vip.address, targets):
-            yield _port(vip, listener, Origin.BOUND)
+            yield sockets.port(vip.address, listener, Origin.BOUND)
         for listener in wildcards(targets):
             if listener.accepts(vip.address) and listener.device in ("", vip.dev, instance.interface):
-                yield _port(vip, listener, Origin.TRACKED)
+                yield sockets.port(vip.address, listener, Origin.TRACKED)
 
     found: dict[str, list[Port]] = {}
     for instance in config.vrrp_instances:
@@ -140,6 +164,40 @@ def find_ports(
     return found
 
 
+def guess_ports(
+    config: Config, listeners: Collection[Listener], read: Read, own_addresses: Iterable[Address] = ()
+) -> dict[str, list[Port]]:
+    """Returns the ports that a failover test can try if `find_ports` has found none, by the name of the instance."""
+    sockets = ServiceSockets(config, listeners, read, own_addresses)
+    wildcards = [listener for listener in sockets.all if listener.address.is_unspecified and _may_be_service(listener)]
+    wildcards = [listener for listener in wildcards if listener.port < EPHEMERAL] or wildcards
+    vips = config.vips
+
+    def ports_of(vip: Address, tracked: Iterable[Listener]) -> Iterable[Port]:
+        ports: dict[tuple[int, str], Port] = {}
+        for listener in tracked:
+            if listener.address.version == vip.version and listener.address not in vips:
+                ports[listener.port, listener.protocol] = sockets.port(vip, listener, Origin.ELSEWHERE)
+        for listener in wildcards:
+            if listener.accepts(vip):
+                ports[listener.port, listener.protocol] = sockets.port(vip, listener, Origin.GUESSED)
+        return ports.values()
+
+    found: dict[str, list[Port]] = {}
+    for instance in config.vrrp_instances:
+        tracked = [listener for listener in sockets.tracked(sockets.targets(instance)) if _may_be_service(listener)]
+        addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
+        found[instance.name] = [port for vip in addresses for port in ports_of(vip, tracked)]
+    return found
+
+
+def _may_be_service(listener: Listener) -> bool:
+    """Whether other machines can reach the socket, and a test can get an answer from it. SSH does not count."""
+    is_local = listener.address.is_loopback or listener.address.is_link_local
+    is_ssh = listener.port == _SSH or program_of(listener) == "sshd"
+    return answers.Port(listener.port, listener.protocol).has_request and not is_local and not is_ssh
+
+
 def program_of(listener: Listener) -> str:
     """The name of the program that has a socket; empty if it is not known."""
     return next((owner.name for owner in owners_of(listener)), "")
@@ -148,13 +206,6 @@ def program_of(listener: Listener) -> str:
 def owners_of(listener: Listener) -> Iterator[Process]:
     """Yields the processes that serve a socket. systemd keeps those of socket units open, but serves none."""
     return (owner for owner in listener.owners if owner.name != "systemd")
-
-
-def _port(vip: VirtualAddress, listener: Listener, origin: Origin) -> Port:
-    protocol, number, program = listener.protocol, listener.port, program_of(listener)
-    return Port(
-        address=vip.address, protocol=protocol, number=number, origin=origin, program=program, listener=listener
-    )
 
 
 def _belongs_to(listener: Listener, targets: Iterable[Target]) -> bool:
@@ -174,18 +225,11 @@ def virtual_server_ports(config: Config) -> Iterator[Port]:
 
 
 def services(listeners: Collection[Listener]) -> Iterator[Listener]:
-    """Yields the sockets, except those of this daemon and those whose port changes at each start."""
-    with_low_port = {program_of(listener) for listener in listeners if listener.port < EPHEMERAL} - {""}
+    """Yields the sockets, except those of this daemon and those with a temporary port."""
+    programs = by_program((program_of(listener), listener.protocol, listener.port) for listener in listeners)
     for listener in listeners:
-        if listener.port >= EPHEMERAL and _is_temporary(listener, with_low_port):
+        is_bound = not listener.address.is_unspecified
+        if programs[program_of(listener)].is_temporary(listener.protocol, listener.port, is_bound=is_bound):
             continue
         if not any(re.match(_DAEMON, f"{owner.name}\0{owner.command}", re.DOTALL) for owner in listener.owners[:1]):
             yield listener
-
-
-def _is_temporary(listener: Listener, with_low_port: Collection[str]) -> bool:
-    """Decides whether a socket on a high port is for the program's own UDP requests, or for its management."""
-    is_wildcard, is_udp = listener.address.is_unspecified, listener.protocol == "udp"
-    if program_of(listener) in with_low_port:
-        return is_wildcard or is_udp
-    return is_wildcard and is_udp

@@ -5,7 +5,6 @@ Child processes find the ports and connect to them, so that the supervisor reads
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cache, partial
@@ -17,7 +16,7 @@ from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivilege
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.ipvs import LinuxIpvs
-from pyvrrp.kernel.listeners import Listener, read_listeners, read_programs
+from pyvrrp.kernel.listeners import read_listeners, read_programs
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
@@ -33,8 +32,6 @@ from pyvrrp.wire.dns import RCODES
 _ASK_TIMEOUT_SECONDS: Final = 120.0
 """Thousands of silent ports take a minute."""
 _TABLE_TIMEOUT_SECONDS: Final = 30.0
-_SSH: Final = 22
-_FIRST_UNPRIVILEGED: Final = 1024
 _DNS_WORKS: Final = (RCODES.index("NOERROR"), RCODES.index("NXDOMAIN"))
 _ONE_SERVER: Final = (
     "a real server does not serve the VIP, or a firewall limits new connections."
@@ -43,6 +40,7 @@ _ONE_SERVER: Final = (
 _OWN_GATEWAY: Final = (
     "The default gateway of this real server must be a VIP that moves too, not an address of one director"
 )
+_NOT_ON_VIP: Final = "the tracked program has this port only on another address than the VIP: run pyvrrp doctor"
 _OPS_WITH_NAT: Final = (
     "with `ops` and NAT, IPVS does not translate the answers of the real servers. Remove `ops` from the virtual server"
 )
@@ -56,8 +54,8 @@ class Observed:
     """--port names the port. It must answer, whatever the backup has seen."""
     is_pinned: bool = False
     """--port names the port together with this VIP."""
-    may_be_client: bool = False
-    """It is a UDP port that its program may have opened for its own requests."""
+    is_elsewhere: bool = False
+    """A tracked program has this port on another address of this machine, and none on a VIP."""
     is_on_all_addresses: bool = False
     """Its program listens on all addresses of this machine, so only the firewall says where it serves clients."""
     before: PortAnswer | None = None
@@ -85,20 +83,20 @@ class Observed:
             is_open = after.port.protocol == "udp" and not after.port.is_dns and after.port.number != 0
             return Verdict.OPEN if is_open else Verdict.UNKNOWN, after.detail
         note = self._describe_failure(after)
-        if after.port.is_dns and after.result is Result.OTHER_ADDRESS:
+        if (after.port.is_dns or after.port.is_sip) and after.result is Result.OTHER_ADDRESS:
             return Verdict.DEAD, note
         failed_before = self.before is not None and self.before.result not in (Result.ANSWERED, Result.NOT_ASKED)
         if failed_before and answers_elsewhere and not self.is_pinned:
             return Verdict.IGNORED, "does not count: this director serves the port only on another VIP"
-        if not self.is_named:
-            if self.may_be_client:
-                return Verdict.IGNORED, "does not count: its program may use it only for its own requests"
-            if self.is_filtered and self._is_closed_there:
+        has_worked = self.from_backup is not None and self.from_backup.result is Result.ANSWERED
+        if self.is_elsewhere and not has_worked:
+            return Verdict.IGNORED, _NOT_ON_VIP
+        if self.is_filtered and not self.is_named:
+            if self._is_closed_there:
                 return Verdict.DEAD, "the other director has tested it locally: nothing listens there"
-            if self.is_filtered:
-                ignored = "does not count: the backup got no answer from this director either"
-                return Verdict.IGNORED, self._with_ops_hint(ignored, after)
-        if self.from_backup is not None and self.from_backup.result is Result.ANSWERED:
+            ignored = "does not count: the backup got no answer from this director either"
+            return Verdict.IGNORED, self._with_ops_hint(ignored, after)
+        if has_worked:
             return Verdict.DEAD, note
         if self.is_on_all_addresses and answers_on_other_device and after.result is not Result.OTHER_ADDRESS:
             return Verdict.IGNORED, "does not count: it answers on another interface, and a firewall may close this one"
@@ -155,6 +153,11 @@ class Observed:
         return after.result is not Result.REFUSED and not has_worked
 
     @property
+    def has_sip_response(self) -> bool:
+        """Whether the new master has answered. It gets no further request, because fail2ban may count them."""
+        return self.after is not None and self.after.port.is_sip and self.after.result is Result.ANSWERED
+
+    @property
     def is_partly_tested(self) -> bool:
         """Whether all connections got an answer, but may have missed a real server."""
         return self.after is not None and self.after.is_partial and not self.unanswered
@@ -183,8 +186,8 @@ class _Found:
     """The VIPs with the ports to test, and what is known about these ports."""
 
     vips: list[Vip]
-    clients: Collection[VipPort] = ()
-    """See `Observed.may_be_client`."""
+    elsewhere: Collection[VipPort] = ()
+    """See `Observed.is_elsewhere`."""
     on_all_addresses: Collection[VipPort] = ()
     is_guessed: bool = False
     may_start_late: bool = False
@@ -230,7 +233,7 @@ class Survey:
         self.has_marks = _has_marks(config)
         places = ((vip.address.ip, port) for vip in found.vips for port in vip.ports)
         self.observed: dict[VipPort, Observed] = {
-            place: Observed(may_be_client=place in found.clients, is_on_all_addresses=place in found.on_all_addresses)
+            place: Observed(is_elsewhere=place in found.elsewhere, is_on_all_addresses=place in found.on_all_addresses)
             for place in places
         }
         self._virtual = config.vips
@@ -275,13 +278,15 @@ class Survey:
         """Test the ports of this director. Raises OSError."""
         for place, answer in by_place(await self._ask(self.only(self.observed, is_here=True))).items():
             self.observed[place].before = answer
-            if self.is_guessed and answer.result not in (Result.ANSWERED, Result.OTHER_ADDRESS):
+            has_answered = answer.result in (Result.ANSWERED, Result.OTHER_ADDRESS)
+            if self.is_guessed and not has_answered and not self.observed[place].is_elsewhere:
                 del self.observed[place]
 
     async def ask_after(self, *, only_failed: bool = False) -> None:
         """Test the ports of the new master. Raises OSError."""
         verdicts = self.verdicts() if only_failed else {}
         places = {place for place in self.observed if not only_failed or verdicts[place][0].is_failure}
+        places = {place for place in places if not self.observed[place].has_sip_response}
         vips = {vip.address.ip: vip for vip in self.only(places, is_here=False)}
         for vip in self.vips:
             if not only_failed or self._address_row(vip).verdict.is_failure:
@@ -320,14 +325,16 @@ class Survey:
 
     @property
     def wrong_sources(self) -> list[VipPort]:
-        """The DNS ports on which this director has answered a backup from another address than the VIP.
+        """The ports of DNS and SIP on which this director has answered a backup from another address than the VIP.
 
         `before` cannot show that: the kernel chooses another source for an answer that stays on this machine.
         """
         return [
             (address, port)
             for (address, port), observed in self.observed.items()
-            if port.is_dns and observed.from_backup and observed.from_backup.result is Result.OTHER_ADDRESS
+            if (port.is_dns or port.is_sip)
+            and observed.from_backup
+            and observed.from_backup.result is Result.OTHER_ADDRESS
         ]
 
     @property
@@ -522,50 +529,17 @@ def _find_ports(
             places = ((address or vip.address, port) for address, port in named for vip in instance.addresses)
             vips += maker.vips(instance, places, is_here=True)
         return _Found(vips)
-    listeners = list(read_listeners(read_programs()))
-    known = ports.find_ports(config, listeners, read, ports.read_own_addresses())
-    found = [port for instance in instances for port in known[instance.name]]
-    if found or not guess or _has_marks(config):
-        for instance in instances:
-            vips += maker.vips(instance, map(place_of, known[instance.name]), is_here=True)
-        return _Found(vips, _client_ports(found), _on_all_addresses(found, listeners))
-    # Otherwise the test of a pair that does not track its service would test nothing, and pass.
-    services = [listener for listener in ports.services(listeners) if _may_be_service(listener)]
+    listeners, own_addresses = list(read_listeners(read_programs())), ports.read_own_addresses()
+    known = ports.find_ports(config, listeners, read, own_addresses)
+    is_guessed = guess and not _has_marks(config) and not any(known[instance.name] for instance in instances)
+    if is_guessed:  # otherwise the test of a pair that does not track its service would test nothing, and pass
+        known = ports.guess_ports(config, listeners, read, own_addresses)
     for instance in instances:
-        addresses = (vip.address for vip in instance.addresses if not vip.address.is_link_local)
-        wanted = (
-            (address, Port(listener.port, listener.protocol))
-            for address in addresses
-            for listener in services
-            if listener.accepts(address)
-        )
-        vips += maker.vips(instance, wanted, is_here=True)
-    guessed = {(vip.address.ip, port) for vip in vips for port in vip.ports}
-    return _Found(vips, on_all_addresses=guessed, is_guessed=True)
-
-
-def _on_all_addresses(found: Iterable[ports.Port], listeners: Iterable[Listener]) -> set[VipPort]:
-    """Find the ports on a wildcard address, and those that a program such as named binds on loopback too."""
-    local = {(found.port, found.protocol, ports.program_of(found)) for found in listeners if found.address.is_loopback}
-    return {
-        place_of(port)
-        for port in found
-        if port.origin is ports.Origin.TRACKED
-        or (port.listener and (port.number, port.protocol, port.program) in local)
-    }
-
-
-def _may_be_service(listener: Listener) -> bool:
-    can_be_tested = listener.protocol == "tcp" or Port(listener.port, listener.protocol).is_dns
-    return can_be_tested and listener.port != _SSH and ports.program_of(listener) != "sshd"
-
-
-def _client_ports(found: Sequence[ports.Port]) -> set[VipPort]:
-    """The unprivileged UDP ports on all addresses, of programs that have other ports too."""
-    doubtful = {
-        place_of(port): port.program
-        for port in found
-        if port.origin is ports.Origin.TRACKED and port.protocol == "udp" and port.number >= _FIRST_UNPRIVILEGED
-    }
-    certain = Counter(port.program for port in found) - Counter(doubtful.values())
-    return {place for place, program in doubtful.items() if program in certain}
+        vips += maker.vips(instance, map(place_of, known[instance.name]), is_here=True)
+    found = [port for instance in instances for port in known[instance.name]]
+    return _Found(
+        vips,
+        elsewhere={place_of(port) for port in found if port.origin is ports.Origin.ELSEWHERE},
+        on_all_addresses={place_of(port) for port in found if port.is_on_all_addresses},
+        is_guessed=is_guessed,
+    )

@@ -374,7 +374,9 @@ class FailoverTest:
         self._report = add_units(self._report, units, has_check=self.check is not None)
         if survey.wrong_sources and self._report.ending is not Ending.FAILED:
             vips = listing([address for address, _ in survey.wrong_sources], short=True)
-            self._fail_also(f"this director answers DNS queries for {vips} from another address, which clients refuse")
+            kinds = ("DNS queries" if port.is_dns else "SIP requests" for _, port in survey.wrong_sources)
+            requests = listing(kinds, short=True)
+            self._fail_also(f"this director answers {requests} for {vips} from another address, which clients refuse")
 
     async def _was_master_again(self) -> bool:
         before = sum(state.stats.become_master for state in self._before)

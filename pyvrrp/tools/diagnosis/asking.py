@@ -255,8 +255,12 @@ def _wrong_source(case: Case, answer: VipAnswer, failed: PortAnswer, what: str, 
         hint, command = "the real server must answer from the VIP, or through the master with NAT", "pyvrrp doctor"
     if failed.port.protocol == "udp" and failed.sender in failed.port.ops_servers:
         hint = "with `ops` and NAT, IPVS does not translate the answers: delete `ops`, or use DR or TUN"
+    # A route or source NAT can give the right source to the answers that leave this machine.
+    is_guess = failed.port.is_sip and answer.vip.is_here
+    if is_guess:
+        hint = f"pyvrrp doctor on the backup shows what clients get. If it is the same, {hint}"
     message = f"the answer of {what} comes from {failed.sender}"
-    return finding("answer-source", message, "clients drop it", command, hint=hint, machine=master)
+    return finding("answer-source", message, "clients drop it", command, hint=hint, machine=master, is_guess=is_guess)
 
 
 def _fails_there(answer: VipAnswer, failed: PortAnswer, what: str, master: str) -> ConfigProblem:

@@ -121,7 +121,7 @@ def _port(frontend: Frontend) -> Port | None:
     """The port on which the servers must answer; None if it is not known, or cannot be tested."""
     is_known = frontend.can_be_tested if frontend.key.fwmark else len(frontend.ports) == 1
     port = Port(frontend.ports[0], frontend.protocol.name.lower())
-    return port if is_known and (port.protocol == "tcp" or port.is_dns) else None
+    return port if is_known and port.has_request else None
 
 
 def _question(case: Case, real: RealServer, vip: Address, port: Port, vips: Collection[Address]) -> Question | None:

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from pyvrrp.kernel.listeners import Listener, read_sockets
-from pyvrrp.site.ports import find_ports
+from pyvrrp.site.ports import find_ports, guess_ports
 from tests.unit.observe.helpers.listeners import VIP, configuration, listener, program
 
 HAPROXY = "/usr/bin/killall -0 haproxy"
@@ -51,7 +51,8 @@ def test_a_check_of_one_port_tracks_its_program_but_not_systemd() -> None:
         (["haproxy 0.0.0.0:40000/udp"], []),
         (["haproxy 0.0.0.0:40000"], ["40000"]),
         (["haproxy 0.0.0.0:40000", "haproxy 0.0.0.0:80"], ["80"]),
-        ([f"haproxy {VIP}:40000", f"haproxy {VIP}:40001/udp", "haproxy 0.0.0.0:80"], ["80", "40000"]),
+        ([f"haproxy {VIP}:40000", "haproxy 0.0.0.0:40001/udp", "haproxy 0.0.0.0:80"], ["80", "40000"]),
+        (["haproxy 0.0.0.0:80", "haproxy 0.0.0.0:7311/udp"], ["80"]),  # for its log, with a wide ip_local_port_range
         ([f"ntpd {VIP}:123/udp", "ntpd 127.0.0.1:123/udp"], []),
         ([f"named {VIP}:53/udp", "named 127.0.0.1:53/udp"], ["53"]),
         ([listener(f"python3 {VIP}:9165", owners=(program("python3", "-m", "pyvrrp.daemon.web.program"),))], []),
@@ -59,6 +60,33 @@ def test_a_check_of_one_port_tracks_its_program_but_not_systemd() -> None:
 )
 def test_sockets_that_are_not_for_clients(sockets: list[str | Listener], expected: list[str]) -> None:
     assert [text.partition("/")[0] for text in found(*sockets, check=HAPROXY)] == expected
+
+
+def guessed(*sockets: str | Listener, **config: Any) -> list[str]:
+    listeners = [listener(socket) if isinstance(socket, str) else socket for socket in sockets]
+    ports = guess_ports(configuration(**config), listeners, {}.get)["main"]
+    return [f"{port.number}/{port.protocol} {port.origin.name}" for port in ports]
+
+
+def test_the_guess_has_the_ports_that_can_answer() -> None:
+    sockets = ("sshd 0.0.0.0:2222", "dropbear :::22", "chronyd 0.0.0.0:123/udp", "web 192.0.2.1:81", "web :::80")
+    expected = ["80/tcp GUESSED", "53/udp GUESSED", "5060/udp GUESSED"]
+    assert guessed(*sockets, "dnsmasq 0.0.0.0:53/udp", "asterisk 0.0.0.0:5060/udp") == expected
+
+
+def test_the_guess_has_high_ports_only_if_there_are_no_others() -> None:
+    kernel = [listener(f"kernel 0.0.0.0:{port}", owners=()) for port in (2049, 41017)]
+    assert guessed(*kernel, "rpc.mountd 0.0.0.0:20517", "agent 0.0.0.0:50000") == ["2049/tcp GUESSED"]
+    assert guessed("sshd 0.0.0.0:22", "api 0.0.0.0:50051") == ["50051/tcp GUESSED"]
+
+
+def test_the_guess_has_the_ports_of_a_tracked_program_that_lacks_the_vip() -> None:
+    sockets = ("kamailio 127.0.0.1:5060/udp", "kamailio 192.0.2.1:5060/udp", "kamailio 127.0.0.1:2049")
+    check = "/usr/bin/pidof kamailio"
+    assert not found(*sockets, check=check)
+    assert guessed(*sockets, check=check) == ["5060/udp ELSEWHERE"]
+    assert not guessed(*sockets, check=check, vip="2001:db8::10")
+    assert not guessed(*sockets)
 
 
 @pytest.mark.parametrize("dualstack", [False, True])

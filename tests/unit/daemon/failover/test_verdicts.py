@@ -29,7 +29,7 @@ from pyvrrp.wire.probes import ACK, RST, SYN, Segment, Unreachable
 from tests.unit.config.helpers.files import source
 
 HERE, OTHER, VIP = (ip_address(f"192.0.2.{number}") for number in (1, 2, 100))
-WEB, DNS, NTP = Port(80), Port(53, "udp"), Port(123, "udp")
+WEB, DNS, NTP, SIP = Port(80), Port(53, "udp"), Port(123, "udp"), Port(5060, "udp")
 BALANCED = Port(80, is_virtual_server=True)
 PATH = probes.Path(b"\2" * 6, b"\4" * 6, HERE, VIP)
 OURS = 61000
@@ -92,6 +92,21 @@ def test_datagrams() -> None:
     assert Datagrams(NTP, VIP).judge(b"", OTHER) is None
 
 
+def test_any_response_of_a_sip_server_counts_and_silence_does_not() -> None:
+    datagrams = Datagrams(SIP, VIP)
+    (request,) = datagrams
+    first_line, _, headers = request.partition(b"\r\n")
+    assert first_line == b"OPTIONS sip:192.0.2.100 SIP/2.0"
+    assert b"\r\nMax-Forwards: 0\r\n" in headers
+    response = b"SIP/2.0 483 Too Many Hops\r\n" + headers
+    assert datagrams.judge(response, VIP) == PortAnswer(SIP, Result.ANSWERED)
+    assert datagrams.judge(response, OTHER) == PortAnswer(SIP, Result.OTHER_ADDRESS, sender=OTHER)
+    assert datagrams.judge(request, VIP) is None
+    assert Datagrams(SIP, VIP).judge(response, VIP) is None
+    assert Observed(after=datagrams.silence).judge()[0] is Verdict.OPEN
+    assert next(iter(Datagrams(SIP, ip_address("2001:db8::10")))).startswith(b"OPTIONS sip:[2001:db8::10] ")
+
+
 YES, REFUSED, SILENT = (PortAnswer(WEB, result) for result in (Result.ANSWERED, Result.REFUSED, Result.SILENT))
 NORMAL, CLOSES, HANGS = (replace(YES, reaction=kind) for kind in (Reaction.NORMAL, Reaction.CLOSES, Reaction.NONE))
 NO_SERVER = replace(REFUSED, port=BALANCED)
@@ -108,7 +123,11 @@ WRONG_SOURCE = PortAnswer(DNS, Result.OTHER_ADDRESS, sender=OTHER)
         (Observed(before=RESOLVES, after=WRONG_SOURCE), Verdict.DEAD),
         (Observed(after=PortAnswer(NTP, Result.NOT_ASKED)), Verdict.OPEN),
         (Observed(after=PortAnswer(WEB, Result.NOT_ASKED)), Verdict.UNKNOWN),
-        (Observed(after=PortAnswer(NTP, Result.REFUSED), may_be_client=True), Verdict.IGNORED),
+        (Observed(from_backup=replace(WRONG_SOURCE, port=SIP), after=replace(WRONG_SOURCE, port=SIP)), Verdict.DEAD),
+        # A tracked program has the port on the director's own address.
+        (Observed(before=REFUSED, after=REFUSED, is_elsewhere=True), Verdict.IGNORED),
+        (Observed(before=REFUSED, after=YES, is_elsewhere=True), Verdict.GOOD),
+        (Observed(before=REFUSED, from_backup=YES, after=REFUSED, is_elsewhere=True), Verdict.DEAD),
         # A connected backup has tested the port before the handover.
         (Observed(before=YES, from_backup=YES, after=SILENT), Verdict.DEAD),
         (Observed(before=YES, from_backup=YES, after=REFUSED), Verdict.DEAD),
