@@ -40,6 +40,7 @@ def wait_for_drain(path: str, drain_id: str, warned: Collection[str] = ()) -> in
     print_warnings(drain.warnings, warned)
     if drain.result is not None and drain.began is not None and drain.ended is not None:
         say(f"Connections: {describe_totals(drain.result, ended=drain.ended, left=drain.connections, lost=drain.lost)}")
+        say("These numbers count only connections. A drain copies no data that clients have stored.")
     if drain.result is not Result.FINISHED:
         return print_error(drain.text, REFUSED)
     say(f"The drain is complete: {drain.old_master} has no open connection left")

@@ -1,45 +1,91 @@
-"""Finds signs that the VIPs of an instance are in front of a database on this machine.
+"""Finds signs that the VIPs of an instance are in front of data on this machine, which a test or a drain could lose.
 
-A failover test and a drain lose writes of such a database. There are two signs: a database serves a VIP, or a notify
-script changes the role of a database. A cache beside a web server is no sign, and neither is a pool behind IPVS or a
-proxy.
+A store is a database or a file server. It counts if it is bound to a VIP, has clients there, or is tracked as the
+service. A notify script that changes the role of a database or of a DRBD disk counts too. A store that only runs on the
+same machine is no sign, and neither is a pool behind IPVS or a proxy.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from enum import StrEnum
 from functools import cache
 from typing import Final, NamedTuple
 
+from pyvrrp.errors import KernelError
 from pyvrrp.kernel.listeners import Listener
+from pyvrrp.kernel.tcp_sockets import read_tcp_sockets
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.site.ports import Origin, Port, ServiceSockets, find_ports, program_of, services
+from pyvrrp.site.ports import ServiceSockets, owners_of, program_of, virtual_server_ports
 from pyvrrp.site.script_texts import Read, with_called_scripts, without_comments
+from pyvrrp.site.tracked_programs import Target
 
-MANUAL: Final = 'see "A VIP in front of a database" in databases.md'
+MANUAL: Final = 'see "Programs that store data" in daily-use.md'
 
-_CACHES: Final = frozenset({"redis-server", "valkey-server", "keydb-server"})
-"""These databases often are only the cache of a web server."""
-_CACHE_PORT: Final = 6379
-_POSTGRES: Final = frozenset({"postgres", "postmaster"})
-_DATABASES: Final = _CACHES | _POSTGRES | {"mysqld", "mariadbd", "mongod", "sqlservr", "tnslsnr"}
-_DATABASE_PORTS: Final = frozenset({1433, 1521, 3306, 5432, _CACHE_PORT, 27017})
-"""On these ports, an unknown program counts too. It may publish the port of a container, or its name may be hidden."""
-_POOL_PROXIES: Final = frozenset({"haproxy", "proxysql", "maxscale", "mysqlrouter", "pgpool", "pgcat", "nutcracker"})
+
+class Kind(StrEnum):
+    """What keeps the data, in the words of messages."""
+
+    DATABASE = "database"
+    FILE_SERVER = "file server"
+    DISK = "replicated disk"
+
+
+class Sign(NamedTuple):
+    kind: Kind
+    text: str
+    """A clause such as "redis-server serves port 6379 of 192.0.2.10"."""
+    is_guess: bool = True
+    """False if a program with the name of a store is bound to the VIP, or is tracked."""
+    is_galera: bool = False
+    """Whether the database seems to be a node of Galera, so that each director may take writes."""
+
+
+class _Store(NamedTuple):
+    kind: Kind
+    port: int
+    """An unknown program on this port counts too. It may publish the port of a container, or its name may be hidden."""
+    programs: tuple[str, ...]
+    other_names: tuple[str, ...] = ()
+    """Those of its units, and of the programs that manage it."""
+    status_port: int | None = None
+    """Here a check asks for its role: Patroni, clustercheck of Galera, or Sentinel."""
+
+    def has_name(self, name: str) -> bool:
+        """The name can have an instance or a version, as postgresql@15-main and redis_6379 do."""
+        family = re.sub(r"@.*|[-_][\d.]+$", "", name.lower().removesuffix(".service"))
+        return family in self.programs or family in self.other_names
+
+
+_REDIS: Final = _Store(
+    Kind.DATABASE, 6379, ("redis-server", "valkey-server", "keydb-server"), ("redis", "valkey", "keydb"), 26379
+)
+_NFS_NAMES: Final = ("nfs", "nfsd", "nfs-server", "nfs-kernel-server", "nfs-mountd", "rpc.mountd", "nfs-ganesha")
+_STORES: Final = (
+    _REDIS,
+    _Store(Kind.DATABASE, 5432, ("postgres", "postmaster"), ("postgresql", "patroni"), 8008),
+    _Store(Kind.DATABASE, 3306, ("mysqld", "mariadbd"), ("mysql", "mariadb"), 9200),
+    _Store(Kind.DATABASE, 27017, ("mongod",), ("mongodb",)),
+    _Store(Kind.DATABASE, 1433, ("sqlservr",), ("mssql-server",)),
+    _Store(Kind.DATABASE, 1521, ("tnslsnr",)),
+    _Store(Kind.FILE_SERVER, 445, ("smbd",), ("smb", "samba", "samba-ad-dc", "ksmbd")),
+    _Store(Kind.FILE_SERVER, 2049, ("ganesha.nfsd",), _NFS_NAMES),
+)
+_POOL_PROXIES: Final = frozenset(
+    {"haproxy", "proxysql", "maxscale", "mysqlrouter", "pgbouncer", "pgpool", "pgcat", "nutcracker"}
+)
 """These are usual in front of a pool of databases."""
-_PROXIES: Final = _POOL_PROXIES | {"nginx", "openresty", "apache2", "httpd", "caddy", "envoy", "traefik", "pgbouncer"}
+_PROXIES: Final = _POOL_PROXIES | {"nginx", "openresty", "apache2", "httpd", "caddy", "envoy", "traefik"}
 _WEB_PORTS: Final = frozenset({80, 443})
-_STATUS_PORTS: Final = frozenset({8008, 9200, 26379})
-"""Here a check asks for the role of a database: Patroni, clustercheck of Galera, and Sentinel."""
 _GALERA_PORT: Final = 4567
 
 _ARGUMENT: Final = r"""[ \t"',]+"""
 """What separates two words of a command, also in the argument list of another language."""
-_ROLE_CHANGES: Final = {
+_DATABASE_CHANGES: Final = {
     "REPLICAOF": rf"\b(?:replicaof|slaveof)(?:{_ARGUMENT}(?:no\b|\$|[\w.:-]+{_ARGUMENT}[\d$]))|\.(?:replica|slave)of\(",
     "FAILOVER of Redis": rf"\b(?:sentinel|cluster){_ARGUMENT}failover\b|(?:redis|valkey)[-_]cli\b.*\sfailover(?:\s|$)",
     "pg_ctl promote": r"pg_?ctl.*\bpromote\b",
@@ -63,16 +109,17 @@ _ROLE_CHANGES: Final = {
         r"|\bset +default_transaction_read_only\b"
     ),
 }
-"""The commands that change the role of a database. Messages use the keys, because a script can contain passwords."""
+_DRBD: Final = rf"""\bdrbd_?(?:adm|setup)\}}?(?:{_ARGUMENT}[-/$\d][^\s"',]*)*{_ARGUMENT}"""
+"""A command of DRBD, and its options."""
+_DISK_CHANGES: Final = {
+    "drbdadm primary": rf"{_DRBD}primary\b",
+    "drbdadm secondary": rf"{_DRBD}secondary\b",
+    "a helper of DRBD": r"\bdrbddisk +\S+ +(?:start|stop)\b|\b(?:start|stop) +drbd-(?:promote|services)@",
+}
+_ROLE_CHANGES: Final = {Kind.DATABASE: _DATABASE_CHANGES, Kind.DISK: _DISK_CHANGES}
+"""The pattern of each command that changes a role. Messages use its name, because a script can contain passwords."""
 _MESSAGE_OR_COMMENT: Final = r"""(?<!\S)#.*|\b(?:echo|logger)\b(?:'[^'\n]*'|"[^"`(\n]*"|[^|;&\n'"`(])*+(?!\|(?!\|))"""
 """Text that no program runs. That of `echo` counts if it goes into a pipe."""
-
-
-class Sign(NamedTuple):
-    text: str
-    """A clause such as "redis-server serves port 6379 of 192.0.2.10"."""
-    is_galera: bool = False
-    """Whether the database seems to be a node of Galera, so that each director may take writes."""
 
 
 def find_signs(
@@ -82,99 +129,112 @@ def find_signs(
     own_addresses: Collection[Address] = (),
     in_use: Collection[tuple[Address, int]] = (),
 ) -> dict[str, Sign]:
-    """Returns a sign for each instance that has one, by its name.
-
-    `in_use` has the VIPs and ports on which local programs have open connections.
-    """
-    ports = find_ports(config, listeners, read, own_addresses)
-    sockets = _Sockets(config, listeners, in_use)
-    trackers = ServiceSockets(config, listeners, read, own_addresses)
+    """Returns a sign for each instance that has one, by its name. `in_use` is a result of `read_ports_in_use`."""
+    sockets = _StoreSockets(config, ServiceSockets(config, listeners, read, own_addresses), in_use)
     signs = _script_signs(config, read)
-    for instance in config.vrrp_instances:
-        tracked = {target.name for target in trackers.targets(instance)}
-        if instance.name not in signs and (sign := next(sockets.signs(instance, ports[instance.name], tracked), None)):
-            signs[instance.name] = sign
+    for group in config.failover_groups:
+        for instance in group.members:
+            if sign := next(sockets.signs(instance, group.run_units), None):
+                signs[instance.name] = sign
     return signs
 
 
-class _Sockets:
-    """The listening TCP sockets of the databases, web servers and proxies of this machine."""
+def kind_of_service(name: str) -> Kind | None:
+    """Returns what `find_signs` finds if the program or unit with this name is tracked. `init` has only that name."""
+    return next((store.kind for store in _STORES if store.has_name(name)), None)
 
-    def __init__(self, config: Config, listeners: Collection[Listener], in_use: Collection[tuple[Address, int]]):
-        tcp = [listener for listener in services(listeners) if listener.protocol == "tcp"]
-        has_postgres = any(program_of(listener) in _POSTGRES for listener in tcp)
-        self._databases = [listener for listener in tcp if _is_database(listener, has_postgres=has_postgres)]
-        self._frontends = [listener for listener in tcp if _is_frontend(listener) and listener not in self._databases]
+
+def read_ports_in_use(vips: Collection[Address]) -> set[tuple[Address, int]]:
+    """Returns the VIPs and ports on which local programs have clients."""
+    try:
+        return {socket.flow.vip_and_port for socket in read_tcp_sockets(vips)}
+    except KernelError:  # the kernel lacks tcp_diag, so it lists no listeners either
+        return set()
+
+
+class _StoreSockets:
+    """The listening TCP sockets of the stores of this machine."""
+
+    def __init__(self, config: Config, sockets: ServiceSockets, in_use: Collection[tuple[Address, int]]) -> None:
+        self._sockets, self._in_use = sockets, in_use
+        tcp = [listener for listener in sockets.all if listener.protocol == "tcp"]
+        self._stores = [(listener, store) for listener in tcp if (store := _store_of(listener))]
         self._galera_programs = {program_of(listener) for listener in tcp if listener.port == _GALERA_PORT} - {""}
-        self._has_marks = any(key.fwmark for server in config.virtual_servers for key in server.services())
-        self._in_use = in_use
+        self._balanced = {(port.address, port.number) for port in virtual_server_ports(config)}
 
-    def signs(self, instance: VrrpInstance, ports: Collection[Port], tracked: set[str]) -> Iterator[Sign]:
-        """Yields a sign for each socket with which a database serves a VIP.
+    def signs(self, instance: VrrpInstance, units: Collection[str]) -> Iterator[Sign]:
+        """Yields a sign for each socket with which a store serves a VIP. `units`: those of `run_unit`."""
+        targets = self._sockets.targets(instance)
+        tracks_proxy = any(target.name in _POOL_PROXIES for target in targets)
+        for listener, store in self._stores:
+            program = program_of(listener)
+            for vip in self._served_vips(instance, listener):
+                is_service = any(map(store.has_name, units)) or self._is_tracked_service(listener, store, vip, targets)
+                if tracks_proxy and not program and not is_service:
+                    continue  # a confined daemon sees no owners of sockets, so this one may belong to the proxy
+                is_intended = is_service or listener.address == vip
+                if is_intended or (vip, listener.port) in self._in_use:
+                    yield Sign(
+                        store.kind,
+                        f"{program or 'a program'} serves port {listener.port} of {vip}",
+                        is_guess=not (is_intended and program in store.programs),
+                        is_galera=program in self._galera_programs,
+                    )
 
-        `ports`: those of the instance. `tracked`: the names of the programs that it tracks.
-        """
-        # A confined daemon sees no owners of sockets. Then the trackers say whether the program is a proxy.
-        tracks_only_proxies = bool(tracked) and tracked <= _POOL_PROXIES
-        databases = [database for database in self._databases if program_of(database) or not tracks_only_proxies]
-        balanced = {(port.address, port.number) for port in ports if port.origin is Origin.VIRTUAL_SERVER}
-        served = {port.listener for port in ports if port.listener is None or port.number not in _STATUS_PORTS}
+    def _served_vips(self, instance: VrrpInstance, listener: Listener) -> Iterator[Address]:
+        """Yields the VIPs whose connections reach this socket, and no virtual server."""
         for vip in (vip.address for vip in instance.addresses if not vip.address.is_link_local):
-            for database in databases:
-                is_balanced = (vip, database.port) in balanced or (vip, 0) in balanced
-                if database.accepts(vip) and not is_balanced and self._serves(database, vip, served):
-                    program = program_of(database)
-                    text = f"{program or 'a program'} serves port {database.port} of {vip}"
-                    yield Sign(text, is_galera=program in self._galera_programs)
+            if listener.accepts(vip) and self._balanced.isdisjoint({(vip, listener.port), (vip, 0)}):
+                yield vip
 
-    def _serves(self, database: Listener, vip: Address, served: Collection[Listener | None]) -> bool:
-        """Decides whether the VIP is meant for a database that accepts connections to it.
+    def _is_tracked_service(self, listener: Listener, store: _Store, vip: Address, targets: Collection[Target]) -> bool:
+        """Decides whether the trackers make a store the service of the VIP.
 
-        `served` has the sockets that are bound to a VIP or tracked, and None for a virtual server.
+        A web server or a proxy is the service instead, if the store can be its cache or only its status is tracked.
         """
-        if database.address == vip or (vip, database.port) in self._in_use:
+        if any(_finds(target, listener, store) for target in targets):
+            return store is not _REDIS or not self._has_frontend(vip, targets)
+        return any(target.port == store.status_port for target in targets) and not self._has_frontend(vip, targets)
+
+    def _has_frontend(self, vip: Address, targets: Collection[Target]) -> bool:
+        """Whether a web server or a proxy is tracked, or is bound to the VIP."""
+        if any(target.name in _PROXIES or target.port in _WEB_PORTS for target in targets):
             return True
-        if not served:  # nothing says which program is the service
-            return not self._has_marks and not any(frontend.accepts(vip) for frontend in self._frontends)
-        if database not in served:
-            return False
-        if program_of(database) in _CACHES or database.port == _CACHE_PORT:
-            return not any(frontend in served for frontend in self._frontends)
-        return True
+        served = (*self._sockets.tracked(targets), *self._sockets.bound(vip, targets))
+        return any(listener.port in _WEB_PORTS or program_of(listener) in _PROXIES for listener in served)
 
 
-def _is_database(listener: Listener, *, has_postgres: bool) -> bool:
+def _store_of(listener: Listener) -> _Store | None:
     program = program_of(listener)
-    if program == "pgbouncer":  # without a local server, it is a proxy for other machines
-        return has_postgres
-    return program in _DATABASES or (listener.port in _DATABASE_PORTS and program not in _PROXIES)
+    by_name = (store for store in _STORES if program in store.programs)
+    by_port = (store for store in _STORES if listener.port == store.port and program not in _PROXIES)
+    return next(by_name, None) or next(by_port, None)
 
 
-def _is_frontend(listener: Listener) -> bool:
-    return listener.port in _WEB_PORTS or program_of(listener) in _PROXIES
+def _finds(target: Target, listener: Listener, store: _Store) -> bool:
+    """The name and the port count too, because the owner of the socket may be hidden, or may be the kernel."""
+    return store.has_name(target.name) or target.port == listener.port or any(map(target.finds, owners_of(listener)))
 
 
 def _script_signs(config: Config, read: Read) -> dict[str, Sign]:
-    """Returns the signs in the notify scripts of each instance, of its sync group, and of the FIFOs."""
+    """Returns the signs in the notify scripts of each failover group, and of the FIFOs, by instance."""
 
     @cache
-    def change_of(command: Command) -> str:
+    def change_of(command: Command) -> tuple[Kind, str] | None:
         return _find_role_change(with_called_scripts(command, read))
 
     def first_sign(scripts: Iterable[tuple[str, Command | None]]) -> Sign | None:
         for keyword, command in scripts:
             if command is not None and (change := change_of(command)):
-                return Sign(f"{_title(keyword, command)} changes the role of a database with {change}")
+                kind, name = change
+                return Sign(kind, f"{_title(keyword, command)} changes the role of a {kind} with {name}")
         return None
 
     of_fifos = first_sign(_fifo_scripts(config))
-    of_groups: dict[str, Sign | None] = {}
-    for group in config.vrrp_sync_groups:
-        of_groups |= dict.fromkeys(group.members, first_sign(_notify_scripts(group)))
-    signs = {}
-    for instance in config.vrrp_instances:
-        if sign := first_sign(_notify_scripts(instance)) or of_groups.get(instance.name) or of_fifos:
-            signs[instance.name] = sign
+    signs: dict[str, Sign] = {}
+    for group in config.failover_groups:
+        if sign := first_sign(script for block in group.blocks for script in _notify_scripts(block)) or of_fifos:
+            signs |= dict.fromkeys(group.member_names, sign)
     return signs
 
 
@@ -202,10 +262,11 @@ def _fifo_scripts(config: Config) -> Iterator[tuple[str, Command | None]]:
         yield "vrrp_notify_fifo_script", fifos.vrrp_notify_fifo_script
 
 
-def _find_role_change(script: str) -> str:
-    """Names a command in the script that changes the role of a database; empty if there is none."""
+def _find_role_change(script: str) -> tuple[Kind, str] | None:
+    """Finds a command in the script that changes a role. Returns what it changes, and its name."""
     commands = re.sub(_MESSAGE_OR_COMMENT, "", without_comments(script))
-    for name, pattern in _ROLE_CHANGES.items():
-        if re.search(pattern, commands, re.IGNORECASE | re.MULTILINE):
-            return name
-    return ""
+    for kind, patterns in _ROLE_CHANGES.items():
+        for name, pattern in patterns.items():
+            if re.search(pattern, commands, re.IGNORECASE | re.MULTILINE):
+                return kind, name
+    return None

@@ -25,11 +25,14 @@ _CLIENT_PORTS: Final = {
     "pg_isready": 5432,
     "psql": 5432,
     "mariadb": 3306,
+    "mariadb-admin": 3306,
     "mysql": 3306,
     "mysqladmin": 3306,
     "redis-cli": 6379,
     "valkey-cli": 6379,
     "dig": 53,
+    "smbclient": 445,
+    "showmount": 2049,
 }
 """Clients that query a server on this machine by default, and its port."""
 
@@ -40,6 +43,8 @@ class Target(NamedTuple):
     name: str
     """The name of the program; empty if only its port is known."""
     finds: Callable[[Process], bool]
+    port: int = 0
+    """The port of this machine that a script asks; 0 if the tracker looks for a name."""
 
 
 class Container(Target):
@@ -74,7 +79,7 @@ class TrackedPrograms:
         text = command_text(command, self._read)
         yield from (target for target in _by_commands(text) if target.name.lower() not in _NOT_SERVICES)
         for port in _local_ports(text, self._hosts):
-            yield Target("", self._owners.get(port, set()).__contains__)
+            yield Target("", self._owners.get(port, set()).__contains__, port)
 
 
 def _by_process(tracked: TrackProcess) -> Target:

@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Final
 
 ALLOW_DATABASE: Final = "allow-database"
-"""The argument that lets a failover test or a drain go on in front of a database."""
+"""The argument that lets a failover test or a drain go on in front of stored data (--allow-stored-data)."""
 _LISTED: Final = 20
 """Number of names in a message about an unknown one."""
 

@@ -13,7 +13,7 @@ CHECKS: Final = {
         "differing-settings": "The other director has other settings or VIPs.",
         "service": "pyvrrpd or a tracked service does not start at boot, or no service runs where one is needed.",
         "stop-order": "A shutdown stops a service before its drain (`drain_timeout`).",
-        "drained-database": "`drain_timeout` drains a database on the directors, which can lose writes.",
+        "drained-database": "`drain_timeout` drains a database or a file server, which can lose writes.",
         "other-program": "keepalived, a second pyvrrpd or a similar program runs, or starts at boot.",
         "automation": "A comment in the file names Ansible, Puppet, Salt or Chef, which may start keepalived"
         " in place of pyvrrpd.",

@@ -1,4 +1,4 @@
-"""Finds settings with which `drain_timeout` cannot work, or loses writes of a database."""
+"""Finds settings with which `drain_timeout` cannot work, or loses writes of a database or a file server."""
 
 from __future__ import annotations
 
@@ -32,24 +32,27 @@ def impossible_drains(case: Case) -> Iterator[ConfigProblem]:
 
 
 def drained_databases(case: Case) -> Iterator[ConfigProblem]:
-    """The daemon obeys `drain_timeout` in front of a database too, because no keyword could allow that for Galera."""
+    """The daemon obeys `drain_timeout` in front of stored data too, because no keyword could allow that for Galera."""
     groups = draining_groups(case.config)
     if not groups:
         return
-    from pyvrrp.site.stores import MANUAL, find_signs
+    from pyvrrp.site.stores import MANUAL, Kind, find_signs
 
-    signs = find_signs(case.written or case.config, case.host.listeners, case.programs.read, case.host.own_addresses)
+    config, host = case.written or case.config, case.host
+    signs = find_signs(config, host.listeners, case.programs.read, host.own_addresses, host.ports_in_use(config.vips))
     for group in groups:
         sign = next((signs[name] for name in group.names if name in signs), None)
         if sign is None:
             continue
-        message = f"drain_timeout drains a database: {sign.text}"
-        effect = "at a stop, clients write to the databases of both directors, so writes can be lost"
-        fix = f"delete this line on all directors: {MANUAL}"
-        severity = Severity.WARNING
+        message = f"drain_timeout drains a {sign.kind}: {sign.text}"
+        effect = "at a stop, clients write on both directors, so writes can be lost"
+        severity = Severity.NOTICE
         if sign.is_galera:
             fix = "keep this line only if the database is a node of Galera, as its port 4567 suggests"
-            severity = Severity.NOTICE
+        elif sign.is_guess or sign.kind is Kind.FILE_SERVER:  # file servers often share their storage
+            fix = f"keep this line only if no write can be lost: {MANUAL}"
+        else:
+            fix, severity = f"delete this line on all directors: {MANUAL}", Severity.WARNING
         yield case.problem(_timeout_line(case, group), message, effect, fix, severity, check="drained-database")
 
 

@@ -287,6 +287,8 @@ class Host:
     """Returns what the daemon with this process ID may do; without an ID, what this command may do."""
     default_gateways: Callable[[str], Collection[Address]] = lambda device: ()
     """Returns the default gateways on a device."""
+    ports_in_use: Callable[[Collection[Address]], Collection[tuple[Address, int]]] = lambda vips: ()
+    """Returns the TCP ports of these VIPs on which local programs have clients."""
     own_addresses: frozenset[Address] = field(init=False)
 
     def __post_init__(self) -> None:

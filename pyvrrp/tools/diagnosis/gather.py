@@ -41,6 +41,7 @@ from pyvrrp.observe.control import (
 from pyvrrp.observe.events import former_configurations
 from pyvrrp.observe.selection import is_elsewhere, own_namespace
 from pyvrrp.site.program_settings import read_settings
+from pyvrrp.site.stores import read_ports_in_use
 from pyvrrp.tools.diagnosis.dhcp_clients import ClientProcess, ipv4_clients
 from pyvrrp.tools.diagnosis.facts import (
     CONNTRACKD,
@@ -153,6 +154,7 @@ def gather() -> Host:
         boot_units=frozenset(path.name for kind in ("wants", "requires") for path in _unit_files(f"*.{kind}/*")),
         has_dbus=find_spec("dbus_fast") is not None,
         listeners=listeners,
+        ports_in_use=read_ports_in_use,
         confinement=read_confinement,
         networkd=() if managers is None else managers.networkd(),
         foreign_routes_managed=managers is not None and managers.foreign_routes_managed(),

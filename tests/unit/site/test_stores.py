@@ -1,4 +1,4 @@
-"""Which sockets and notify scripts are signs of a database behind a VIP."""
+"""Which sockets and notify scripts are signs of stored data behind a VIP."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.kernel.listeners import Listener, Process
-from pyvrrp.site.stores import find_signs
+from pyvrrp.site.stores import Kind, Sign, find_signs
 from tests.unit.config.helpers.files import source
+from tests.unit.site.helpers.sockets import listener
 from tests.unit.tools.diagnosis.helpers.hosts import web
 
 VIP = "192.0.2.10"
@@ -17,20 +17,18 @@ POOL = f"virtual_server {VIP} 3306 {{\nprotocol TCP\nreal_server 192.0.2.21 3306
 MARKED_POOL = POOL.replace(f"{VIP} 3306", "fwmark 1")
 
 
-def listener(text: str) -> Listener:
-    """Read `PROGRAM PORT` or `PROGRAM ADDRESS PORT`. The owner of `? PORT` is unknown."""
-    program, *address, port = text.split()
-    owners = () if program == "?" else (Process(name=program, pid=1, command=program),)
-    return Listener(protocol="tcp", address=ip_address(*address or ["0.0.0.0"]), port=int(port), owners=owners)
-
-
-def socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> str:
+def find_socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> Sign | None:
     conf = more + web()
     if check:
         conf = more + 'vrrp_script check {\nscript "/check"\n}\n' + web(more="track_script {\ncheck\n}")
     listeners = [listener(text) for text in sockets.split(", ")]
     signs = find_signs(load(source(conf)).config, listeners, {"/check": check}.get, (), {(ip_address(VIP), in_use)})
-    return signs["web"].text if signs else ""
+    return signs.get("web")
+
+
+def socket_sign(check: str, sockets: str, *, more: str = "", in_use: int = 0) -> str:
+    sign = find_socket_sign(check, sockets, more=more, in_use=in_use)
+    return "" if sign is None else sign.text
 
 
 def script_sign(conf: str, files: dict[str, str]) -> str:
@@ -46,13 +44,18 @@ def script_sign(conf: str, files: dict[str, str]) -> str:
         ("pidof valkey-server", "valkey-server 7000", "valkey-server serves port 7000"),
         ("pidof nginx; pidof mariadbd", "nginx 80, mariadbd 3306", "mariadbd serves port 3306"),
         ("pidof nginx", f"nginx 80, redis-server {VIP} 6379, redis-server 127.0.0.1 6379", "redis-server serves"),
-        ("", "mysqld 3306, sshd 22, node_exporter 9100", "mysqld serves port 3306"),
+        ("pidof nginx; mariadb-admin ping", "nginx 80, mariadbd 3306", "mariadbd serves port 3306"),
+        ("curl -f localhost:9200", "xinetd 9200, mariadbd 3306", "mariadbd serves port 3306"),
         ("curl -f localhost:8008/primary", "patroni 8008, postgres 5432", "postgres serves port 5432"),
-        ("pidof pgbouncer", "pgbouncer 6432, postgres 127.0.0.1 5432", "pgbouncer serves port 6432"),
-        ("", "docker-proxy 5432", "docker-proxy serves port 5432"),
+        ("systemctl is-active patroni", "patroni 8008, postgres 5432", "postgres serves port 5432"),
+        ("docker inspect postgres", "docker-proxy 5432", "docker-proxy serves port 5432"),
+        ("nc -z localhost 5432", "docker-proxy 5432", "docker-proxy serves port 5432"),
+        ("", f"docker-proxy {VIP} 5432", "docker-proxy serves port 5432"),
+        ("pgrep ^mong", "mongod 27018", "mongod serves port 27018"),
         ("pidof mysqld", "? 3306", "a program serves port 3306"),
         ("pidof haproxy; mysqladmin ping", "? 3306", "a program serves port 3306"),
-        ("pidof pgbouncer", "? 5432", "a program serves port 5432"),
+        ("systemctl is-active postgresql@15-main.service", "? 5432", "a program serves port 5432"),
+        ("redis-cli ping", "? 6379, ? 80", "a program serves port 6379"),
         ("pidof haproxy", f"haproxy 80, mariadbd {VIP} 3306", "mariadbd serves port 3306"),
     ],
 )
@@ -72,10 +75,49 @@ def test_a_database_that_serves_the_vip(check: str, sockets: str, sign: str) -> 
         ("mysqladmin ping", f"haproxy {VIP} 3306"),
         ("", "haproxy 5000, postgres 5432, patroni 8008"),
         ("pidof pgbouncer", "pgbouncer 5432"),
+        ("pidof haproxy; pidof pgbouncer", "haproxy 5000, pgbouncer 6432, postgres 5432, patroni 8008"),
+        ("pidof haproxy; curl localhost:8008/health", "haproxy 5000, postgres 5432, patroni 8008"),
+        ("pidof nginx; redis-cli ping", "? 80, ? 6379"),
+        ("curl localhost; redis-cli ping", "? 80, ? 6379"),
+        ("redis-cli ping", f"nginx {VIP} 8080, redis-server 6379"),
+        ("pidof mysqlrouter", "mysqlrouter 6446, mysqld 3306"),
     ],
 )
 def test_a_cache_or_a_pool_behind_a_proxy_is_no_sign(check: str, sockets: str) -> None:
     assert socket_sign(check, sockets) == ""
+
+
+@pytest.mark.parametrize("check", ["", "pidof dnsmasq", "/usr/bin/compiled-check"])
+@pytest.mark.parametrize("store", ["mariadbd 3306", "postgres 5432", "smbd 445", "? 2049", "docker-proxy 6379"])
+def test_a_store_beside_the_service_counts_only_with_a_client_at_the_vip(check: str, store: str) -> None:
+    sockets, port = f"dnsmasq 53, {store}", int(store.split()[1])
+    assert socket_sign(check, sockets, in_use=53) == ""
+    assert socket_sign(check, sockets, in_use=port).endswith(f"serves port {port} of {VIP}")
+
+
+@pytest.mark.parametrize(
+    ("check", "sockets"),
+    [
+        ("pidof smbd", "smbd 445, smbd 139"),
+        ("smbclient -N -L localhost", "smbd 445"),
+        ("systemctl is-active smb", "? 445"),
+        ("pidof nginx", f"nginx 80, smbd {VIP} 445"),
+        ("pidof ganesha.nfsd", "ganesha.nfsd :: 12049"),
+        ("systemctl is-active nfs-server", "? 2049, rpcbind 111"),
+        ("killall -0 nfsd", "? 2049"),
+        ("showmount -e", "? 2049"),
+    ],
+)
+def test_a_file_server_that_serves_the_vip(check: str, sockets: str) -> None:
+    """The NFS server of the kernel has a socket without an owner."""
+    sign = find_socket_sign(check, sockets)
+    assert sign is not None
+    assert sign.kind is Kind.FILE_SERVER
+
+
+def test_a_store_that_run_unit_starts_is_the_service() -> None:
+    config = load(source(web(more="run_unit nfs-server"))).config
+    assert find_signs(config, [listener("? 2049")], lambda path: None)["web"].kind is Kind.FILE_SERVER
 
 
 @pytest.mark.parametrize(("sockets", "in_use"), [("? 3306", 0), ("? 3306", 3306), (f"? {VIP} 5432", 0)])
@@ -84,9 +126,11 @@ def test_a_hidden_program_is_the_tracked_proxy(sockets: str, in_use: int) -> Non
     assert socket_sign("systemctl is-active haproxy", sockets, in_use=in_use) == ""
 
 
-@pytest.mark.parametrize(("pool", "in_use"), [(POOL, 0), (POOL, 3306), (MARKED_POOL, 0)])
-def test_a_pool_behind_ipvs_is_no_sign_even_with_a_server_on_the_director(pool: str, in_use: int) -> None:
-    assert socket_sign("", "mariadbd 3306", more=pool, in_use=in_use) == ""
+@pytest.mark.parametrize(
+    ("pool", "check", "in_use"), [(POOL, "pidof mariadbd", 0), (POOL, "", 3306), (MARKED_POOL, "", 0)]
+)
+def test_a_pool_behind_ipvs_is_no_sign_even_with_a_server_on_the_director(pool: str, check: str, in_use: int) -> None:
+    assert socket_sign(check, "mariadbd 3306", more=pool, in_use=in_use) == ""
 
 
 def test_a_client_at_the_vip_shows_that_it_is_more_than_a_local_cache() -> None:
@@ -129,6 +173,26 @@ def test_a_script_that_changes_a_role(line: str) -> None:
 @pytest.mark.parametrize(
     "line",
     [
+        "drbdadm primary r0 && mount /dev/drbd0 /srv",
+        "/sbin/drbdadm -- --force primary all",
+        "drbdadm -c /etc/drbd.conf secondary $RESOURCE",
+        "${DRBDADM} primary r0",
+        "drbdsetup /dev/drbd0 primary",
+        "run(['drbdadm', 'primary', 'r0'])",
+        "/etc/ha.d/resource.d/drbddisk r0 start",
+        "systemctl start drbd-promote@r0",
+    ],
+)
+def test_a_script_that_changes_the_role_of_drbd(line: str) -> None:
+    sign = script_sign(web(more="notify /notify"), {"/notify": f"#!/bin/sh\n{line}\n"})
+    assert sign.startswith("notify /notify changes the role of a replicated disk with ")
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "drbdadm role r0 | grep -q Primary",
+        '[ "$(drbdadm role r0)" = Primary ] || logger "run drbdadm primary r0"',
         "# redis-cli replicaof no one",
         "redis-cli del pages  # no pg_ctl promote here",
         "echo redistribute connected > /run/routes",
@@ -141,7 +205,7 @@ def test_a_script_that_changes_a_role(line: str) -> None:
         "sysctl -w net.ipv4.conf.eth0.promote_secondaries=1",
     ],
 )
-def test_a_script_that_only_mentions_a_database(line: str) -> None:
+def test_a_script_that_only_mentions_a_role(line: str) -> None:
     assert script_sign(web(more="notify_master /notify"), {"/notify": f"#!/bin/sh\n{line}\n"}) == ""
 
 

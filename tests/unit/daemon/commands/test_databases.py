@@ -1,24 +1,33 @@
-"""The refusal of a database: on this director, on a connected one, and with the option that allows it."""
+"""The refusal of stored data: on this director, on a connected one, and with the option that allows it."""
 
 from __future__ import annotations
 
 import asyncio
+import json
 from collections.abc import Mapping
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
 from typing import Any
-from unittest.mock import Mock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
+from typer.testing import CliRunner
 
+from pyvrrp.cli.main import app
 from pyvrrp.config import load
 from pyvrrp.daemon.commands import databases
 from pyvrrp.daemon.commands.databases import DRAIN, DatabaseQuestions, check_other_directors, check_this_director
 from pyvrrp.daemon.commands.names import ALLOW_DATABASE
 from pyvrrp.daemon.commands.table import COMMANDS
-from pyvrrp.daemon.connections.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS
+from pyvrrp.daemon.connections.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS, DIRECTOR, UNITS
+from pyvrrp.daemon.connections.other_directors import OtherDirectors, Peer
+from pyvrrp.daemon.failover import drain as failover_drain
 from pyvrrp.observe.control import BadRequestError, RefusedError
 from pyvrrp.tools.failover_client import send_to_any_release
 from pyvrrp.units import MINUTE
 from tests.unit.config.helpers.files import source
+from tests.unit.daemon.drain_timeout.helpers.supervisor import MASTER
 from tests.unit.tools.diagnosis.helpers.hosts import web
 
 PROMOTING = web(more='notify_master "/bin/true pg_ctl promote"')
@@ -32,7 +41,7 @@ def only_the_configuration_counts(monkeypatch: pytest.MonkeyPatch) -> None:
         return function()
 
     monkeypatch.setattr(databases, "in_child", in_this_process)
-    for reader in ("read_programs", "read_listeners", "read_tcp_sockets", "read_own_addresses"):
+    for reader in ("read_programs", "read_listeners", "read_ports_in_use", "read_own_addresses"):
         monkeypatch.setattr(databases, reader, lambda *_: ())
     monkeypatch.setattr(databases, "_PAUSE_SECONDS", 0)
 
@@ -47,10 +56,20 @@ class AskedDirector:
         self.config = load(source(conf)).config
         self.others: list[AskedDirector] = []
         self.database_questions: Any = DatabaseQuestions(self)
+        self.topics = [DIRECTOR, UNITS]
+        """What it has sent to the others since it connected."""
 
     @property
     def directors(self) -> list[str]:
         return [other.address for other in self.others]
+
+    @property
+    def peers(self) -> dict[str, Peer]:
+        known = OtherDirectors()
+        for other in self.others:
+            for topic in other.topics:
+                known.heard(topic, other.address, "")
+        return known.peers
 
     def expects_director(self, at: int) -> bool:
         return False
@@ -85,7 +104,7 @@ async def test_a_command_refuses_before_it_does_anything(command: str, arguments
     with pytest.raises(BadRequestError, match="on this director, notify_master /bin/true changes the role") as raised:
         await COMMANDS[command].run(daemon, {"name": "web", **arguments})
     assert harm in str(raised.value)
-    assert str(raised.value).endswith("add --allow-database")
+    assert str(raised.value).endswith("add --allow-stored-data")
 
 
 async def test_the_option_allows_the_signs_of_all_directors() -> None:
@@ -114,20 +133,106 @@ async def test_two_commands_at_once_get_their_own_answers() -> None:
     master = master_of(PROMOTING)
     other_vip = load(source(web("192.0.2.11/24"))).config
     questions = (master.database_questions.ask(config.vrrp_instances) for config in (master.config, other_vip))
-    assert [list(signs) for signs in await asyncio.gather(*questions)] == [["192.0.2.2"], []]
+    assert [bool(answers["192.0.2.2"].sign) for answers in await asyncio.gather(*questions)] == [True, False]
 
 
 async def test_an_older_director_ignores_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0.01)
     master = master_of(PROMOTING)
-    master.others[0].database_questions = Mock()
+    master.others[0].database_questions, master.others[0].topics = Mock(), [DIRECTOR]
     await check_other_directors(master, {"name": "web"}, DRAIN)
+
+
+async def ask_busy_backup(conf: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The backup reads the question only after the time for accepting it."""
+    monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0)
+    master = master_of(conf)
+    backup = master.others[0]
+    later = partial(asyncio.get_running_loop().call_later, 0.02, backup.database_questions.receive)
+    backup.database_questions = Mock(receive=later)
+    await check_other_directors(master, {"name": "web"}, DRAIN)
+
+
+async def test_the_command_waits_for_a_busy_director(monkeypatch: pytest.MonkeyPatch) -> None:
+    await ask_busy_backup(web(), monkeypatch)
+    with pytest.raises(BadRequestError, match=r"on 192\.0\.2\.2, notify_master /bin/true changes the role"):
+        await ask_busy_backup(PROMOTING, monkeypatch)
+
+
+async def test_a_silent_director_does_not_count_as_safe(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0.01)
+    monkeypatch.setattr(databases, "_ANSWER_SECONDS", 0.01)
+    master = master_of(web(), web())
+    master.others[0].database_questions = Mock()
+    with pytest.raises(BadRequestError, match=r"it is not known .*: on 192\.0\.2\.2, the daemon does not answer"):
+        await check_other_directors(master, {"name": "web"}, DRAIN)
+
+
+async def test_a_backup_waits_for_no_director_that_it_knows_only_through_the_master() -> None:
+    master = master_of(web(), web())
+    backup = master.others[0]
+    link = Mock(directors=backup.directors, peers=backup.peers | master.peers, publish=backup.publish)
+    backup.database_questions = DatabaseQuestions(link)
+    assert list(await backup.database_questions.ask(backup.config.vrrp_instances)) == ["192.0.2.1"]
+
+
+@pytest.mark.parametrize(
+    ("members", "verdict"),
+    [
+        ({}, "web may be in front of a database"),
+        ({"kind": "file server"}, "web may be in front of a file server"),
+        ({"kind": "{queue}"}, "it is not known whether web is in front of stored data"),
+    ],
+    ids=["release 0.14.0", "this release", "a later release"],
+)
+async def test_the_refusal_names_what_the_other_director_stores(members: dict[str, str], verdict: str) -> None:
+    master = master_of(web())
+
+    def answer(topic: str, peer: str, text: str) -> None:
+        if text:
+            reply = json.dumps({"token": json.loads(text)["token"], "sign": "{x}", **members})
+            master.database_questions.receive(DATABASE_ANSWERS, "192.0.2.2", reply)
+
+    master.others[0].database_questions = Mock(receive=answer)
+    with pytest.raises(BadRequestError) as raised:
+        await check_other_directors(master, {"name": "web"}, databases.TEST)
+    assert str(raised.value).startswith(f"{verdict}: on 192.0.2.2, {{x}}. Nothing was changed.")
+
+
+@pytest.mark.parametrize(
+    ("command", "state"), [("failover-test", "MASTER"), ("failover", "MASTER"), ("resume", "BACKUP")]
+)
+async def test_each_drain_asks_the_other_director(command: str, state: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    link = master_of(PROMOTING)
+    link.drains = Mock([])  # a command that goes on fails
+    snapshot = replace(
+        MASTER, name="web", state=state, preempt=True, gives_way="pyvrrp failover", master_address="192.0.2.2"
+    )
+    monkeypatch.setattr(failover_drain.failover, "read_states", AsyncMock(return_value=[snapshot]))
+    monkeypatch.setattr(failover_drain, "check_way_back", Mock())
+    daemon = Mock(running=Mock(config=link.config, test=None), services=Mock(link=link, run_later=asyncio.create_task))
+    with pytest.raises(BadRequestError, match=r"on 192\.0\.2\.2, notify_master /bin/true changes the role"):
+        await COMMANDS[command].run(daemon, {"name": "web", "drain": MINUTE})
+
+
+@pytest.mark.parametrize("option", ["--allow-stored-data", "--allow-database"])
+@pytest.mark.parametrize(
+    ("words", "function"),
+    [("failover --test", "try_failover"), ("failover --drain 1m", "failover"), ("resume --drain 1m", "resume")],
+)
+def test_the_option_has_two_names(
+    option: str, words: str, function: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    work = Mock(return_value=0)
+    monkeypatch.setattr(f"pyvrrp.cli.failover.{function}", work)
+    assert CliRunner().invoke(app, [*words.split(), option, "--socket", str(tmp_path / "socket")]).exit_code == 0
+    assert work.call_args.kwargs["allow_database"] is True
 
 
 async def test_a_director_that_accepts_the_question_must_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(databases, "_ANSWER_SECONDS", 0.01)
     monkeypatch.setattr(databases, "in_child", lambda *_: asyncio.Event().wait())
-    with pytest.raises(BadRequestError, match=r"on 192\.0\.2\.2, the search for a database has not ended"):
+    with pytest.raises(BadRequestError, match=r"on 192\.0\.2\.2, the daemon does not answer"):
         await check_other_directors(master_of(web()), {"name": "web"}, DRAIN)
 
 
@@ -136,7 +241,8 @@ async def test_a_director_that_accepts_the_question_must_answer(monkeypatch: pyt
 async def test_a_damaged_message_changes_nothing(topic: str, text: str) -> None:
     master = master_of(web())
     master.database_questions.receive(topic, "192.0.2.2", text)
-    assert await master.database_questions.ask(master.config.vrrp_instances) == {}
+    answers = await master.database_questions.ask(master.config.vrrp_instances)
+    assert [answer.sign for answer in answers.values()] == [""]
 
 
 def test_a_daemon_that_lacks_the_option_gets_the_command_without_it() -> None:
