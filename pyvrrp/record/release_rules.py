@@ -11,8 +11,9 @@ from typing import Final
 
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
 
+_BEFORE_0_15: Final = replace(DEFAULT_RULES, skips_listening_after_takeover=False)
 _BEFORE_0_10: Final = replace(
-    DEFAULT_RULES,
+    _BEFORE_0_15,
     reclaims_after_split_brain=False,
     skips_backoff_after_yielding=False,
 )
@@ -36,4 +37,6 @@ def rules_of(release: str) -> ElectionRules:
         return _BEFORE_0_9
     if version < (0, 10):
         return _BEFORE_0_10
+    if version < (0, 15):
+        return _BEFORE_0_15
     return DEFAULT_RULES

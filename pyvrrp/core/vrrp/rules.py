@@ -34,6 +34,8 @@ class ElectionRules:
     """With that keyword, a director that has yielded to an old second master preempts when it can serve."""
     skips_backoff_after_yielding: bool = True
     """A takeover within one hold time after yielding neither starts the backoff nor waits for it."""
+    skips_listening_after_takeover: bool = True
+    """Timers that end late just after the takeover of another instance show the work of that takeover, not a pause."""
 
 
 DEFAULT_RULES: Final = ElectionRules()

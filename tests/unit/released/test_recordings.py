@@ -77,6 +77,7 @@ DEPENDS_ON_RULE = {
     "displaced-13c19c9f": ("answers_returning_master",),
     "split-brain-3d7c0cbd": ("reclaims_after_split_brain",),
     "backoff-3d7c0cbd": ("skips_backoff_after_yielding",),
+    "late-timer-d224d33a": ("skips_listening_after_takeover",),
 }
 """Recordings, and the election rules that decide something in them."""
 RULE_CASES = [(name, rule) for name, rules in DEPENDS_ON_RULE.items() for rule in rules]
@@ -97,7 +98,7 @@ def test_a_replay_with_a_wrong_rule_finds_a_difference(name, rule, monkeypatch):
         assert any(decision.difference for decision in replay(Recording(lines)))
 
 
-@pytest.mark.parametrize("release", [__version__, "0.10.0", "1.0.0rc1"])
+@pytest.mark.parametrize("release", [__version__, "0.15.0", "1.0.0rc1"])
 def test_this_release_and_later_ones_have_the_default_rules(release):
     assert rules_of(release) == ElectionRules()
 

@@ -104,6 +104,62 @@ def test_a_sync_group_listens_together(interval: float) -> None:
     assert (d.state("V"), d.state("W")) == ("MASTER", "MASTER")
 
 
+def first_and_second(*, grouped: bool = False) -> SimulatedDirector:
+    """Backups without a master. The timer of V ends after 0.72 s, and those of W and X after 1.12 s."""
+    later = [
+        fast(name, virtual_router_id=number, virtual_ipaddress=(vip(f"192.0.2.{number}/24"),), down_timer_adverts=5)
+        for number, name in enumerate("WX", 52)
+    ]
+    d = director(fast(), *later, groups=(SyncGroup(name="G", members=("W", "X")),) if grouped else ())
+    d.start()
+    return d
+
+
+@pytest.mark.parametrize("grouped", [False, True])
+@pytest.mark.parametrize(("late_until", "state"), [(1.7, "MASTER"), (1.8, "BACKUP")])
+def test_the_work_of_a_takeover_is_no_pause_for_one_second(late_until: float, state: str, grouped: bool) -> None:
+    d = first_and_second(grouped=grouped)
+    d.run(0.73)
+    assert d.state("V") == "MASTER"
+    d.sleep(late_until)
+    assert (d.state("W"), d.state("X")) == (state, state)
+
+
+def test_the_takeover_of_a_sync_group_is_work_too() -> None:
+    first, second = (fast(name, virtual_router_id=number) for number, name in enumerate("WX", 52))
+    d = director(fast(down_timer_adverts=5), first, second, groups=(SyncGroup(name="G", members=("W", "X")),))
+    d.start()
+    d.run(0.73)
+    d.sleep(1.5)
+    assert d.state("V") == "MASTER"
+
+
+def test_a_takeover_at_the_end_of_a_pause_does_not_hide_that_pause() -> None:
+    d = director(fast(down_timer_adverts=25), fast("W", virtual_router_id=52, advert_int=us(1)))
+    d.start()
+    d.sleep(10)
+    assert (d.state("W"), d.state("V")) == ("MASTER", "BACKUP")
+
+
+def test_the_timers_of_a_master_do_not_hide_a_pause() -> None:
+    d = director(fast(), fast("W", virtual_router_id=52, down_timer_adverts=30))
+    d.start()
+    d.run(6)  # V has just repeated its gratuitous ARPs
+    d.sleep(6.4)
+    assert (d.state("V"), d.state("W")) == ("MASTER", "BACKUP")
+
+
+@pytest.mark.parametrize(("release", "state"), [("0.14.0", "BACKUP"), ("0.15.0", "MASTER")])
+def test_a_recording_that_begins_during_a_takeover(release: str, state: str) -> None:
+    d = first_and_second()
+    d.router = recording.new_router(d.config, release)
+    d.start()
+    d.run(0.73)
+    d.router = recording.read(d.config, recording.write(d.router, to_graph)["snapshot"], release)
+    d.sleep(1.5)
+    assert d.state("W") == state
+
+
 @pytest.mark.parametrize(("release", "state"), [("0.7.1", "MASTER"), ("0.8.0", "BACKUP")])
 def test_a_recording_keeps_the_rules_of_its_release(release: str, state: str) -> None:
     d = backup()
