@@ -52,7 +52,11 @@ def check_successor(status: Status, name: str) -> None:
     takeovers = status.takeovers
     for instance in status.instances:
         takeover = takeovers.get(instance.name) if name == (instance.sync_group or instance.name) else None
-        if takeover is not None and takeover.harms_clients(instance):
+        if takeover is None:
+            continue
+        if takeover.failures is not None and takeover.failures.evidence:  # a reload may have lowered the priority
+            print_error(f"warning: {takeover.text}. To find out, run pyvrrp doctor there", 0)
+        elif takeover.harms_clients(instance):
             error = RefusedError(f"{name} stays master here. {takeover.text}")
             error.advice = f"Run pyvrrp doctor on {takeover.director}. To hand over anyway, add --force."
             if takeover.problem:

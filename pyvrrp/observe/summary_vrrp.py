@@ -281,6 +281,8 @@ def _backup_problem(
             return caution(f"{start}, although {there.text}. {_ONLY_CHOOSES}")
         harmless = roles.harmless(instance, there.trackers)
         style = _style_on_master((tracker for tracker in there.trackers if tracker not in harmless), status)
+        if there.evidence:  # a reload may have lowered the priority
+            style = Style.WARN
         text = f"{start}, but {there.text}."
         if failed:
             text += f" On this machine, {describe_failures(failed)}."

@@ -72,8 +72,8 @@ def test_a_new_director_with_a_fault_finds_the_master(lab: Lab) -> None:
 
 
 @pytest.mark.keepalived
-def test_no_failover_to_a_keepalived_whose_check_has_failed(lab: Lab, tmp_path: Path) -> None:
-    """Only its advertisements show it."""
+def test_a_failover_to_a_keepalived_whose_priority_fell_warns(lab: Lab, tmp_path: Path) -> None:
+    """Its advertisements do not show whether a check or a reload has lowered the priority."""
     health = tmp_path / "runs"
     health.touch()
     for name, program, priority, command in (("d1", KEEPALIVED, 101, f"-e {health}"), ("d2", OURS, 100, "1")):
@@ -84,5 +84,5 @@ def test_no_failover_to_a_keepalived_whose_check_has_failed(lab: Lab, tmp_path: 
     text = "track_script web probably failed there: its priority fell from 103 to 101"
     lab.until(lambda: f"may take over, but {text}" in first_lines(lab, "d2"), what="d2 knows why it is master")
     done = pyvrrp("failover", "--socket", lab.daemons["d2"].socket)
-    assert (done.returncode, text in done.stderr) == (1, True)
-    assert lab.daemons["d2"].instance("VI_1")["failover"] == "off"
+    assert (done.returncode, text in done.stderr) == (0, True)
+    lab.until_master("d1")

@@ -100,8 +100,10 @@ def test_on_a_backup_it_is_a_problem_only_if_the_master_fails_too() -> None:
     text, style = first(of(failing))
     assert text.endswith("track_script chk fails (exit status 1): it would still take over, with priority 100.")
     assert (style, severities(of(failing))) == (Style.WARN, [Severity.NOTICE])
-    for both in (of(replace(failing, seen_priority=FELL)), with_other(failing, state="MASTER", failed_trackers=(BAD,))):
-        assert (first(both)[1], severities(both)) == (Style.BAD, [Severity.WARNING])
+    both = with_other(failing, state="MASTER", failed_trackers=(BAD,))
+    assert (first(both)[1], severities(both)) == (Style.BAD, [Severity.WARNING])
+    perhaps_both = of(replace(failing, seen_priority=FELL))  # a reload may have lowered the master's priority
+    assert (first(perhaps_both)[1], severities(perhaps_both)) == (Style.WARN, [Severity.WARNING])
 
 
 def test_a_backup_names_the_failure_of_its_master() -> None:
@@ -165,8 +167,12 @@ def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
         (with_other(MASTER, failed_trackers=(BAD,)), "192.0.2.1 would take over, but track_script chk fails", True),
         (with_other(MASTER, failed_trackers=(BAD,), state="FAULT", problem="it fails"), "would not take over", True),
         (with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=(BAD,)), "chk fails there", False),
-        (with_other(MASTER, seen_priority=FELL), "would take over, but track_script chk probably failed", True),
-        (of(replace(MASTER, seen_priority=FELL)), "chk probably failed there: its priority fell from 103 to 101", True),
+        (with_other(MASTER, seen_priority=FELL), "would take over, but track_script chk probably failed", False),
+        (
+            of(replace(MASTER, seen_priority=FELL)),
+            "chk probably failed there: its priority fell from 103 to 101",
+            False,
+        ),
         (of(replace(MASTER, seen_priority=replace(FELL, at=NOW - 11 * MINUTE))), "has 192.0.2.10.", False),
     ],
 )
@@ -179,7 +185,9 @@ def test_the_other_director_fails(
     monkeypatch.setattr(failover, "call", call)
     monkeypatch.setattr(failover, "find_daemon", Mock(return_value=Mock(status=status)))
     assert (failover.failover(), call.called) == (int(is_refused), not is_refused)
-    assert ("add --force" in capsys.readouterr().err) is is_refused
+    errors = capsys.readouterr().err
+    assert ("add --force" in errors) is is_refused
+    assert ("warning" in errors) is ("probably" in text)
     assert failover.failover(force=True) == 0
 
 
