@@ -88,7 +88,7 @@ def _diverted(network: Network, device: str, client: Address, route: Route, *, i
 
 
 def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigProblem]:
-    """Clients behind a router. Only the operator knows whether there are any, unless the kernel has dropped some."""
+    """Clients behind a router. Only the operator knows whether there are any, or whether a script adds the route."""
     host, config = case.host, case.config
     added = (*config.static_routes, *(route for instance in case.instances for route in instance.virtual_routes))
     virtual = {address for address in config.vips if not address.is_link_local}
@@ -101,14 +101,9 @@ def default_routes(case: Case, vips: list[VirtualAddress]) -> Iterator[ConfigPro
         if version not in host.default_routes or is_loop:
             cause = "the default gateway is a VIP" if is_loop else f"there is no default route for IPv{version}"
             message = f"{cause}, so this director has no route to clients of {vip.address} in other networks"
-            is_sure = vip.address.is_global or (host.drops_unroutable_clients and version not in host.gateways)
-            if version in host.large_routing_tables and not is_loop:  # a full BGP table needs no default route
-                is_sure = False
             command = f"{_IP[version]} route replace default via GATEWAY dev {quote(vip.dev)}"
             hint = "write the router of this network for GATEWAY"
-            yield finding(
-                CLIENT_ROUTE, message, "they get no answers from it", command, hint=hint, is_guess=not is_sure
-            )
+            yield finding(CLIENT_ROUTE, message, "they get no answers from it", command, hint=hint, is_guess=True)
         elif route is None or route.device == vip.dev:
             continue
         elif version == 4 and host.effective("rp_filter", vip.dev) == 1:

@@ -70,15 +70,21 @@ def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _scripts(case: Case) -> Iterator[ConfigProblem]:
+    """The text of a script does not show which of its commands run. So `doctor` prints these warnings as notices."""
     if case.loaded.scripts:
         from pyvrrp.tools.diagnosis import scripts
 
-        yield from scripts.other_names(case)
-        yield from scripts.foreign_changes(case)
-        yield from scripts.private_interpreters(case)
-        yield from scripts.ambiguous_escapes(case)
-        yield from scripts.useless_scripts(case)
-        yield from scripts.long_sleeps(case)
+        examinations = (
+            scripts.other_names,
+            scripts.foreign_changes,
+            scripts.private_interpreters,
+            scripts.ambiguous_escapes,
+            scripts.useless_scripts,
+            scripts.long_sleeps,
+            master_only,
+        )
+        for problem in diagnose(case, examinations):
+            yield replace(problem, minor=True)
 
 
 EXAMINATIONS: Final[tuple[Examination, ...]] = (
@@ -112,7 +118,6 @@ EXAMINATIONS: Final[tuple[Examination, ...]] = (
     _virtual_servers,
     _tracked_gateways,
     _scripts,
-    master_only,
 )
 
 

@@ -139,9 +139,10 @@ def _copies(case: Case) -> Iterator[ConfigProblem]:
     host, effect = case.host, "connections break at a failover"
     yield from missing_module("keep-connections", CONNTRACK, host, effect)
     if any(process.name == CONNTRACKD for process in host.processes) or f"{CONNTRACKD}.service" in host.enabled_units:
-        message = "conntrackd copies the same connections as keep_connections"
+        message = "conntrackd may copy the same connections as keep_connections"
         command = f"systemctl disable --now {CONNTRACKD}"
-        yield finding("keep-connections", message, "one overwrites what the other has copied", command)
+        effect = "one overwrites what the other has copied, unless conntrackd only writes statistics"
+        yield finding("keep-connections", message, effect, command, is_guess=True)
     devices = {instance.interface for instance in case.instances}
     inside = tuple(subnet for name in devices for subnet in case.subnets.get(name, ()) if subnet.version == 4)
     if host.firewall is None or not inside or find(case.config) is not None:  # the provider's address moves, too

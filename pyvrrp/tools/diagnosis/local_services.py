@@ -1,8 +1,8 @@
 """Examines whether a service on the director, such as HAProxy, serves clients on the VIPs: now, or after a takeover.
 
 The service's sockets are those that are bound to a VIP, and those of the programs that an instance tracks. A program
-can also have ports for its statistics or its peers, which may be closed on purpose. So if only an unusual port is
-unreachable, the finding is a notice.
+can also have ports for its statistics or its peers, which may be closed on purpose. So if clients reach one of its
+ports, a finding about another one is a notice.
 
 The daemon compares the ports of two directors by the same rules: `site.ports` finds the sockets of a service,
 `site.program_settings` knows when a program binds, and `site.master_actions` whether a takeover starts it.
@@ -83,7 +83,7 @@ def local_services(case: Case) -> Iterator[ConfigProblem]:
         if not cannot_bind:  # otherwise, that is why it lacks the VIP
             yield from _wrong_addresses(case, service, takeover, all_sockets)
         name = "the service" if service.name == _UNKNOWN else service.name
-        yield from closed_ports(case, name, service.sockets, service.vips)
+        yield from closed_ports(case, name, service.sockets, service.vips, all_sockets)
         yield from _unusable_sockets(case, service)
         if not takeover.is_named:
             yield from _after_a_failure_or_reboot(case, service)
@@ -307,7 +307,7 @@ def _partly_served(
     """The service accepts clients of a VIP, but not on all its ports, or not for all VIPs."""
     lacking = [socket for socket in _lacking(case, service.sockets, vips) if _is_public(socket)]
     if usual := [socket for socket in lacking if is_for_clients(socket)]:
-        yield _not_on_vip(service.name, usual, vips[0])
+        yield _not_on_vip(service.name, usual, vips[0], is_guess=True)
     elif lacking and not any(map(is_for_clients, serving)):
         yield _not_on_vip(service.name, lacking, vips[0], is_guess=True)
     elif unused := _unserved(case.host.listeners, vips):
@@ -319,15 +319,16 @@ def _partly_served(
 def _not_served(case: Case, service: LocalService, vips: list[Address]) -> Iterator[ConfigProblem]:
     """The service accepts no clients of the VIPs."""
     lacking = _lacking(case, service.sockets, vips)
-    if usual := [socket for socket in lacking if _is_public(socket) and is_for_clients(socket)]:
-        yield _not_on_vip(service.name, usual, vips[0])
-    elif lacking:
-        may_be_a_helper = (
-            any(map(is_for_clients, _accepting(case.host.listeners, vips)))
-            or (_is_router(case, vips[0].version) and not any(map(is_for_clients, lacking)))
-            or ADMIN_PORTS.issuperset(socket.port for socket in lacking)
-        )
-        yield _not_on_vip(service.name, lacking, vips[0], is_guess=may_be_a_helper)
+    if not lacking:
+        return
+    # Another program may serve the clients, or they may use the VIP only as their gateway.
+    may_be_a_helper = (
+        any(socket.port not in ADMIN_PORTS for socket in _accepting(_sockets(case).all, vips))
+        or _is_router(case, vips[0].version)
+        or ADMIN_PORTS.issuperset(socket.port for socket in lacking)
+    )
+    usual = [socket for socket in lacking if _is_public(socket) and is_for_clients(socket)]
+    yield _not_on_vip(service.name, usual or lacking, vips[0], is_guess=may_be_a_helper)
 
 
 def _on_own_addresses(
@@ -397,4 +398,4 @@ def _cannot_bind_after_a_reboot(case: Case, service: LocalService) -> Iterator[C
     bound = {socket.address.version for socket in service.sockets if socket.address in vips and not socket.free_bind}
     effect = f"after a reboot, {service.name} cannot bind the VIP, and does not start"
     for version in sorted(bound):
-        yield from lost_at_boot(case, f"net/ipv{version}/ip_nonlocal_bind", effect, is_sure=service.is_tracked)
+        yield from lost_at_boot(case, f"net/ipv{version}/ip_nonlocal_bind", effect, is_sure=False)

@@ -158,10 +158,6 @@ def _idle_source_nat(case: Case) -> Iterator[ConfigProblem]:
     networks = {server: network_of(case, server) for server in paths}
     without_gateway = {net for net in set(networks.values()) if net and vips and not any(vip in net for vip in vips)}
     failing = [server for server in paths if server in waiting or networks[server] in without_gateway]
-    if not failing and not served:
-        failing = [
-            server for server, path in paths.items() if uses_source_nat(case, path) and _is_meant_for_pool(case, path)
-        ]
     message = f"{_IS_OFF}, so source NAT does not apply to the requests for {listing(failing or paths, short=True)}"
     if failing:
         hint = "run this on both directors. Without source NAT, a VIP must be the default gateway of the real servers"

@@ -30,10 +30,11 @@ def others(case: Case) -> Iterator[ConfigProblem]:
         if process.unit == "keepalived.service" and case.host.has_name_keepalived:
             command = "systemctl daemon-reload && systemctl restart keepalived"
             hint = "the service then runs pyvrrpd, and the other director takes over meanwhile"
-        yield _rival(case, process.unit, f"{process.name} is running (pid {process.pid})", command, hint)
+        yield _rival(case, process.name, process.unit, f"{process.name} is running (pid {process.pid})", command, hint)
     for unit in sorted(case.host.enabled_units - {f"{CONNTRACKD}.service"}):
-        if unit.removesuffix(".service") not in running:
-            yield _rival(case, unit, f"{unit} starts at the next boot", f"systemctl disable {quote(unit)}")
+        name = unit.removesuffix(".service")
+        if name not in running:
+            yield _rival(case, name, unit, f"{unit} starts at the next boot", f"systemctl disable {quote(unit)}")
     wanted = {(instance.interface, instance.virtual_router_id) for instance in case.instances}
     same = [daemon for daemon in case.host.daemons if daemon.routers & wanted]
     for daemon in same[1:]:
@@ -41,9 +42,12 @@ def others(case: Case) -> Iterator[ConfigProblem]:
         yield finding("other-program", message, _RIVAL_EFFECT, f"kill {daemon.pid}")
 
 
-def _rival(case: Case, unit: str | None, message: str, command: str, hint: str | None = None) -> ConfigProblem:
+def _rival(case: Case, name: str, unit: str, message: str, command: str, hint: str | None = None) -> ConfigProblem:
     if case.before_start and unit == "keepalived.service":  # systemd stops it when it starts ours
         return finding("other-program", message, "the service of pyvrrpd will replace it", severity=Severity.NOTICE)
+    if name != "keepalived":  # it does not read our file, and a monitoring agent has the name heartbeat too
+        effect = "if it has the same VIPs, it interferes with pyvrrpd"
+        return finding("other-program", message, effect, command, hint=hint, is_guess=True)
     return finding("other-program", message, _RIVAL_EFFECT, command, hint=hint)
 
 
@@ -138,6 +142,7 @@ def network_services(case: Case) -> Iterator[ConfigProblem]:
 
 
 def clock(case: Case) -> Iterator[ConfigProblem]:
+    """A hypervisor may keep the clock right. If it is wrong, `network` reports the refused advertisements."""
     if case.host.synchronised is not False:
         return
     signed = [
@@ -147,11 +152,8 @@ def clock(case: Case) -> Iterator[ConfigProblem]:
     if signed:
         effect = f"{signed[0].name} refuses advertisements (auth_hmac) when the clocks of the directors differ"
     hint = f"if there is no NTP support, {this_distribution().advise('chrony')}; in a container, run this on its host"
-    message, severity = (
-        "the clock is not synchronized with a time server",
-        Severity.WARNING if signed else Severity.NOTICE,
-    )
-    yield finding("clock", message, effect, "timedatectl set-ntp true", severity, hint)
+    message = "the clock is not synchronized with a time server"
+    yield finding("clock", message, effect, "timedatectl set-ntp true", hint=hint, is_guess=True)
 
 
 def units(case: Case) -> Iterator[ConfigProblem]:

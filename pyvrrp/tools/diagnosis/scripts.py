@@ -171,12 +171,11 @@ def useless_scripts(case: Case) -> Iterator[ConfigProblem]:
         if found is not None:
             reason, fix = found
             message = f"{use.user}: {'this command cannot fail: ' if always else ''}{reason}"
-            is_minor = not always and (sends_a_request(text) or sends_a_request(content))
             effect = "the check succeeds even if the service is down"
-            if is_minor:
+            if not always and (sends_a_request(text) or sends_a_request(content)):
                 effect = "the check notices a service that is down, but not one that answers with errors"
             is_guess = bool(always) and _may_report_elsewhere(case, f"{text}\n{content}")
-            yield Finding(use.span, Severity.WARNING, message, effect, fix, minor=is_minor, is_guess=is_guess)
+            yield Finding(use.span, Severity.WARNING, message, effect, fix, is_guess=is_guess)
         elif (problem := _finds_own_file(use, case.programs.read)) is not None:
             yield problem
 
@@ -215,9 +214,7 @@ def long_sleeps(case: Case) -> Iterator[ConfigProblem]:
             message = f"vrrp_script {script.name} sleeps for {sleep:g} s, but its timeout is {limit}"
             effect = "it is killed before its command that gives up the VIPs, and only counts as failed"
             line = case.block("vrrp_script", script.name).line
-            yield case.problem(
-                line, message, effect, f"write `timeout {sleep + 5:.0f}` in this block", word=1, minor=True
-            )
+            yield case.problem(line, message, effect, f"write `timeout {sleep + 5:.0f}` in this block", word=1)
 
 
 def shell_errors(case: Case) -> Iterator[ConfigProblem]:
@@ -261,7 +258,7 @@ def _finds_own_file(use: ScriptUse, read: Callable[[str], str | None]) -> Config
     fix = f"write `pgrep -x {program}`" if re.fullmatch(r"[\w.-]{1,15}", program) else "search with `pgrep -x NAME`"
     if name == program:
         fix = "rename the script"
-    return ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=has_more)
+    return ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
 
 
 @cache

@@ -51,24 +51,28 @@ def first_packet(socket: Listener, vip: Address) -> dict[str, Value]:
 
 
 def closed_ports(
-    case: Case, name: str, sockets: Collection[Listener], vips: Collection[VirtualAddress]
+    case: Case,
+    name: str,
+    sockets: Collection[Listener],
+    vips: Collection[VirtualAddress],
+    all_sockets: Collection[Listener] = (),
 ) -> Iterator[ConfigProblem]:
-    """Yields one finding for each chain that drops the packets of clients, or the answers of the program `name`."""
+    """Yields one finding for each chain that drops the packets of clients, or the answers of the program `name`.
+
+    Only the operator knows which ports the clients need. So it is a notice if they reach one of `all_sockets`, which
+    are those of all services.
+    """
     if (firewall := case.host.firewall) is None:
         return
     tested = list(_test_ports(case, firewall, sockets, vips))
-    open_on: dict[int, set[str]] = {}
-    for socket, vip, drops in tested:
-        if not drops:
-            open_on.setdefault(socket.port, set()).add(vip.dev)
-    has_main_port = bool(open_on) or any(is_for_clients(socket) for socket, _, _ in tested)
+    if not any(drops for _, _, drops in tested):
+        return
+    of_others = _test_ports(case, firewall, set(all_sockets).difference(sockets), vips)
+    served_versions = {vip.address.version for _, vip, drops in (*tested, *of_others) if not drops}
     found: dict[tuple[str, bool, bool], dict[str, tuple[Listener, VirtualAddress, _Drop]]] = {}
     for socket, vip, drops in tested:
         for one in drops:
-            # A router can close a port on its outside.
-            is_open_elsewhere = any(device != vip.dev for device in open_on.get(socket.port, ()))
-            is_needed = is_for_clients(socket) or not socket.address.is_unspecified or not has_main_port
-            is_needed = is_needed and socket.port not in ADMIN_PORTS and not is_open_elsewhere
+            is_needed = vip.address.version not in served_versions and socket.port not in ADMIN_PORTS
             is_guess = not is_needed or one.drop.extent.is_guess or one.may_be_redirected
             is_intended = one.drop.extent.is_selective or (is_guess and one.is_explicit)
             port = f"{socket.protocol.upper()} port {socket.port} of {vip.address}"

@@ -329,7 +329,7 @@ def test_keep_connections() -> None:
     )
     assert [(finding.severity, finding.command.split()[0]) for finding in judged(conf, lacking)] == [
         (Severity.WARNING, "modprobe"),
-        (Severity.WARNING, "systemctl"),
+        (Severity.NOTICE, "systemctl"),
         (Severity.NOTICE, "nft"),
     ]
     assert judged(web(), lacking) == [], "without the keyword, it does not matter"

@@ -98,7 +98,7 @@ def test_the_port_of_a_container_does_not_hide_a_closed_port() -> None:
         (NAT, f"{NOTRACK}; {STATEFUL}", 0, "firewall"),
         (NAT, f"{NOTRACK}; {STATEFUL}", 1, "firewall"),
         (NAT, f"{NOTRACK.replace('80', '53')}; {INVALID_ANSWERS}", 0, "ipvs-conntrack"),
-        (NAT, f"{SNAT}; nat POSTROUTING -m set --match-set pods src -j MASQUERADE", 0, "ipvs-conntrack"),
+        (NAT, f"{SNAT}; nat POSTROUTING -m set --match-set pods src -j MASQUERADE", 0, "(ipvs-conntrack)"),
         (DR, f"{NOTRACK}; {INVALID}; {MASQUERADE}", 1, ""),
         (NAT, "mangle POSTROUTING -o eth0 -s 10.0.0.0/24 -j DROP", 0, ""),
         (NAT, "mangle POSTROUTING -p tcp -s 192.0.2.10/32 -j DROP", 0, "firewall"),

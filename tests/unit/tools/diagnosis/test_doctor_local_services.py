@@ -90,12 +90,13 @@ HTTP = "-p tcp --dport 80"
         (["0.0.0.0:80", listener("0.0.0.0:443", OTHER)], allowing(HTTP), []),
         (["0.0.0.0:80", listener("0.0.0.0:40000", protocol="udp")], allowing(HTTP), []),
         (["0.0.0.0:80", "0.0.0.0:8404"], allowing(HTTP), ["firewall?"]),
-        (["0.0.0.0:80", ":::443"], allowing(HTTP), ["firewall"]),
+        (["0.0.0.0:80", ":::443"], allowing(HTTP), ["firewall?"]),
+        (["0.0.0.0:80", ":::443"], allowing(), ["firewall"]),
         (["0.0.0.0:8080"], allowing(HTTP), ["firewall"]),
         (["0.0.0.0:22"], allowing(HTTP), ["firewall?"]),
-        ([listener("0.0.0.0:53", protocol="udp"), "0.0.0.0:53"], allowing("-p tcp --dport 53"), ["firewall"]),
+        ([listener("0.0.0.0:53", protocol="udp"), "0.0.0.0:53"], allowing("-p tcp --dport 53"), ["firewall?"]),
         (["0.0.0.0:80"], allowing("-i eth1", f"-d 192.0.2.1 {HTTP}"), ["firewall"]),
-        (["0.0.0.0:80", listener("192.0.2.10:9000", OTHER)], allowing(HTTP), ["firewall"]),
+        (["0.0.0.0:80", listener("192.0.2.10:9000", OTHER)], allowing(HTTP), ["firewall?"]),
         (["0.0.0.0:80", *(listener(f"{a}:123", OTHER) for a in ("192.0.2.10", "127.0.0.1"))], allowing(HTTP), []),
         (["0.0.0.0:8080"], allowing(nat=f"-A PREROUTING {HTTP} -j REDIRECT --to-ports 8080"), []),
     ],
@@ -109,7 +110,9 @@ def test_the_firewall(sockets: list[Listener | str], firewall: Firewall, expecte
     [
         (["192.0.2.1:80"], ["service-address"]),
         (["127.0.0.1:3306"], ["service-address"]),
-        (["192.0.2.1:80", "0.0.0.0:8404"], ["service-address"]),
+        (["192.0.2.1:80", "0.0.0.0:8404"], ["service-address?"]),
+        (["192.0.2.1:5432", listener("0.0.0.0:5000", OTHER)], ["service-address?"]),
+        (["192.0.2.1:5432", listener("0.0.0.0:22", OTHER)], ["service-address"]),
         ([listener(":::80", ipv6_only=True)], ["service-address"]),
         ([listener("0.0.0.0:80", device="eth1")], ["service-address"]),
         ([listener("0.0.0.0:80", is_stuck=True)], ["service-stuck"]),
@@ -119,6 +122,10 @@ def test_the_firewall(sockets: list[Listener | str], firewall: Firewall, expecte
 )
 def test_the_addresses_of_a_service(sockets: list[Listener | str], expected: list[str]) -> None:
     assert found(TRACKED, *sockets) == expected
+
+
+def test_the_clients_of_a_gateway_may_use_its_own_address_for_dns() -> None:
+    assert found(TRACKED, "192.0.2.1:53", sysctls={"net/ipv4/conf/all/forwarding": 1}) == ["service-address?"]
 
 
 def test_ipv6() -> None:
@@ -141,7 +148,8 @@ def test_a_service_that_binds_the_vip() -> None:
 
 def test_the_route_to_clients() -> None:
     assert found(TRACKED, "0.0.0.0:80", default_routes=frozenset()) == ["client-route?"]
-    assert found(TRACKED, "0.0.0.0:80", default_routes=frozenset(), drops_unroutable_clients=True) == ["client-route"]
+    public = by_script("/bin/pidof haproxy", "192.88.99.10/24", 'notify_master "/sbin/ip route add default dev eth0"')
+    assert found(public, "0.0.0.0:80", default_routes=frozenset()) == ["client-route?"]
     loop = {ip_address("198.18.0.1"): Route(device="eth0", gateway=ip_address("192.0.2.10"))}
     assert found(TRACKED, "0.0.0.0:80", routes=loop) == ["client-route?"]
     routed = by_script("/bin/pidof haproxy", more="virtual_routes {\n0.0.0.0/0 via 192.0.2.254\n}")
@@ -246,7 +254,7 @@ def test_a_setting_that_a_reboot_loses(files: dict[str, str], message: str | Non
     facts = {"sysctls": {"net/ipv4/ip_nonlocal_bind": 1}, "saved_sysctls": Managers(str(tmp_path)).saved_sysctls}
     host = replace(HOST, listeners=(listener("192.0.2.10:80"),), starts_at_boot=True, **facts)
     problems = examine(TRACKED, host, (local_services,))
-    assert [(p.severity, message in p.message) for p in problems if message] == [(Severity.WARNING, True)] * bool(
+    assert [(p.severity, message in p.message) for p in problems if message] == [(Severity.NOTICE, True)] * bool(
         message
     )
     assert len(problems) == bool(message)

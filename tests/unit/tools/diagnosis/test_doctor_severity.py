@@ -107,7 +107,7 @@ def test_the_gateway_of_a_nat_server_in_the_directors_network(state: str, monkey
 
 
 @pytest.mark.parametrize(
-    ("command", "is_minor"),
+    ("command", "notices_a_dead_service"),
     [
         ("/usr/bin/curl http://localhost/health", True),
         ("/bin/sh -c 'wget -qO- http://localhost/ | grep -q healthy'", True),
@@ -115,10 +115,10 @@ def test_the_gateway_of_a_nat_server_in_the_directors_network(state: str, monkey
         ("/usr/bin/docker inspect web", False),
     ],
 )
-def test_a_check_that_notices_only_a_dead_service_is_a_notice(command: str, *, is_minor: bool) -> None:
+def test_a_check_that_notices_only_a_dead_service(command: str, *, notices_a_dead_service: bool) -> None:
     conf = f'vrrp_script chk {{\nscript "{command}"\n}}\n' + web(more=TRACK % "chk")
     (found,) = examine(conf, HOST, (useless_scripts,))
-    assert found.minor is is_minor
+    assert ("notices a service that is down" in found.effect) is notices_a_dead_service
 
 
 @pytest.mark.parametrize(("word", "is_minor"), [("advert_itn 1", True), ("advert_int=1", True), ("interfcae a", False)])

@@ -113,9 +113,9 @@ def test_what_the_start_corrects_is_no_problem() -> None:
         found = (*service(case), *others(case))
         return [finding.message.split()[0] for finding in found if finding.severity is not Severity.NOTICE]
 
-    assert problems() == ["pyvrrpd", "keepalived.service", "ucarp.service"]
+    assert problems() == ["pyvrrpd", "keepalived.service"]
     case.before_start = True
-    assert problems() == ["ucarp.service"]
+    assert problems() == []
 
 
 def test_the_notices_before_a_start_have_no_commands() -> None:
