@@ -205,20 +205,18 @@ def has_local_ranges() -> bool:
 
 
 class RouteSummary(NamedTuple):
-    """What the routes of one address family have, in any table."""
+    """What the routes of one address family have, in any table. Of very many, it may miss those of other tables."""
 
     has_default: bool
     has_gateway: bool
     advertised_devices: frozenset[int]
     """The devices with a default route from a router advertisement."""
-    is_complete: bool
-    """False if there are too many routes. `has_default` may then miss a table that only some packets use."""
 
 
 def summarize_routes(address_family: int) -> RouteSummary:
     """List the first routes, and ask the kernel for the default routes among the rest. Raises KernelError."""
     bodies = list(islice(_routes(address_family, RouteType.UNICAST), _MAX_LISTED))
-    if not (is_complete := len(bodies) < _MAX_LISTED):
+    if len(bodies) >= _MAX_LISTED:
         for address in _UNROUTED[address_family]:
             with suppress(KernelError):  # there is no route
                 bodies.append(_ask(Packet(ip_address(address)), _FIB_MATCH))
@@ -230,7 +228,6 @@ def summarize_routes(address_family: int) -> RouteSummary:
         has_default=bool(defaults),
         has_gateway=any(RTA_GATEWAY in attributes(body, RTMSG.size) for body in bodies),
         advertised_devices=frozenset(_hop(found)[0] for found in advertised),
-        is_complete=is_complete,
     )
 
 

@@ -207,8 +207,6 @@ class Host:
     """IP versions that have a default route."""
     gateways: frozenset[int] = frozenset()
     """IP versions that have any route through a gateway."""
-    drops_unroutable_clients: bool = False
-    """The kernel has dropped connection requests, and has found no route for some packets."""
     advertised_defaults: frozenset[str] = frozenset()
     """Devices with an IPv6 default route from router advertisements."""
     ipvs: bool = True
@@ -276,8 +274,6 @@ class Host:
     """The programs of the service that an enforcing SELinux confines, with their types."""
     arp_rules: Callable[[], str] = str
     """Returns the rules of arptables and nftables for ARP, as these programs list them."""
-    large_routing_tables: frozenset[int] = frozenset()
-    """IP versions with too many routes to list, as on a BGP router. `default_routes` may then lack other tables."""
     ipvs_clients: Callable[[], ClientTable] | None = None
     """Returns the connections of IPVS, which it reads only once."""
     is_in_other_container: Callable[[int], bool] = lambda pid: False

@@ -121,8 +121,6 @@ def gather() -> Host:
         network,
         default_routes=frozenset(version for version, found in routes.items() if found.has_default),
         gateways=frozenset(version for version, found in routes.items() if found.has_gateway),
-        large_routing_tables=frozenset(version for version, found in routes.items() if not found.is_complete),
-        drops_unroutable_clients=_drops_unroutable_clients(),
         advertised_defaults=frozenset(name for index, name in if_nameindex() if index in routes[6].advertised_devices),
         ipvs=os.path.exists("/proc/net/ip_vs"),
         ipvs_clients=cache(read_client_table),
@@ -453,6 +451,8 @@ def _systemctl(*arguments: str) -> str:
 def _unit_files(pattern: str) -> Iterator[Path]:
     for directory in ("/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib"):
         yield from Path(directory, "systemd/system").glob(pattern)
+    # systemd generates the units of init scripts, of /etc/fstab and of Podman's containers.
+    yield from Path("/run/systemd").glob(f"generator*/{pattern}")
 
 
 def _enabled_units() -> Iterator[str]:
@@ -499,12 +499,3 @@ def _confined_programs() -> dict[str, str]:
 def _settings(program: str, listeners: Iterable[Listener]) -> dict[str, str]:
     owners = {owner for listener in listeners for owner in listener.owners if owner.name == program}
     return read_settings(program, owners)
-
-
-def _drops_unroutable_clients() -> bool:
-    counters: dict[str, int] = {}
-    for file in ("snmp", "netstat"):
-        lines = read_lines(Path("/proc/thread-self/net", file))
-        for names, values in zip(lines[::2], lines[1::2], strict=False):
-            counters.update(zip(names.split()[1:], map(int, values.split()[1:]), strict=False))
-    return counters.get("OutNoRoutes", 0) > 0 and counters.get("ListenDrops", 0) > counters.get("ListenOverflows", 0)

@@ -29,11 +29,11 @@ def test_lookups_give_the_same_facts_as_a_listing(
     host.run_ip(*(f"route add {network} via {gateway} dev eth0" for network in networks))
     is_complete = limit > len(networks)
     with inside(host.namespace):
-        assert summarize_routes(family) == (False, True, set(), is_complete)
+        assert summarize_routes(family) == (False, True, set())
         assert (destinations() is not None) == is_complete
         routes = read_network().routes
         assert {routes.get(network[1]).gateway for network in networks} == {ip_address(gateway)}
         assert [route.destination for route in routes_to(networks[-1], MAIN)] == networks[-1:]
     host.run_ip(f"route add default via {gateway} dev eth0 proto ra")
     with inside(host.namespace):
-        assert summarize_routes(family) == (True, True, {if_nametoindex("eth0")}, is_complete)
+        assert summarize_routes(family) == (True, True, {if_nametoindex("eth0")})
