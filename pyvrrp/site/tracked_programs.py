@@ -35,6 +35,9 @@ _CLIENT_PORTS: Final = {
     "showmount": 2049,
 }
 """Clients that query a server on this machine by default, and its port."""
+_ASKS_PATRONI: Final = r"(?::8008|patroni\}?)/(?:primary|master|leader|read-write)\b"
+"""Its API often listens only on the address of the node, which a script then has in a variable."""
+_PATRONI_PORT: Final = 8008
 
 
 class Target(NamedTuple):
@@ -141,6 +144,8 @@ def _local_ports(text: str, own: Iterable[str]) -> set[int]:
     ports |= {
         443 if secure else 80 for secure in re.findall(rf"\b(?:curl|wget)\b.*?(https://)?{host}(?![\w.:\]])", text)
     }
+    if re.search(_ASKS_PATRONI, text):
+        ports.add(_PATRONI_PORT)
     listed = re.findall(r"\b(?:ss|netstat|lsof)\b.*?(?::|grep +(?:-\w+ +)*[\"']?)(\d{1,5})\b", text)
     clients = (words[0] for words, *_ in pipelines(f"{text} ".replace("\n", " \n"), "|".join(_CLIENT_PORTS)))
     return ports | {*map(int, listed)} | {_CLIENT_PORTS[client] for client in clients}

@@ -47,6 +47,8 @@ def script_sign(conf: str, files: dict[str, str]) -> str:
         ("pidof nginx; mariadb-admin ping", "nginx 80, mariadbd 3306", "mariadbd serves port 3306"),
         ("curl -f localhost:9200", "xinetd 9200, mariadbd 3306", "mariadbd serves port 3306"),
         ("curl -f localhost:8008/primary", "patroni 8008, postgres 5432", "postgres serves port 5432"),
+        ("curl -f http://$(hostname):8008/leader", "patroni 192.0.2.1 8008, postgres 5432", "postgres serves port"),
+        ("curl -f $patroni/primary", "? 192.0.2.1 8009, ? 5432", "a program serves port 5432"),
         ("systemctl is-active patroni", "patroni 8008, postgres 5432", "postgres serves port 5432"),
         ("docker inspect postgres", "docker-proxy 5432", "docker-proxy serves port 5432"),
         ("nc -z localhost 5432", "docker-proxy 5432", "docker-proxy serves port 5432"),
