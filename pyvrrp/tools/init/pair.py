@@ -8,6 +8,7 @@ from typing import Final
 
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import Interface
+from pyvrrp.site.stores import kind_of_service
 from pyvrrp.tools.init.pool import Pool
 from pyvrrp.tools.init.service import LocalService, global_lines
 
@@ -46,8 +47,9 @@ class Pair:
         return () if self.pool is None else (self.pool, *self.more_pools)
 
     @property
-    def has_database(self) -> bool:
-        return any(service.is_database for service in self.services)
+    def stores_data(self) -> bool:
+        """A failover test or a drain could lose writes."""
+        return any(kind_of_service(service.name) for service in self.services)
 
     def text(self, priority: int) -> str:
         """Write the configuration for the director with this priority."""
@@ -91,7 +93,7 @@ class Pair:
             lines.append(("    track_virtual_servers", "fail over if only the backup reaches servers"))
         if self.pool is not None and self.pool.gateway_device not in (None, "", self.interface):
             lines.append(("    track_gateway", "a director that is cut off leaves the gateway alone"))
-        if self.services and self.uplink is None and not self.has_database:
+        if self.services and self.uplink is None and not self.stores_data:
             lines.append(("    # drain_timeout 60", "a stop or reboot waits for open connections"))
         if not self.preempt:
             lines.append(("    nopreempt", "a director that comes back does not take over again"))

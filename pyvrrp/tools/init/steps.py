@@ -15,6 +15,7 @@ from pyvrrp.kernel.process_namespaces import runs_in_image
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.sentences import listing
+from pyvrrp.site.stores import MANUAL, Kind, kind_of_service
 from pyvrrp.tools.diagnosis.finding import set_sysctls
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.init.pair import Pair
@@ -40,6 +41,11 @@ def service_notes(pair: Pair) -> Iterator[str]:
     for service in pair.services:
         yield from service.warnings
     yield from database_notes(pair.services, preempt=pair.preempt)
+    if any(kind_of_service(service.name) is Kind.FILE_SERVER for service in pair.services):
+        yield (
+            "pyvrrp copies no files. Unless the directors share their storage, a failover loses the files that the"
+            f" backup does not have yet. The steps below have no failover test, which could lose more: {MANUAL}."
+        )
     if pair.more_pools:
         ports = listing(str(pool.port) for pool in pair.pools)
         yield (
@@ -88,7 +94,7 @@ def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     yield _container_start_step(where, pair) if is_in_image else _start_step(where, pair)
     pyvrrp = "docker exec pyvrrp pyvrrp" if is_in_image else "pyvrrp"
     yield _paragraph("After a few seconds, look at the result:", f"{pyvrrp} show")
-    if is_pair and not pair.has_database:
+    if is_pair and not pair.stores_data:
         yield _paragraph(
             "Test a real failover on the master. If you add notify scripts, the test runs them.",
             f"{pyvrrp} failover --test",
