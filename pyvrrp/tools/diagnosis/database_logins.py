@@ -11,11 +11,12 @@ import signal
 import subprocess
 from collections.abc import Callable, Iterator
 from contextlib import suppress
+from dataclasses import replace
 from shlex import quote
 from typing import Final, NamedTuple, TypeAlias
 
+from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
-from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.processes import identify
 from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.model.tracked import Tracker
@@ -25,20 +26,22 @@ from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import trackers_succeed
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, Unread
 from pyvrrp.tools.diagnosis.finding import edit, finding, unchecked
-from pyvrrp.tools.write_checks import BY_PROCESS, Result, WriteCheck, find_write_check
+from pyvrrp.tools.diagnosis.written_checks import CHECK, listeners_of, written_checks
+from pyvrrp.tools.write_checks import PATRONI, PATRONI_WITH_TLS, Result, WrittenCheck
 
-CHECK: Final = "database-check"
 _SERVICE_ENVIRONMENT: Final = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 """Under systemd, the daemon has neither the home directory nor the variables of the operator's shell."""
 _TIMEOUT_SECONDS: Final = 10
 _LOGIN_REFUSED: Final = r"(?i)NOAUTH|WRONGPASS|access denied|password|authentication"
 _STARTS_OR_STOPS: Final = "database system is"
 """PostgreSQL says this while it listens, but lets nobody in yet."""
-_SENTINEL_PORT: Final = 26379
+_KEEPS_VIP: Final = "a master keeps the VIP even if its database becomes read-only, and a backup cannot get the VIP"
+_IS_FULL: Final = r"(?i)too many (?:connections|clients)|max number of clients|connection slots are reserved"
 
 
 class Outcome(NamedTuple):
-    status: int
+    status: int | None
+    """None if the check did not start, or did not end in time."""
     message: str
     """What the check has printed."""
 
@@ -63,37 +66,79 @@ def run_as_daemon(command: Command, rules: ScriptRules | None) -> Outcome:
             start_new_session=True,
         )
     except (KernelError, OSError) as error:
-        return Outcome(Result.CANNOT_ASK, f"it cannot be started: {error}")
+        return Outcome(None, f"it cannot be started: {error}")
     with process:
         try:
             _, errors = process.communicate(timeout=_TIMEOUT_SECONDS)
         except subprocess.TimeoutExpired:
             with suppress(ProcessLookupError):
                 os.killpg(process.pid, signal.SIGKILL)
-            return Outcome(Result.CANNOT_ASK, f"the database does not answer within {_TIMEOUT_SECONDS} s")
+            return Outcome(None, f"the database does not answer within {_TIMEOUT_SECONDS} s")
     return Outcome(process.returncode, printable(" ".join(errors.decode(errors="replace").split())))
 
 
 def database_logins(case: Case, run: Run = run_as_daemon) -> Iterator[ConfigProblem]:
     """Finds checks that cannot ask their database, and databases that are down."""
-    for script, check in _write_checks(case):
-        client = check.find_client(script.script)
-        if client is None:
-            if case.before_start:
-                yield _changed(script)
-        elif not case.host.is_root:
+    for script, written in written_checks(case):
+        yield from _missing_programs(case, script, written)
+        if written.client is not None and case.host.is_root:
+            # Without the VIP in its text, the exit status tells on the master too that the check cannot ask.
+            words = ("/bin/sh", "-c", written.check.shell_text(written.client))
+            outcome = run(replace(script.script, words=words), case.config.global_defs.scripts)
+            yield from _judge(case, script, written, outcome)
+            continue
+        last_run = _last_run(case, script)
+        if written.vip is not None and last_run is not None and last_run.exit_status == 0 and last_run.stderr:
+            yield _succeeds_with_message(script, last_run.stderr)
+        if written.client is not None:
             unread = Unread(f"the result of vrrp_script {script.name}", NEEDS_ROOT, "")
             yield from unchecked([unread], f"pyvrrp doctor {quote(case.file)}")
-        else:
-            outcome = run(script.script, case.config.global_defs.scripts)
-            yield from _judge(case, script, check, client, outcome)
+        elif case.before_start:
+            yield _changed(script)
 
 
-def _write_checks(case: Case) -> Iterator[tuple[VrrpScript, WriteCheck]]:
-    tracked = {track.name for instance in case.instances for track in instance.track_script}
-    for script in case.config.vrrp_scripts:
-        if script.name in tracked and (check := find_write_check(script.script)) is not None:
-            yield script, check
+def checks_without_replica(case: Case) -> set[str]:
+    """The names of the checks of `pyvrrp init` whose last run in the daemon has not found a working replica."""
+    last_runs = {script.name: _last_run(case, script) for script, _ in written_checks(case)}
+    return {name for name, run in last_runs.items() if run is None or run.exit_status != Result.READ_ONLY}
+
+
+def _last_run(case: Case, script: VrrpScript) -> TrackerSnapshot | None:
+    if case.status is None or case.status.vrrp is None:
+        return None
+    trackers = case.status.vrrp.trackers
+    return next((one for one in trackers if (one.kind, one.name) == (Tracker.SCRIPT, script.name)), None)
+
+
+def _daemon_can_ask(case: Case, script: VrrpScript) -> bool:
+    """A check that succeeds only because this director has the VIP also prints a message."""
+    last_run = _last_run(case, script)
+    succeeds = trackers_succeed([(Tracker.SCRIPT, script.name)])
+    return succeeds(case) and last_run is not None and not last_run.stderr
+
+
+def _has_program(case: Case, name: str) -> bool:
+    return any(case.programs.find(f"{directory}/{name}") for directory in _SERVICE_ENVIRONMENT["PATH"].split(":"))
+
+
+def _missing_programs(case: Case, script: VrrpScript, written: WrittenCheck) -> Iterator[ConfigProblem]:
+    """Without iproute2, a check still tells a primary from a replica."""
+    if written.vip is not None:
+        program, effect = "ip", "a full database or a changed password takes the VIP away"
+    elif written.check.database == PATRONI.database:
+        program, effect = "ss", "it finds the API of Patroni only on localhost"
+    else:
+        return
+    if not _has_program(case, program):
+        message = f"vrrp_script {script.name} needs the program {program}, which this machine does not have"
+        yield finding(CHECK, message, effect, severity=Severity.NOTICE, hint="install the package iproute2 or iproute")
+
+
+def _succeeds_with_message(script: VrrpScript, stderr: str) -> ConfigProblem:
+    message = f"vrrp_script {script.name} succeeds, but prints `{printable(stderr)}`"
+    effect = f"if it cannot ask the database, {_KEEPS_VIP}"
+    hint = "this shows its last result"
+    return finding(CHECK, message, effect, f"pyvrrp show {quote(script.name)}", hint=hint, is_guess=True)
 
 
 def _changed(script: VrrpScript) -> ConfigProblem:
@@ -103,12 +148,13 @@ def _changed(script: VrrpScript) -> ConfigProblem:
     return finding(CHECK, message, effect, f"pyvrrp show {quote(script.name)}", Severity.NOTICE, hint)
 
 
-def _judge(case: Case, script: VrrpScript, check: WriteCheck, client: str, outcome: Outcome) -> Iterator[ConfigProblem]:
+def _judge(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> Iterator[ConfigProblem]:
+    check = written.check
     if outcome.status == Result.WRITABLE:
         return
-    is_down = outcome.status == Result.DOWN and (_STARTS_OR_STOPS in outcome.message or not _listeners(case, check))
+    is_down = outcome.status == Result.DOWN and (_STARTS_OR_STOPS in outcome.message or not listeners_of(case, check))
     if outcome.status != Result.READ_ONLY and not is_down:
-        yield _cannot_ask(case, script, check, client, outcome)
+        yield _cannot_ask(case, script, written, outcome)
     elif is_down and not case.before_start:
         yield finding(
             "service-down", outcome.message, "this director cannot serve clients", hint=f"start {check.database}"
@@ -124,38 +170,43 @@ def _judge(case: Case, script: VrrpScript, check: WriteCheck, client: str, outco
         yield finding("tracker", outcome.message, effect, severity=Severity.NOTICE, hint=hint)
 
 
-def _listeners(case: Case, check: WriteCheck) -> list[Listener]:
-    """The sockets of the database. If it runs in a container, another program may listen on its port."""
-    return [
-        socket
-        for socket in case.host.listeners
-        if socket.protocol == "tcp"
-        and socket.port != _SENTINEL_PORT
-        and (socket.port == check.port or any(BY_PROCESS.get(owner.name) is check for owner in socket.owners))
-    ]
-
-
-def _cannot_ask(case: Case, script: VrrpScript, check: WriteCheck, client: str, outcome: Outcome) -> ConfigProblem:
-    reason = outcome.message.removeprefix(f"cannot ask {check.database}: ").removeprefix(f"{check.database} is down: ")
-    command = edit(case.file, case.block("vrrp_script", script.name).line.number)
-    if outcome.status == Result.DOWN:
-        sockets = listing(_listeners(case, check), short=True)
-        hint = f"{check.database} listens on {sockets}. Write the options for its address or port after `{client}`"
-    elif re.search(rf"{client}: (?:command )?not found", reason):
-        hint, command = f"install the program {client} on each director, in /usr/bin or /usr/local/bin", ""
-    elif re.search(_LOGIN_REFUSED, reason):
-        hint = f"on each director, let the check read the password from this file. Write {check.password_format}"
-        command = _edit_secret(check.password_file, script.script.user or "root")
-    else:
-        hint = f"correct this in {check.database}, or write the options that `{client}` needs after its name"
+def _cannot_ask(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> ConfigProblem:
+    name = written.check.database
+    reason = outcome.message.removeprefix(f"cannot ask {name}: ").removeprefix(f"{name} is down: ")
+    effect = "this director never gets the VIP, even if its database accepts writes"
+    if outcome.status == Result.CANNOT_ASK and written.vip is not None:
+        effect = _KEEPS_VIP
+    hint, command = _cure(case, script, written, outcome)
     return finding(
         CHECK,
-        f"vrrp_script {script.name} cannot ask {check.database} ({reason})",
-        "this director never gets the VIP, even if its database accepts writes",
+        f"vrrp_script {script.name} cannot ask {name} ({reason})",
+        effect,
         command,
         hint=hint,
-        contradicted_by=trackers_succeed([(Tracker.SCRIPT, script.name)]),
+        contradicted_by=lambda case: _daemon_can_ask(case, script),
     )
+
+
+def _cure(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> tuple[str, str]:
+    """The hint and the command for a check that cannot ask. The words of the client only choose the hint."""
+    check, name = written.check, written.check.database
+    client = (written.client or "").partition(" ")[0]
+    is_patroni = name == PATRONI.database
+    edit_check = edit(case.file, case.block("vrrp_script", script.name).line.number)
+    if outcome.status == Result.DOWN:
+        change = "its port after `port=`" if is_patroni else f"the options for its address or port after `{client}`"
+        return f"{name} listens on {listing(listeners_of(case, check), short=True)}. Write {change}", edit_check
+    if re.search(rf"{client}: (?:command )?not found", outcome.message):
+        return f"install the program {client} on each director, in /usr/bin or /usr/local/bin", ""
+    if is_patroni:
+        hint = f"check that the API of Patroni answers on port {check.port}"
+        return f"{hint}. If it uses TLS, write `{PATRONI_WITH_TLS}` in place of `curl`", edit_check
+    if re.search(_IS_FULL, outcome.message):
+        return f"{name} has no free connection. End idle sessions, or raise its limit", ""
+    if re.search(_LOGIN_REFUSED, outcome.message):
+        hint = f"on each director, let the check read the password from this file. Write {check.password_format}"
+        return hint, _edit_secret(check.password_file, script.script.user or "root")
+    return f"correct this in {name}, or write the options that `{client}` needs after its name", edit_check
 
 
 def _edit_secret(path: str, owner: str) -> str:

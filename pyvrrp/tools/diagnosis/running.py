@@ -14,13 +14,13 @@ from pyvrrp.observe.summary import SEE_DOCTOR, summarize
 from pyvrrp.observe.verdicts import Verdict
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.database_logins import checks_without_replica
 from pyvrrp.tools.diagnosis.down_timer import short_gaps
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
 from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
 from pyvrrp.tools.diagnosis.weights import small_weights
-from pyvrrp.tools.write_checks import reports_failure
 from pyvrrp.units import SECOND
 
 if TYPE_CHECKING:
@@ -116,11 +116,12 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
     if case.status is None:
         return
     roles = role_checks(case)
+    without_replica = checks_without_replica(case)
     for sentence in summarize(case.status):
         if sentence.command and sentence.check != "status":
             is_replica = bool(sentence.backup_checks) and roles.issuperset(sentence.backup_checks)
             severity = Severity.NOTICE if sentence.can_be_meant or is_replica else Severity.WARNING
-            is_healthy = is_replica and not reports_failure(sentence.text)
+            is_healthy = is_replica and without_replica.isdisjoint(sentence.backup_checks)
             hint = "this is right on a replica: the address follows the primary" if is_healthy else sentence.hint
             yield finding(
                 sentence.check,

@@ -12,7 +12,7 @@ import pwd
 import re
 import subprocess
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from difflib import get_close_matches
 from importlib.util import find_spec
 from shutil import which
@@ -20,9 +20,11 @@ from typing import Final
 
 from pyvrrp.kernel import processlist
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
+from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
-from pyvrrp.tools.write_checks import BY_PROCESS, MARIADB, MYSQL, PAGE, Result, WriteCheck
+from pyvrrp.tools.init.patroni import read_api
+from pyvrrp.tools.write_checks import BY_PROCESS, MARIADB, MYSQL, PAGE, PATRONI, PATRONI_WITH_TLS, Result, WriteCheck
 
 _PROXIES: Final = {
     **{name: (name,) for name in ("haproxy", "nginx", "caddy", "traefik", "envoy", "squid", "pgbouncer", "proxysql")},
@@ -32,6 +34,7 @@ _PROXIES: Final = {
     "varnish": ("varnishd",),
     "postfix": ("master",),
 }
+_FILE_SERVERS: Final = dict.fromkeys(("samba", "smb", "smbd"), ("smbd",))
 _UDP_SERVERS: Final = {
     **{name: (name,) for name in ("unbound", "dnsmasq", "dnsdist", "coredns", "kresd", "openvpn", "freeradius")},
     **dict.fromkeys(("bind", "bind9", "named"), ("named",)),
@@ -42,14 +45,15 @@ _UDP_SERVERS: Final = {
     "knot-resolver": ("kresd",),
 }
 _DATABASES: Final = {
-    **dict.fromkeys(("postgres", "postgresql", "patroni"), ("postgres", "postmaster")),
+    **dict.fromkeys(("postgres", "postgresql"), ("postgres", "postmaster")),
+    "patroni": ("patroni",),
     **dict.fromkeys(("mysql", "mysqld"), ("mysqld", "mariadbd")),
     **dict.fromkeys(("redis", "redis-server"), ("redis-server",)),
     **dict.fromkeys(("valkey", "valkey-server"), ("valkey-server",)),
     **dict.fromkeys(("mongod", "mongodb"), ("mongod",)),
     **dict.fromkeys(("mariadb", "mariadbd"), ("mariadbd", "mysqld")),
 }
-PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _DATABASES
+PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _FILE_SERVERS | _DATABASES
 """The names that the process of a well-known service can have, the most common one first."""
 _UNITS: Final = {
     "bind": "named",
@@ -102,10 +106,10 @@ class LocalService:
             return f"{self.name}_accepts_writes"
         return f"chk_{self.name}" if self.name.startswith("include") else self.name
 
-    def lines(self) -> list[tuple[str, str]]:
+    def lines(self, vip: Address | None = None) -> list[tuple[str, str]]:
         """The block that defines the tracker: each line with its comment."""
         if self.write_check is not None:
-            return self._script_lines(self.write_check)
+            return self._script_lines(self.write_check, vip)
         body = [(f"    unit {self.name}.service", "a reload or a quick restart moves nothing")]
         if self.process is not None:
             body = [
@@ -115,12 +119,10 @@ class LocalService:
             ]
         return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", "")]
 
-    def _script_lines(self, check: WriteCheck) -> list[tuple[str, str]]:
-        text = check.shell_text(_client(check, self.name))
+    def _script_lines(self, check: WriteCheck, vip: Address | None) -> list[tuple[str, str]]:
+        text = check.shell_text(_client(check, self.name), None if vip is None else str(vip))
         return [
-            (f"# The check succeeds only where {check.database} accepts writes.", ""),
-            (f"# Exit status {Result.READ_ONLY}: read-only. {Result.CANNOT_ASK}: cannot ask. {Result.DOWN}: down.", ""),
-            (f"# If it needs a password, the check reads {check.password_file}.", ""),
+            *((f"# {sentence}", "") for sentence in _describe(check)),
             ("# Add no weight: a replica could then get the address.", ""),
             (f"vrrp_script {self.tracker} {{", ""),
             (f"    script \"/bin/sh -c '{text}'\"", ""),
@@ -131,6 +133,18 @@ class LocalService:
             ("}", ""),
             ("", ""),
         ]
+
+
+def _describe(check: WriteCheck) -> Iterator[str]:
+    """The comment above the check."""
+    yield f"The check asks {check.database} whether it accepts writes on this director."
+    failures = f"{Result.CANNOT_ASK}: cannot ask. {Result.DOWN}: down."
+    yield f"Exit status {Result.READ_ONLY}: {check.replica_state}. {failures}"
+    if not check.needs_answer:
+        yield "If it cannot ask, it succeeds only on the director that has the shared address."
+        yield "If you change that address, change it in the check too."
+    if check.password_file:
+        yield f"If it needs a password, the check reads {check.password_file}."
 
 
 def global_lines(services: Sequence[LocalService]) -> list[tuple[str, str]]:
@@ -164,6 +178,8 @@ def database_notes(services: Sequence[LocalService], *, preempt: bool) -> Iterat
 
 def _client(check: WriteCheck, unit: str) -> str:
     """The client program of this machine, with the options that select the database of the unit."""
+    if _family(unit) == "patroni" and (api := read_api(unit)) is not None and api.has_tls:
+        return PATRONI_WITH_TLS
     program = next(filter(which, check.clients), check.clients[0])
     if cluster := re.fullmatch(_DEBIAN_CLUSTER, unit):
         return f"{program} --cluster {cluster['version']}/{cluster['name']}"
@@ -186,7 +202,7 @@ def parse_service(text: str) -> LocalService:
     if known in ("pyvrrp", "pyvrrpd", "keepalived"):
         raise ValueError(f"{name} moves the address: write the service that clients use, such as haproxy")
     if known in PROCESSES:
-        name = this_distribution().apache if known == "apache" else _UNITS.get(known, known)
+        name = _usual_unit(known)
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
     if (check := _write_check(name)) is not None:
@@ -198,9 +214,20 @@ def parse_service(text: str) -> LocalService:
     return _service_by_process(name, known)
 
 
+def _usual_unit(known: str) -> str:
+    if known == "apache":
+        return this_distribution().apache
+    if known in _FILE_SERVERS:  # the unit `samba` is the domain controller
+        return "smb" if _read_unit("smb") else "smbd"
+    return _UNITS.get(known, known)
+
+
 def _write_check(name: str) -> WriteCheck | None:
     processes = _DATABASES.get(_family(name))
-    return None if processes is None else BY_PROCESS.get(processes[0])
+    check = None if processes is None else BY_PROCESS.get(processes[0])
+    if check is PATRONI and (api := read_api(name)) is not None:
+        return replace(check, port=api.port)
+    return check
 
 
 def _service_by_process(name: str, known: str) -> LocalService:
@@ -280,6 +307,9 @@ def _advice(name: str) -> Iterator[str]:
 
 
 def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
+    if _family(name) == "patroni":
+        yield from _patroni_advice(name, check)
+        return
     client = _client(check, name)
     yield (
         f"A director also needs {check.database} to accept writes. The user {check.user} asks it each second with"
@@ -293,6 +323,14 @@ def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
             f"The check asks the default port or socket. If {name} has another one,"
             f" write the option for it after `{client}` in each file."
         )
+
+
+def _patroni_advice(name: str, check: WriteCheck) -> Iterator[str]:
+    yield f"A director must also be the leader of Patroni. The check asks its API on port {check.port} each second."
+    if read_api(name) is None:
+        yield f"If the API has another port, change `port={check.port}` in each file."
+    if not which("curl"):
+        yield "This machine has no `curl`, and without it no director gets the address. Install it where pyvrrpd runs."
 
 
 def _missing_for_check(check: WriteCheck, client: str) -> Iterator[str]:

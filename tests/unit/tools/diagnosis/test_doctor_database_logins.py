@@ -10,29 +10,33 @@ from unittest.mock import Mock
 
 import pytest
 
+from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.scripts import Command
 from pyvrrp.observe.verdicts import Sentence
 from pyvrrp.tools.diagnosis import database_logins as module
 from pyvrrp.tools.diagnosis import running
-from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins, run_as_daemon
+from pyvrrp.tools.diagnosis.evidence import uncontradicted
 from pyvrrp.tools.diagnosis.local_services import local_services
 from pyvrrp.tools.write_checks import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
+VIP = "192.0.2.10"
 DOWN = Outcome(Result.DOWN, "Redis is down: Connection refused")
 READ_ONLY = Outcome(Result.READ_ONLY, "Redis is read-only")
 NO_PASSWORD = Outcome(Result.CANNOT_ASK, "cannot ask Redis: NOAUTH Authentication required.")
 
 
 def redis_case(client: str = "redis-cli", *, before_start: bool = True, **facts: Any) -> Case:
-    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{REDIS.shell_text(client)}'\"\n}}\n"
+    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{REDIS.shell_text(client, VIP)}'\"\n}}\n"
     text += web(more="track_script {\nwrites\n}")
     case = case_of(text, replace(HOST, **facts))
     case.before_start = before_start
+    case.programs = Programs(find=lambda path: path)
     return case
 
 
@@ -42,6 +46,15 @@ def found(case: Case, outcome: Outcome) -> list[ConfigProblem]:
 
 def without_running(case: Case) -> list[ConfigProblem]:
     return list(database_logins(case, lambda command, rules: pytest.fail("doctor has run the command")))
+
+
+def with_daemon(case: Case, status: int | None, stderr: str) -> Case:
+    """The daemon reports this last run of the check."""
+    last_run = TrackerSnapshot(kind="track_script", name="writes", state="", stderr=stderr, exit_status=status)
+    tracker = Mock(kind="track_script", is_up=status == 0)
+    tracker.name = "writes"
+    case.status = Mock(instances=[Mock(trackers=[tracker])], vrrp=Mock(trackers=[last_run]))
+    return case
 
 
 def listener(port: int, program: str) -> Listener:
@@ -82,15 +95,49 @@ def test_a_password_goes_into_a_private_file(before_start: bool) -> None:
     assert problem.command.endswith(f"${{EDITOR:-vi}} {REDIS.password_file}")
 
 
-@pytest.mark.parametrize(("outcome", "is_right"), [(READ_ONLY, True), (DOWN, False), (NO_PASSWORD, False)])
-def test_only_read_only_is_right_on_a_replica(
-    monkeypatch: pytest.MonkeyPatch, outcome: Outcome, is_right: bool
-) -> None:
-    text = f"Its track_script writes fails ({outcome.message})."
-    sentence = Sentence(text, "", "tracker", "pyvrrp show writes", backup_checks=("writes",))
+@pytest.mark.parametrize("status", [Result.READ_ONLY, Result.DOWN, Result.CANNOT_ASK, -15, None])
+def test_only_the_exit_status_says_that_a_replica_is_right(monkeypatch: pytest.MonkeyPatch, status: int | None) -> None:
+    sentence = Sentence("Its track_script writes fails.", "", "tracker", "pyvrrp show", backup_checks=("writes",))
     monkeypatch.setattr(running, "summarize", lambda status: [sentence])
-    (notice,) = running.shown(replace(redis_case(), status=Mock()))
-    assert ("this is right" in (notice.suggestion or "")) == is_right
+    (notice,) = running.shown(with_daemon(redis_case(), status, "other words"))
+    assert ("this is right" in (notice.suggestion or "")) == (status == Result.READ_ONLY)
+
+
+def test_doctor_tries_the_check_without_its_exception_for_the_master() -> None:
+    run = Mock(return_value=READ_ONLY)
+    list(database_logins(redis_case(), run))
+    assert run.call_args.args[0].words[2] == REDIS.shell_text("redis-cli")
+
+
+def test_a_master_that_cannot_ask_is_a_problem_although_its_check_succeeds() -> None:
+    case = with_daemon(redis_case(before_start=False), 0, NO_PASSWORD.message)
+    (problem,) = uncontradicted(case, found(case, NO_PASSWORD))
+    assert (problem.check, problem.severity) == ("database-check", Severity.WARNING)
+    assert "a master keeps the VIP" in problem.effect
+
+
+def test_a_daemon_that_can_ask_counts_more_than_doctor() -> None:
+    case = with_daemon(redis_case(before_start=False), 0, "")
+    assert list(uncontradicted(case, found(case, NO_PASSWORD))) == []
+
+
+@pytest.mark.parametrize("stderr", ["", NO_PASSWORD.message])
+def test_the_daemon_tells_of_a_changed_check_that_cannot_ask(stderr: str) -> None:
+    case = with_daemon(redis_case("/opt/redis-cli", before_start=False), 0, stderr)
+    assert [notice.severity for notice in without_running(case)] == ([Severity.NOTICE] if stderr else [])
+
+
+def test_a_full_database_needs_no_password() -> None:
+    (problem,) = found(redis_case(), Outcome(Result.CANNOT_ASK, "ERR max number of clients reached"))
+    assert "no free connection" in (problem.suggestion or "")
+
+
+def test_a_machine_without_iproute2() -> None:
+    case = redis_case()
+    case.programs = Programs()
+    (notice,) = found(case, Outcome(Result.WRITABLE, ""))
+    assert notice.severity is Severity.NOTICE
+    assert "needs the program ip" in notice.message
 
 
 def test_a_missing_client() -> None:
@@ -142,5 +189,5 @@ def test_the_check_has_its_user_and_not_the_variables_of_the_operator(monkeypatc
 def test_a_database_that_hangs(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(module, "_TIMEOUT_SECONDS", 0.1)
     began = time.monotonic()
-    assert run_as_daemon(Command(("/bin/sh", "-c", "sleep 60; true"), "root"), None).status == Result.CANNOT_ASK
+    assert run_as_daemon(Command(("/bin/sh", "-c", "sleep 60; true"), "root"), None).status is None
     assert time.monotonic() - began < 30

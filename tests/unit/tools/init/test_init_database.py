@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -11,15 +10,27 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.model.config import Config
 from pyvrrp.tools.diagnosis.check import examine
+from pyvrrp.tools.init import patroni
 from pyvrrp.tools.init import service as init_service
-from pyvrrp.tools.write_checks import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
+from pyvrrp.tools.write_checks import (
+    MARIADB,
+    MYSQL,
+    PATRONI,
+    PATRONI_WITH_TLS,
+    POSTGRESQL,
+    REDIS,
+    VALKEY,
+    WriteCheck,
+    find_write_check,
+)
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.config.helpers.files import source
 
 
 @pytest.fixture(autouse=True)
-def empty_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+def empty_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """No database is installed."""
+    monkeypatch.setattr(patroni, "_DIRECTORY", tmp_path)
     monkeypatch.setattr(init_service, "_read_unit", lambda name: {})
     monkeypatch.setattr(init_service.processlist, "process_ids", list)
     monkeypatch.setattr(init_service, "which", lambda *_, **__: None)
@@ -34,14 +45,13 @@ def written(tmp_path: Path, *options: str) -> tuple[Config, str]:
     return loaded.config, " ".join(done.stdout.split())
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "check", "client"),
     [
         ("postgresql", POSTGRESQL, "psql"),
         ("postgresql-16", POSTGRESQL, "psql"),
         ("postgresql@15-main", POSTGRESQL, "psql --cluster 15/main"),
-        ("patroni", POSTGRESQL, "psql"),
+        ("patroni", PATRONI, "curl"),
         ("MariaDB", MARIADB, "mariadb"),
         ("mysql", MYSQL, "mysql"),
         ("redis", REDIS, "redis-cli"),
@@ -54,22 +64,22 @@ def test_the_vip_follows_the_database_that_accepts_writes(
 ) -> None:
     config, _ = written(tmp_path, "--service", name)
     (script,), (instance,) = config.vrrp_scripts, config.vrrp_instances
-    assert script.script.words == ("/bin/sh", "-c", check.shell_text(client))
+    assert script.script.words == ("/bin/sh", "-c", check.shell_text(client, "192.0.2.10"))
     assert script.script.user == check.user
-    assert check.find_client(script.script) == client.split()[0]
+    assert find_write_check(script.script) == (check, client, None if check is PATRONI else "192.0.2.10")
     assert [(track.name, track.weight) for track in instance.track_script] == [(script.name, 0)]
     assert "\n    nopreempt " in (tmp_path / "a.conf").read_text()
 
 
 def test_check_has_no_advice_for_the_file(tmp_path: Path) -> None:
-    written(tmp_path, "--service", "redis", "--service", "mariadb")
+    written(tmp_path, "--service", "redis", "--service", "mariadb", "--service", "patroni")
     assert [problem.message for problem in examine(str(tmp_path / "a.conf"), advice=True) if not problem.device] == []
 
 
 def test_the_installed_client_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(init_service, "which", lambda program, **_: program if program == "mariadb" else None)
     config, _ = written(tmp_path, "--service", "mysql")
-    assert MYSQL.find_client(config.vrrp_scripts[0].script) == "mariadb"
+    assert find_write_check(config.vrrp_scripts[0].script) == (MYSQL, "mariadb", "192.0.2.10")
 
 
 @pytest.mark.parametrize("name", ["mariadb", "patroni", "mongodb"])
@@ -110,25 +120,37 @@ def test_it_names_what_the_check_lacks_if_the_database_is_in_a_container(
 
 
 @pytest.mark.parametrize(
-    ("check", "output", "result"),
+    ("unit", "file", "settings", "port", "client"),
     [
-        (MARIADB, "mysql: Deprecated program name\n*** 1. row ***\n@@read_only: 0", Result.WRITABLE),
-        (MARIADB, "@@read_only: OFF", Result.WRITABLE),
-        (MARIADB, "@@read_only: ON", Result.READ_ONLY),
-        (MARIADB, "@@read_only: NO_LOCK_NO_ADMIN", Result.READ_ONLY),
-        (MARIADB, "ERROR 1040 (HY000): Too many connections", Result.CANNOT_ASK),
-        (POSTGRESQL, "perl: warning: Setting locale failed.\ntransaction_read_only|off", Result.WRITABLE),
-        (POSTGRESQL, "psql: error: FATAL:  the database system is starting up", Result.DOWN),
-        (REDIS, "role:slave\r\nmaster_host:master", Result.READ_ONLY),
-        (REDIS, "role:master\r\nmin_slaves_good_slaves:0", Result.READ_ONLY),
-        (REDIS, "role:master\r\nmin_slaves_good_slaves:1", Result.WRITABLE),
-        (REDIS, "", Result.CANNOT_ASK),
+        ("patroni@15-shop", "15-shop.yml", "  listen: 192.0.2.1:8009\n#  certfile: /etc/a.pem\n", 8009, "curl"),
+        ("patroni", "config.yml", "  certfile: /etc/a.pem\n\n  listen: '[::]:8443'", 8443, PATRONI_WITH_TLS),
+        ("patroni", "patroni.yml", "  listen: 0.0.0.0:8010  # the API\n", 8010, "curl"),
+        ("patroni", "config.yml", "  connect_address: db1:8010\n", 8008, "curl"),
+        ("patroni@15-shop", "15-blog.yml", "  listen: 192.0.2.1:8009\n", 8008, "curl"),
     ],
 )
-def test_answers_of_other_versions_and_states(tmp_path: Path, check: WriteCheck, output: str, result: Result) -> None:
-    (tmp_path / "output").write_text(output)
-    (tmp_path / "client").write_text(f"cat {tmp_path}/output")
-    text = check.shell_text(f"sh {tmp_path}/client").replace("/etc/keepalived", str(tmp_path))
-    done = subprocess.run(["/bin/sh", "-c", text], capture_output=True, text=True, check=False)
-    assert done.returncode == result
-    assert len(done.stderr.splitlines()) == (result != Result.WRITABLE)
+def test_the_check_has_the_port_and_the_protocol_of_patroni(
+    tmp_path: Path, unit: str, file: str, settings: str, port: int, client: str
+) -> None:
+    (tmp_path / file).write_text(f"scope: shop\nrestapi:\n{settings}\npostgresql:\n  listen: 0.0.0.0:5433\n")
+    config, said = written(tmp_path, "--service", unit)
+    assert find_write_check(config.vrrp_scripts[0].script) == (replace(PATRONI, port=port), client, None)
+    assert ("If the API has another port" in said) == (port == 8008)
+
+
+@pytest.mark.parametrize("name", ["samba", "smb", "smbd"])
+@pytest.mark.parametrize(
+    ("units", "expected"),
+    [
+        ({"samba": "samba-ad-dc", "smb": "smbd", "smbd": "smbd"}, "smbd"),
+        ({"samba": "samba", "smb": "smb"}, "smb"),
+        ({}, "smbd"),
+    ],
+    ids=["Debian", "RHEL", "no systemd"],
+)
+def test_samba_means_the_file_server(
+    monkeypatch: pytest.MonkeyPatch, name: str, units: dict[str, str], expected: str
+) -> None:
+    monkeypatch.setattr(init_service, "_read_unit", lambda unit: {"Id": units[unit]} if unit in units else {})
+    service = init_service.parse_service(name)
+    assert (service.name, service.process) == (expected, "smbd")
