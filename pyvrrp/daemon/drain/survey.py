@@ -25,8 +25,8 @@ from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.site.master_actions import master_actions
-from pyvrrp.site.temporary_ports import EPHEMERAL
 from pyvrrp.site.script_texts import read_script
+from pyvrrp.site.temporary_ports import EPHEMERAL
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
