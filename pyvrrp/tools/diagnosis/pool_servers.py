@@ -14,7 +14,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import Forwarding, RealServer, Tunnel, TunnelType
-from pyvrrp.net import Address
+from pyvrrp.net import Address, Interface
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
@@ -51,7 +51,10 @@ class Survey:
 
 
 class _Group(NamedTuple):
-    """Servers that get their packets in the same way. If one answers, the network is not the cause for the others."""
+    """Servers that get their packets in the same way.
+
+    Without a router, the network is not the cause for the others if one answers.
+    """
 
     vip: Address
     port: Port
@@ -85,7 +88,7 @@ def _questions(case: Case, named: Sequence[Port]) -> Iterator[Question]:
     pools = _pools(case.status)
     in_use = {pool.name: {real.address for real in pool.real_servers if _gets_clients(real)} for pool in pools}
     own, masters = case.host.own_addresses, {other_master(case, instance) for instance in case.instances}
-    vips = case.config.vips
+    sources = _sources(case)
     for frontend in all_frontends(case):
         port = _port(frontend)
         if port is None or (named and port not in named):
@@ -98,7 +101,7 @@ def _questions(case: Case, named: Sequence[Port]) -> Iterator[Question]:
             is_director = address in own or str(address) in masters
             if real.forwarding is Forwarding.NAT or is_director or str(real.endpoint) not in up:
                 continue
-            if (question := _question(case, real, frontend.address, port, vips)) is not None:
+            if (question := _question(case, real, frontend.address, port, sources)) is not None:
                 yield question
 
 
@@ -124,19 +127,26 @@ def _port(frontend: Frontend) -> Port | None:
     return port if is_known and port.has_request else None
 
 
-def _question(case: Case, real: RealServer, vip: Address, port: Port, vips: Collection[Address]) -> Question | None:
+def _sources(case: Case) -> dict[str, list[Interface]]:
+    """The addresses of each device, without the VIPs."""
+    vips, devices = case.config.vips, case.host.devices
+    return {name: [held for held in device.addresses if held.ip not in vips] for name, device in devices.items()}
+
+
+def _question(
+    case: Case, real: RealServer, vip: Address, port: Port, sources: Mapping[str, Sequence[Interface]]
+) -> Question | None:
     """None if the server has no suitable route, which another examination reports."""
     server, is_direct = real.endpoint.address, real.forwarding is Forwarding.DR
     route = case.host.routes.get(server)
-    device = None if route is None else case.host.devices.get(route.device)
-    if route is None or device is None or (is_direct and route.gateway is not None):
+    if route is None or (is_direct and route.gateway is not None):
         return None
-    own = (held for held in device.addresses if held.version == vip.version and held.ip not in vips)
+    own = (held for held in sources.get(route.device, ()) if held.version == vip.version)
     source = max(own, key=lambda held: (server in held.network, not held.is_link_local), default=None)
     if source is None or (source.is_link_local and not is_direct):
         return None
     tunnel = None if is_direct else real.tunnel or _IPIP
-    return Question(server=server, vip=vip, port=port, device=device.name, source=source.ip, tunnel=tunnel)
+    return Question(server=server, vip=vip, port=port, device=route.device, source=source.ip, tunnel=tunnel)
 
 
 def judge(case: Case, answers: Answers) -> Survey:
@@ -165,7 +175,7 @@ def judge(case: Case, answers: Answers) -> Survey:
             if not has_answer:  # their firewalls may admit only the clients
                 servers = [server for server in servers if server not in only_for_clients()]
             is_certain = has_answer or result is not Result.SILENT
-            if servers and not is_certain and group.router is not None:
+            if servers and result is Result.SILENT and group.router is not None:
                 reason = "no answer came, but a router may drop answers from the VIP to this machine"
                 untested.setdefault(reason, []).extend(servers)
             elif servers:

@@ -24,6 +24,7 @@ from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.tools.diagnosis.facts import Heard, Route, Sender
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.pool_servers import Survey
+from tests.linear import Life, assert_linear
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
@@ -126,10 +127,38 @@ def test_servers_that_admit_only_their_clients_are_no_finding(network: SimpleNam
     assert survey(network, site(serving=SERVERS), result, result) == Survey()
 
 
-def test_silence_behind_a_router_proves_nothing(network: SimpleNamespace) -> None:
-    found = survey(network, site("TUN", is_far=True), SILENT, SILENT)
-    assert found.findings == []
-    assert "a router may drop answers" in found.not_tested[0]
+@pytest.mark.parametrize("first", [SILENT, ANSWERED])
+def test_silence_behind_a_router_proves_nothing(network: SimpleNamespace, first: Result) -> None:
+    found = survey(network, site("TUN", is_far=True), first, SILENT)
+    assert (found.findings, found.broken) == ([], set())
+    assert f"{SECOND}: no answer came, but a router may drop answers" in found.not_tested[0]
+
+
+def test_a_refusal_behind_a_router_is_a_problem(network: SimpleNamespace) -> None:
+    (found,) = survey(network, site("TUN", is_far=True), ANSWERED, REFUSED).findings
+    assert found.severity is Severity.WARNING
+
+
+@pytest.mark.slow
+def test_ten_times_the_vips_and_servers_of_a_master_cost_ten_times_as_much(network: SimpleNamespace) -> None:
+    def life(count: int) -> Life:
+        vips = [ip_address("10.1.0.1") + number for number in range(count)]
+        servers = "".join(f"real_server {server} 80 {{\n}}\n" for server in SERVERS)
+        pools = "".join(f"virtual_server {vip} 80 {{\nprotocol TCP\nlb_kind TUN\n{servers}}}\n" for vip in vips)
+        addresses = f"virtual_ipaddress {{\n{VIP}\n}}\nvirtual_ipaddress_excluded {{\n" + "\n".join(map(str, vips))
+        text = f"vrrp_instance web {{\ninterface eth0\nvirtual_router_id 1\n{addresses}\n}}\n}}\n"
+        eth0 = HOST.devices["eth0"]
+        eth0 = replace(eth0, addresses=(*eth0.addresses, *map(ip_interface, vips)))
+        routes = dict.fromkeys(SERVERS, Route(device="eth0", gateway=None))
+        case = case_of(text + pools, replace(HOST, routes=routes, devices={**HOST.devices, "eth0": eth0}))
+        states = [replace(UP, address=f"{server}:80") for server in SERVERS]
+        running = [SimpleNamespace(name=f"[{vip}]:tcp:80", real_servers=states) for vip in vips]
+        case.status = Mock(instances=(), lvs=Mock(totals=None, suspended=(), virtual_servers=running))
+        network.questions.clear()
+        yield "ask", lambda: pool_servers.ask(case)
+        assert len(network.questions) == 2 * count
+
+    assert_linear(life)
 
 
 @pytest.mark.parametrize(("sender", "count"), [(FIRST, 1), (ROUTER, 0)])
