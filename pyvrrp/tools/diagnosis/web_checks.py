@@ -7,8 +7,10 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import closing
 from dataclasses import dataclass, replace
+from functools import cache
 from itertools import zip_longest
 from shlex import quote
 from typing import Final, NoReturn
@@ -16,7 +18,9 @@ from typing import Final, NoReturn
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome, Unavailable, WrongAnswer
 from pyvrrp.checkers.runner import run_check
 from pyvrrp.config.lvs.blocks import service_name
-from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.core.lvs.ipvs_table import Table
+from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.checkers import HttpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer
@@ -110,6 +114,7 @@ def _refuse_script(*_arguments: object, **_options: object) -> NoReturn:
 
 def failing_pools(case: Case, checks: WebChecks) -> Iterator[ConfigProblem]:
     """Finds the pools with servers that would be down after the start."""
+    table = cache(lambda: _read_table() if case.host.ipvs else {})
     for pool in case.config.virtual_servers:
         servers = _servers_in_use(pool)
         failures = {server.endpoint: failure for server in servers if (failure := checks.failure(server))}
@@ -127,13 +132,22 @@ def failing_pools(case: Case, checks: WebChecks) -> Iterator[ConfigProblem]:
             continue
         which = "all real servers" if len(tested) == len(servers) else f"all {len(tested)} tested real servers"
         message = f"{which} of the virtual server {name} answer, but fail their health check"
-        if excuse := _why_start_is_harmless(case, pool):
+        if excuse := _why_start_is_harmless(case, pool, table):
             yield finding("health-check", message, excuse, command, Severity.NOTICE, reasons)
         else:
             yield finding("health-check", message, "after the start, no client would be served", command, hint=reasons)
 
 
-def _why_start_is_harmless(case: Case, pool: VirtualServer) -> str:
+def _read_table() -> Table:
+    """The virtual servers that keepalived or pyvrrpd has now; empty if they cannot be read."""
+    try:
+        with closing(LinuxIpvs()) as ipvs:
+            return ipvs.table()
+    except KernelError:
+        return {}
+
+
+def _why_start_is_harmless(case: Case, pool: VirtualServer, table: Callable[[], Table]) -> str:
     """Why clients lose nothing although all servers of the pool would be down; empty if they do."""
     if pool.fail_open:
         return "only fail_open would send clients to them"
@@ -146,6 +160,11 @@ def _why_start_is_harmless(case: Case, pool: VirtualServer) -> str:
     masters = [other_master(case, instance) for instance in own or case.instances]
     if masters and all(masters):
         return f"{masters[0]} has the VIP now, but this director would serve no client after a takeover"
+    present = [table()[key] for key in pool.services() if key in table()]
+    if any(server.weight for _, servers in present for server in servers.values()):
+        return ""
+    if present or not case.mastered.keys().isdisjoint(instance.name for instance in own):
+        return "it is already out of service, so the start changes nothing"
     return ""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_interface
 from types import SimpleNamespace
 from typing import TypeAlias
 from unittest.mock import Mock
@@ -17,7 +17,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import HttpCheck
 from pyvrrp.tools.diagnosis import web_checks
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.facts import Heard, Sender
+from pyvrrp.tools.diagnosis.facts import Device, Heard, Sender
 from pyvrrp.tools.diagnosis.finding import finding
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 
@@ -54,6 +54,7 @@ def answer(monkeypatch: pytest.MonkeyPatch) -> Answer:
             return outcomes[min(number, len(outcomes)) - 1] or await asyncio.Future()
 
         monkeypatch.setattr(web_checks, "run_check", run_check)
+        monkeypatch.setattr(web_checks, "_read_table", dict)
         return requests
 
     return set_outcomes
@@ -106,6 +107,33 @@ def test_a_spare_can_join_a_broken_site(answer: Answer, name: str) -> None:
     (found,) = findings(with_master(case_of(instance() + pool(name=name)), "web"))
     assert found.severity is Severity.NOTICE
     assert found.effect.startswith("192.0.2.1 has the VIP now")
+
+
+@pytest.mark.parametrize(
+    ("has_vip", "weights", "severity"),
+    [
+        (True, [], Severity.NOTICE),
+        (True, [0, 0], Severity.NOTICE),  # inhibit_on_failure
+        (False, [], Severity.NOTICE),  # a single director
+        (True, None, Severity.NOTICE),
+        (True, [0, 1], Severity.WARNING),
+        (False, None, Severity.WARNING),
+    ],
+)
+def test_a_pool_that_is_already_out_of_service_stops_no_start(
+    answer: Answer, monkeypatch: pytest.MonkeyPatch, has_vip: bool, weights: list[int] | None, severity: Severity
+) -> None:
+    """`weights`: those of its real servers in IPVS; None if IPVS lacks the virtual server."""
+    answer(WRONG)
+    case = case_of(instance() + pool())
+    if has_vip:
+        eth0 = Device(name="eth0", addresses=(ip_interface("192.0.2.10/24"),))
+        case.host = replace(case.host, devices={"eth0": eth0})
+    if weights is not None:
+        (key,) = case.config.virtual_servers[0].services()
+        servers = {number: Mock(weight=weight) for number, weight in enumerate(weights)}
+        monkeypatch.setattr(web_checks, "_read_table", lambda: {key: (Mock(), servers)})
+    assert severities(case) == [severity]
 
 
 def test_the_master_of_another_vip_is_no_excuse(answer: Answer) -> None:
