@@ -164,17 +164,18 @@ def hidden_failures(lvs: LvsSnapshot) -> tuple[int, int]:
 
 
 def _quorums(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot], clients: Clients) -> Iterator[Sentence]:
-    def about_quorum(text: str, style: Style) -> Sentence:
-        return Sentence(text, style, "quorum", "pyvrrp show lvs", "this shows the reason for each real server")
+    def about_quorum(text: str, style: Style, services: Iterable[VirtualServerSnapshot] = ()) -> Sentence:
+        hint, addresses = "this shows the reason for each real server", frozenset(each.address for each in services)
+        return Sentence(text, style, "quorum", "pyvrrp show lvs", hint, down_servers=addresses)
 
     hidden, _ = hidden_failures(lvs)
     lost = [service for service in checked if not service.quorum_up]
     if failing_open := [service for service in lost if service.failing_open]:
         text = f"All real servers of {_names(failing_open)} fail their checks; fail_open still sends clients to them."
-        yield about_quorum(text, Style.WARN)  # perhaps only the checks are broken
+        yield about_quorum(text, Style.WARN, failing_open)  # perhaps only the checks are broken
     if closed := [service for service in lost if not service.failing_open]:
         text = f"Too few real servers take connections (no quorum) for {_names(closed, hidden)}."
-        yield about_quorum(text, clients.style(closed))
+        yield about_quorum(text, clients.style(closed), closed)
     elif hidden:
         subject = "1 more virtual server has" if hidden == 1 else f"{hidden} more virtual servers have"
         yield about_quorum(f"{subject} no quorum.", Style.WARN)
@@ -196,7 +197,8 @@ def _real_servers(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot]) ->
         counts = Counter(server.address for server in down)
         found = (f"{name} in {count} virtual servers" if count > 1 else name for name, count in counts.items())
         names = listing(found, hidden, short=True)
-        yield Sentence(f"{which} {'is' if missing == 1 else 'are'} down: {names}.", Style.WARN)
+        text = f"{which} {'is' if missing == 1 else 'are'} down: {names}."
+        yield Sentence(text, Style.WARN, down_servers=frozenset(counts))
     elif every and every == totals.real_servers_up and not balancing_problem(lvs) and not missing_in_ipvs(lvs):
         yield Sentence(f"All {every} real servers are up." if every > 1 else "The real server is up.", Style.GOOD)
     yield from _drained([server for server in servers if server.drained])
@@ -206,7 +208,8 @@ def _drained(servers: Sequence[RealServerSnapshot]) -> Iterator[Sentence]:
     if running := [server.address for server in servers if server.alive]:
         yield Sentence(f"{_with_verb(running)} drained.", Style.CALM)
     if stopped := [server.address for server in servers if not server.alive]:
-        yield Sentence(f"{_with_verb(stopped)} drained and down.", Style.CALM, command=_SHOW)
+        text = f"{_with_verb(stopped)} drained and down."
+        yield Sentence(text, Style.CALM, command=_SHOW, down_servers=frozenset(stopped))
 
 
 def _with_verb(names: Sequence[str]) -> str:

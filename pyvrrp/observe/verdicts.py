@@ -49,6 +49,8 @@ class Sentence(NamedTuple):
     """The pair may work as intended. `pyvrrp doctor` gives a notice if there is a command, and otherwise nothing."""
     backup_checks: tuple[str, ...] = ()
     """Names of the trackers that fail on a director that is not master, if nothing else is wrong."""
+    down_servers: frozenset[str] = frozenset()
+    """The addresses of the virtual or real servers that it calls down."""
 
     @property
     def verdict(self) -> Verdict:

@@ -22,6 +22,8 @@ class Finding(ConfigProblem):
     is_guess: bool = False
     """It assumes something, such as where the clients are, or it rests on a rule or script that is not understood."""
     contradicted_by: Observation | None = field(default=None, compare=False)
+    down_servers: frozenset[str] = field(default=frozenset(), compare=False)
+    """See `Sentence.down_servers`."""
 
     def __post_init__(self) -> None:
         ConfigProblem.__post_init__(self)  # super() does not work in a dataclass with slots

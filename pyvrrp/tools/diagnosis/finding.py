@@ -66,6 +66,7 @@ def finding(
     place: Span = NOWHERE,
     is_guess: bool = False,
     contradicted_by: Observation | None = None,
+    down_servers: frozenset[str] = frozenset(),
 ) -> ConfigProblem:
     """What an examination of this machine has found. `hint`: what to know before running the command.
 
@@ -83,6 +84,7 @@ def finding(
         machine=machine,
         is_guess=is_guess,
         contradicted_by=contradicted_by,
+        down_servers=down_servers,
     )
 
 
