@@ -193,10 +193,10 @@ def _may_be_web(pool: Pool) -> bool:
 
 
 def choose_pools(options: Options, vip: Interface) -> list[Pool]:
-    """The pools of the command line: one for each protocol of the servers' ports. Raises typer.BadParameter."""
+    """The pools of the command line: one for each service of the servers. Raises typer.BadParameter."""
     servers = [server for server, _ in _parse_servers(options)]
     try:
-        groups = group_ports([server.port for server in servers], options.vip_ports)
+        groups = group_ports(servers, options.vip_ports)
     except ValueError as error:
         raise typer.BadParameter(str(error), param_hint="--port") from error
     method = options.method or _usual_method(servers, vip)

@@ -1,11 +1,16 @@
-"""``pyvrrp init --server``: decides which ports of the real servers form one pool."""
+"""``pyvrrp init --server``: decides which ports of the real servers form one pool.
+
+The machines come first: two ports of one machine are two services, unless their numbers are neighbors.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.model.endpoint import Endpoint
+from pyvrrp.net import Address
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, PROFILES
 
 _WITHOUT_PROFILE: Final = {
@@ -63,8 +68,23 @@ class PortGroup:
     server_ports: tuple[int, ...]
 
 
+@dataclass(slots=True)
+class _Service:
+    """Ports that seem to have the same service."""
+
+    name: str | None
+    """None if it is unknown."""
+    ports: set[int]
+    machines: set[Address]
+
+    def add(self, other: _Service) -> None:
+        self.name = self.name or other.name
+        self.ports |= other.ports
+        self.machines |= other.machines
+
+
 def service_of(port: int) -> str | None:
-    """A name that is the same for all ports of one protocol, or None if the port is unknown."""
+    """A name that is the same for all ports of one service, or None if the port is unknown."""
     if port in HTTP_PORTS:
         return "HTTP"
     if port in HTTPS_PORTS:
@@ -78,38 +98,70 @@ def ends_like_web_port(port: int) -> bool:
     return port % 1000 in _WEB_ENDINGS
 
 
-def group_ports(server_ports: Sequence[int], vip_ports: Sequence[int]) -> list[PortGroup]:
-    """Return one group for each protocol. `vip_ports` are the values of --port.
+def group_ports(servers: Sequence[Endpoint], vip_ports: Sequence[int]) -> list[PortGroup]:
+    """Return one group for each service, in the order of the servers. `vip_ports` are the values of --port.
 
     Raises ValueError, with a message for the operator.
     """
-    server_ports = list(dict.fromkeys(server_ports))
     vip_ports = list(dict.fromkeys(vip_ports))
-    by_service = _by_service(server_ports)
-    if len(vip_ports) == 1 and (len(by_service) == 1 or service_of(vip_ports[0]) not in by_service):
-        return [PortGroup(vip_port=vip_ports[0], server_ports=tuple(server_ports))]
-    chosen: dict[str | None, int] = {}
+    ports = list(dict.fromkeys(server.port for server in servers))
+    services = _join_neighbors(servers, _known_services(ports))
+    machines = [machine for service in services for machine in service.machines]
+    each_has_one_service = len(machines) == len(set(machines))
+    names = {service.name for service in services} - {None}
+    if each_has_one_service and len(vip_ports) == 1:
+        return [PortGroup(vip_port=vip_ports[0], server_ports=tuple(ports))]
+    if each_has_one_service and not vip_ports and len(names) <= 1:
+        return [PortGroup(vip_port=ports[0], server_ports=tuple(ports))]
+    services = _join_machines(services)
+    chosen = _assign(vip_ports, services)
+    groups = []
+    for index, service in enumerate(services):
+        own = tuple(port for port in ports if port in service.ports)
+        groups.append(PortGroup(vip_port=chosen.get(index, own[0]), server_ports=own))
+    return sorted(groups, key=lambda group: ports.index(group.server_ports[0]))
+
+
+def _join_neighbors(servers: Iterable[Endpoint], names: Mapping[int, str]) -> list[_Service]:
+    """Join each port with the one just below it, unless they are known to have different services."""
+    services: list[_Service] = []
+    for server in sorted(servers, key=lambda server: server.port):
+        new = _Service(names.get(server.port), {server.port}, {server.address})
+        is_near = bool(services) and server.port - max(services[-1].ports) <= _NEIGHBORS
+        if is_near and len({services[-1].name, new.name} - {None}) <= 1:
+            services[-1].add(new)
+        else:
+            services.append(new)
+    return services
+
+
+def _join_machines(services: Iterable[_Service]) -> list[_Service]:
+    """Join the services that have the same name, or none, and run on different machines."""
+    joined: list[_Service] = []
+    for new in services:
+        same = [old for old in joined if old.name == new.name and old.machines.isdisjoint(new.machines)]
+        if same:
+            same[0].add(new)
+        else:
+            joined.append(new)
+    return joined
+
+
+def _assign(vip_ports: Iterable[int], services: Sequence[_Service]) -> dict[int, int]:
+    """Return the values of --port by the index of their service. Raises ValueError."""
+    chosen: dict[int, int] = {}
     for port in vip_ports:
-        service = service_of(port)
-        if service not in by_service or service in chosen:
+        with_port = [index for index, service in enumerate(services) if port in service.ports]
+        with_name = [index for index, service in enumerate(services) if service.name == service_of(port)]
+        found = with_port or with_name
+        if len(found) != 1 or found[0] in chosen:
             raise ValueError(
-                f"it is unclear which servers belong to port {port}. Write one --port for each protocol"
+                f"it is unclear which servers belong to port {port}. Write one --port for each service"
                 " of the servers, such as --port 80 --port 443 for servers on the ports 8080 and 8443."
-                " For unusual ports, write only the servers of one protocol, and copy their block in the files"
+                " For unusual ports, write only one port of each server, and add the others in the files"
             )
-        chosen[service] = port
-    return [
-        PortGroup(vip_port=chosen.get(service, ports[0]), server_ports=tuple(ports))
-        for service, ports in by_service.items()
-    ]
-
-
-def _by_service(ports: Sequence[int]) -> dict[str | None, list[int]]:
-    known = _known_services(ports)
-    groups: dict[str | None, list[int]] = {}
-    for port in ports:
-        groups.setdefault(known.get(port) or _guess_service(port, known), []).append(port)
-    return groups
+        chosen[found[0]] = port
+    return chosen
 
 
 def _known_services(ports: Sequence[int]) -> dict[int, str]:
@@ -118,12 +170,3 @@ def _known_services(ports: Sequence[int]) -> dict[int, str]:
     if not set(known.values()) <= set(_WEB_ENDINGS.values()):
         return known
     return {port: _WEB_ENDINGS[port % 1000] for port in ports if ends_like_web_port(port)} | known
-
-
-def _guess_service(port: int, known: Mapping[int, str]) -> str | None:
-    """An unknown port belongs to the only known service, or else to that of a port just below it."""
-    services = set(known.values())
-    if len(services) == 1:
-        return services.pop()
-    below = [other for other in known if 0 < port - other <= _NEIGHBORS]
-    return known[max(below)] if below else None

@@ -1,4 +1,4 @@
-"""`pyvrrp init` for a web site: its name, and a virtual server for each protocol."""
+"""`pyvrrp init` for a web site: its name, and a virtual server for each service."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import pytest
 
 from pyvrrp.config import load
 from pyvrrp.model.checkers import BY_CLASS
+from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.tools.init.options import parse_site_name
 from pyvrrp.tools.init.port_groups import group_ports
@@ -20,6 +21,12 @@ NAMED = f"--virtualhost {NAME}"
 
 def servers(*ports: int | str, network: str = "192.0.2") -> str:
     return " ".join(f"--server {network}.{machine}:{port}" for machine in (21, 22) for port in ports)
+
+
+def groups(machines: str, vip_ports: list[int]) -> dict[int, tuple[int, ...]]:
+    """`machines`: the last number of each address, and its port."""
+    endpoints = [Endpoint.parse(f"192.0.2.{text}") for text in machines.split()]
+    return {group.vip_port: group.server_ports for group in group_ports(endpoints, vip_ports)}
 
 
 def read_pools(path: Path) -> dict[int, VirtualServer]:
@@ -54,16 +61,21 @@ def requested_names(virtual: VirtualServer) -> set[tuple[str | None, str | None]
         ([1812, 1813], [], {1812: (1812,), 1813: (1813,)}),
         ([8080, 8081], [], {8080: (8080, 8081)}),
         ([8081, 8080], [], {8081: (8081, 8080)}),
-        ([80, 8080], [], {80: (80, 8080)}),
+        ([80, 8080], [], {80: (80,), 8080: (8080,)}),
+        ([443, 2222], [], {443: (443,), 2222: (2222,)}),
+        ([6443, 9345], [], {6443: (6443,), 9345: (9345,)}),
+        ([9000, 80], [80], {9000: (9000,), 80: (80,)}),
+        ([7000, 7100], [], {7000: (7000,), 7100: (7100,)}),
+        ([8443, 2222], [443], {443: (8443,), 2222: (2222,)}),
+        ([8000, 8008, 8016, 8024], [80], {80: (8000, 8008, 8016, 8024)}),
         ([9001, 9002], [], {9001: (9001, 9002)}),
-        ([53, 5353], [], {53: (53, 5353)}),
+        ([53, 5353], [], {53: (53,), 5353: (5353,)}),
         ([80, 443, 7000], [], {80: (80,), 443: (443,), 7000: (7000,)}),
         ([8080, 8081, 8443, 8444], [443, 80], {80: (8080, 8081), 443: (8443, 8444)}),
         ([7000, 443, 8080], [80, 7], {7: (7000,), 443: (443,), 80: (8080,)}),
         ([80, 443], [443], {80: (80,), 443: (443,)}),
         ([8001, 8002], [80, 80], {80: (8001, 8002)}),
         ([80], [443], {443: (80,)}),
-        ([5000, 5060], [7000], {7000: (5000, 5060)}),
         ([80, 9443], [], {80: (80,), 9443: (9443,)}),
         ([30080, 30443], [80, 443], {80: (30080,), 443: (30443,)}),
         ([8080, 9443, 9444], [80, 443], {80: (8080,), 443: (9443, 9444)}),
@@ -71,10 +83,33 @@ def requested_names(virtual: VirtualServer) -> set[tuple[str | None, str | None]
         ([5060, 5080], [5060], {5060: (5060, 5080)}),
     ],
 )
-def test_each_protocol_is_one_pool(
+def test_machines_that_have_all_ports(
     server_ports: list[int], vip_ports: list[int], expected: dict[int, tuple[int, ...]]
 ) -> None:
-    assert {group.vip_port: group.server_ports for group in group_ports(server_ports, vip_ports)} == expected
+    machines = " ".join(f"{machine}:{port}" for machine in (21, 22) for port in server_ports)
+    assert groups(machines, vip_ports) == expected
+
+
+@pytest.mark.parametrize(
+    ("machines", "vip_ports", "expected"),
+    [
+        ("21:3128 22:8080", [3128], {3128: (3128, 8080)}),
+        ("21:30080 22:31443", [80], {80: (30080, 31443)}),
+        ("21:5000 22:5060", [7000], {7000: (5000, 5060)}),
+        ("21:8080 21:8081 22:9200", [80], {80: (8080, 8081, 9200)}),
+        ("21:80 22:8080", [], {80: (80, 8080)}),
+        ("21:53 22:5353", [], {53: (53, 5353)}),
+        ("21:7000 22:7100", [], {7000: (7000, 7100)}),
+        ("21:80 22:25", [], {80: (80,), 25: (25,)}),
+        ("21:30080 22:30443", [80, 443], {80: (30080,), 443: (30443,)}),
+        ("21:80 21:443 22:8080 22:8443", [], {80: (80, 8080), 443: (443, 8443)}),
+        ("21:80 21:443 22:80 22:2222", [], {80: (80,), 443: (443,), 2222: (2222,)}),
+    ],
+)
+def test_machines_with_different_ports(
+    machines: str, vip_ports: list[int], expected: dict[int, tuple[int, ...]]
+) -> None:
+    assert groups(machines, vip_ports) == expected
 
 
 @pytest.mark.slow
@@ -167,6 +202,7 @@ def test_it_asks_for_the_name_last(tmp_path: Path, port: int, last_answers: str,
         (f"{servers('7000/udp')} {NAMED}", "only the checks of web servers"),
         (f"{servers(80)} --port 443", "Directors do not end TLS"),
         (servers(8080, 8081), "the ports 8080 and 8081 would form one pool"),
+        (f"{servers(7000, 7100)} --port 80", "unclear which servers belong to port 80"),
         (f"{servers(80)} --port 80 --port 443", "unclear which servers belong to port 443"),
         (f"{servers(80, 443)} --port 80 --port 8080", "unclear which servers belong to port 8080"),
     ],
