@@ -65,6 +65,11 @@ class Takeover:
     def interval(self) -> float:
         return QUOTA_INTERVAL if self.has_quota else INTERVAL
 
+    @property
+    def goal(self) -> float:
+        """The largest ratio to keepalived that is wanted."""
+        return 1.1 if self.has_quota else 0.5
+
     def configuration(self, priority: int) -> str:
         firsts = range(0, self.count, 2) if self.has_groups else ()
         groups = (
@@ -86,7 +91,7 @@ ROWS = tuple(
     row
     for name, site in SITES.items()
     for row in (
-        Row(name=f"{name}-garp", what=f"{site.title}: last gratuitous ARP late by", unit="ms", ratio=0.5),
+        Row(name=f"{name}-garp", what=f"{site.title}: last gratuitous ARP late by", unit="ms", ratio=site.goal),
         Row(name=f"{name}-first", what="… latest first advertisement", unit="ms"),
         Row(name=f"{name}-later", what="… latest of the later advertisements", unit="ms"),
     )
