@@ -135,3 +135,17 @@ def life(config: Config) -> Life:
 @pytest.mark.parametrize("what", LISTS)
 def test_ten_times_as_many_cost_ten_times_as_much(what: str) -> None:
     assert_linear(lambda number: life(LISTS[what](number)))
+
+
+def test_sync_groups_that_take_over_one_by_one() -> None:
+    """The master has spread its advertisements, so each takeover is an event of its own."""
+
+    def takeovers(number: int) -> Life:
+        config = LISTS["vrrp_sync_group"](number)
+        spread = (replace(each, advert_int=us(1) + index) for index, each in enumerate(config.vrrp_instances))
+        director = SimulatedDirector(replace(config, vrrp_instances=tuple(spread)))
+        director.start()
+        yield "takeovers", lambda: director.run(3.7)
+        assert {group.state for group in director.router.summary().sync_groups} == {"MASTER"}
+
+    assert_linear(takeovers, few=200)
