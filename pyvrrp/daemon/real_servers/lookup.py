@@ -37,10 +37,10 @@ def machine_or_server_name(text: str) -> str:
         return server_name(text)
 
 
-def find(config: Config, server: str, limit: str | None) -> Iterator[tuple[VirtualServer, RealServer]]:
+def find(config: Config, server: str, virtual_name: str | None) -> Iterator[tuple[VirtualServer, RealServer]]:
     """The real servers with that name or address, perhaps only those of one virtual server."""
     for virtual in config.virtual_servers:
-        if limit is None or has_name(virtual, limit):
+        if virtual_name is None or has_name(virtual, virtual_name):
             yield from ((virtual, real) for real in virtual.real_servers if is_address_of(server, str(real.endpoint)))
 
 
@@ -53,15 +53,17 @@ def pools_with(config: Config, servers: Collection[str]) -> list[VirtualServer]:
     ]
 
 
-def check_server(config: Config, server: str, limit: str | None) -> list[tuple[VirtualServer, RealServer]]:
+def check_server(config: Config, server: str, virtual_name: str | None) -> list[tuple[VirtualServer, RealServer]]:
     """Return the real servers with that name or address. Raises BadRequestError if there is none."""
-    found = list(find(config, server, limit))
+    found = list(find(config, server, virtual_name))
     if found:
         return found
-    virtuals = [virtual for virtual in config.virtual_servers if limit is None or has_name(virtual, limit)]
-    if not virtuals and limit is not None:
+    virtuals = [
+        virtual for virtual in config.virtual_servers if virtual_name is None or has_name(virtual, virtual_name)
+    ]
+    if not virtuals and virtual_name is not None:
         names = [str(virtual.key.endpoint or virtual.key) for virtual in config.virtual_servers]
-        raise BadRequestError(f"there is no virtual server {limit}; {describe_known(names)}")
+        raise BadRequestError(f"there is no virtual server {virtual_name}; {describe_known(names)}")
     known = dict.fromkeys(str(real.endpoint) for virtual in virtuals for real in virtual.real_servers)
-    where = "" if limit is None else f" in virtual server {limit}"
+    where = "" if virtual_name is None else f" in virtual server {virtual_name}"
     raise BadRequestError(f"there is no real server {server}{where}; {describe_known(known)}")

@@ -17,25 +17,27 @@ if TYPE_CHECKING:
     from pyvrrp.net import Address
 
 
-def new_places(config: Config, server: str, limit: str | None) -> list[tuple[VirtualServer, Endpoint]]:
+def new_places(config: Config, server: str, virtual_name: str | None) -> list[tuple[VirtualServer, Endpoint]]:
     """Return each virtual server that gets a real server, with that real server. Raises BadRequestError.
 
-    `server` is the name of a real server, or the address of a machine. `limit` is the value of --to.
+    `server` is the name of a real server, or the address of a machine. `virtual_name` is the value of --to.
     """
-    virtuals = [virtual for virtual in config.virtual_servers if limit is not None and has_name(virtual, limit)]
+    virtuals = [
+        virtual for virtual in config.virtual_servers if virtual_name is not None and has_name(virtual, virtual_name)
+    ]
     if not virtuals:
         names = [str(virtual.key.endpoint or virtual.key) for virtual in config.virtual_servers]
-        raise BadRequestError(f"there is no virtual server {limit}; {describe_known(names)}")
+        raise BadRequestError(f"there is no virtual server {virtual_name}; {describe_known(names)}")
     try:
         machine = ip_address(server)
     except ValueError:
         if len(virtuals) > 1:
-            raise _choose_one(f"{limit} has several virtual servers", virtuals) from None
+            raise _choose_one(f"{virtual_name} has several virtual servers", virtuals) from None
         places = [(virtuals[0], Endpoint.parse(server))]
     else:
         # A web server must not join the mail pool of the same VIP.
         if len({_machines(virtual) | {machine} for virtual in virtuals}) > 1:
-            raise _choose_one(f"the virtual servers of {limit} have different machines", virtuals)
+            raise _choose_one(f"the virtual servers of {virtual_name} have different machines", virtuals)
         places = [(virtual, _with_port_of_pool(machine, virtual)) for virtual in virtuals]
     missing = [(virtual, endpoint) for virtual, endpoint in places if endpoint not in _endpoints(virtual)]
     if not missing:

@@ -36,8 +36,10 @@ def decide(
     director = shared.own_name if shared else ""
     at = next_time(known, time.time_ns() // 1000)
     new = [
-        DrainOrder(server=server, virtual_server=limit, drains=drains, time=at, director=director, is_pending=True)
-        for server, limit in subjects
+        DrainOrder(
+            server=server, virtual_server=virtual_name, drains=drains, time=at, director=director, is_pending=True
+        )
+        for server, virtual_name in subjects
     ]
     servers = {order.server for order in new}
     earlier = [replace(order, is_pending=False) for order in known if order.server in servers]

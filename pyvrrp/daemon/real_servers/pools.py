@@ -72,10 +72,10 @@ async def read_health(running: RunningConfig) -> Health:
 
 
 def why_last(
-    running: RunningConfig, health: Health, server: str, limit: str | None, judged: Collection[ServiceKey] | None
+    running: RunningConfig, health: Health, server: str, virtual_name: str | None, judged: Collection[ServiceKey] | None
 ) -> str | None:
     """Say why a pool of this director needs the server. `judged` has the pools that count; None means all."""
-    found = list(find(running.config, server, limit))
+    found = list(find(running.config, server, virtual_name))
     virtuals = {virtual.key: virtual for virtual, _ in found if judged is None or virtual.key in judged}
     pools = health.pools(virtuals.values())
     return Drains(saved(running), pools).why_last({str(real.endpoint) for _, real in found}, pools)

@@ -35,8 +35,10 @@ async def run(
     ask_masters: Callable[[LocalServer], Awaitable[Reading]] | None,
 ) -> JSON:
     """Return a `Reading`. Only `share_drains` can ask the masters."""
-    limit = arguments.get("from")
-    server = await LocalServer.find(running, str(arguments["server"]), None if limit is None else str(limit))
+    virtual_name = arguments.get("from")
+    server = await LocalServer.find(
+        running, str(arguments["server"]), None if virtual_name is None else str(virtual_name)
+    )
     reading = await server.read() if ask_masters is None else await ask_masters(server)
     return to_json(reading)
 

@@ -41,7 +41,11 @@ _INTERRUPTED_SECONDS: Final = 1.0
 
 
 async def drain(
-    running: RunningConfig, shared: SharedDrains | None, server: str, limit: str | None, begins: Callable[[], None]
+    running: RunningConfig,
+    shared: SharedDrains | None,
+    server: str,
+    virtual_name: str | None,
+    begins: Callable[[], None],
 ) -> JSON:
     """Drain the server, and return the confirmations. Raises NotNowError.
 
@@ -49,16 +53,16 @@ async def drain(
     """
     if shared is None:
         health = await read_health(running)
-        outcome = _decide_here(running, None, health, server, limit, None)
+        outcome = _decide_here(running, None, health, server, virtual_name, None)
         begins()
         log_drains(running, outcome)
         await save(running, outcome.drained)
         return None
     async with shared.one_drain_at_a_time:  # taking an order back must not end the drain of another command
-        masters, judged = await _ask_masters(running, shared, server, limit)
+        masters, judged = await _ask_masters(running, shared, server, virtual_name)
         health = await read_health(running)
-        outcome = _decide_here(running, shared, health, server, limit, judged)
-        new_drains = _new_drains(running, outcome, limit)
+        outcome = _decide_here(running, shared, health, server, virtual_name, judged)
+        new_drains = _new_drains(running, outcome, virtual_name)
         begins()
         log_drains(running, outcome)
         try:
@@ -76,11 +80,11 @@ async def drain(
 
 
 async def _ask_masters(
-    running: RunningConfig, shared: SharedDrains, server: str, limit: str | None
+    running: RunningConfig, shared: SharedDrains, server: str, virtual_name: str | None
 ) -> tuple[set[str], set[ServiceKey] | None]:
     """Return the directors that must accept the order, and the pools that this one must judge. None means all."""
-    local = await LocalServer.find(running, server, limit)
-    is_announced = any(virtual.announce for virtual, _ in find(running.config, server, limit))
+    local = await LocalServer.find(running, server, virtual_name)
+    is_announced = any(virtual.announce for virtual, _ in find(running.config, server, virtual_name))
     others = shared.expected_directors() if is_announced else set()
     verdicts = await shared.queries.ask_before_drain(local, others)
     if verdicts is None:
@@ -96,21 +100,25 @@ def _decide_here(
     shared: SharedDrains | None,
     health: Health,
     server: str,
-    limit: str | None,
+    virtual_name: str | None,
     judged: Collection[ServiceKey] | None,
 ) -> Outcome:
     """In a pool that is not `judged`, the order waits until this director can spare the server too."""
-    names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, limit))
-    if refusal := why_last(running, health, server, limit, judged):
+    names = dict.fromkeys(str(real.endpoint) for _, real in check_server(running.config, server, virtual_name))
+    if refusal := why_last(running, health, server, virtual_name, judged):
         raise NotNowError(refusal)
-    subjects = [Subject(name, limit) for name in names]
+    subjects = [Subject(name, virtual_name) for name in names]
     return decide(running, shared, subjects, drains=True, protection=Protection.LAST_SERVING, health=health)
 
 
-def _new_drains(running: RunningConfig, outcome: Outcome, limit: str | None) -> list[Subject]:
+def _new_drains(running: RunningConfig, outcome: Outcome, virtual_name: str | None) -> list[Subject]:
     """Return what an `undrain` must name, so that it ends these orders, but no earlier drain."""
     servers = {order.server for order in outcome.orders}
-    virtuals = [virtual for virtual in pools_with(running.config, servers) if limit is None or has_name(virtual, limit)]
+    virtuals = [
+        virtual
+        for virtual in pools_with(running.config, servers)
+        if virtual_name is None or has_name(virtual, virtual_name)
+    ]
     before = Drains(saved(running), Health().pools(virtuals))
     subjects = []
     for order in outcome.orders:
