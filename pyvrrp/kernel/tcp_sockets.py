@@ -7,14 +7,16 @@ import socket
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from ipaddress import IPv4Address, IPv6Address
+from operator import itemgetter
 from struct import Struct
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.listeners import NETLINK_SOCK_DIAG, SOCK_DIAG_BY_FAMILY
 from pyvrrp.kernel.netlink import Netlink, attribute
 from pyvrrp.net import Address
+from pyvrrp.wire.connections import Way
 
 _SOCK_DESTROY: Final = 21
 _REQUEST: Final = Struct("=BB2xI48s")
@@ -30,12 +32,18 @@ _CONDITION: Final = Struct("=BB2xi")
 _BYTECODE, _JUMP, _HAS_LOCAL_ADDRESS, _ANY_PORT = 1, 1, 7, -1
 _MAX_FILTERED: Final = 100
 """The kernel compares each socket with each address of a filter. With more addresses, a filter saves no time."""
-_FIN_WAIT2, _TIME_WAIT, _CLOSE, _LISTEN = 5, 6, 7, 10
+_ESTABLISHED, _FIN_WAIT1, _FIN_WAIT2, _TIME_WAIT, _CLOSE, _CLOSE_WAIT, _LAST_ACK, _LISTEN = 1, 4, 5, 6, 7, 8, 9, 10
 _OPEN_STATES: Final = 0x1FFE & ~(1 << _TIME_WAIT | 1 << _CLOSE | 1 << _LISTEN)
+_WAITING_STATES: Final = 1 << _ESTABLISHED | 1 << _FIN_WAIT1 | 1 << _CLOSE_WAIT | 1 << _LAST_ACK
+"""The client has completed the handshake, so its address is not forged, and it may wait for more data."""
 _MIN_RETRIES: Final = 2
 """A client that has answered none of this many retransmissions seems to be gone."""
 _IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 _NO_COOKIE: Final = b"\xff" * 8
+_NO_INODE: Final = 1 << 32
+
+SocketId: TypeAlias = tuple[int, bytes]
+"""The family and the id of a socket."""
 
 
 class TcpSocket(NamedTuple):
@@ -52,7 +60,7 @@ def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
     """Return the connections that have one of these local addresses. Raises KernelError."""
     wanted = {address.packed: address for address in addresses}
     found = []
-    for body in _dump(addresses):
+    for body in _dump(addresses, _OPEN_STATES):
         family, state, retries, socket_id, inode = _ANSWER.unpack_from(body)
         port, client_port, local, remote = _ID.unpack(socket_id)
         if (address := wanted.get(_unmapped(family, local))) is not None:
@@ -62,6 +70,24 @@ def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
             client = IPv4Address(packed) if len(packed) == 4 else IPv6Address(packed)
             found.append(TcpSocket(Flow(client, client_port, address, port), family, socket_id, is_open, is_abandoned))
     return found
+
+
+def read_waiting_clients(addresses: Collection[Address]) -> dict[Way, SocketId]:
+    """Return the sockets with one of these local addresses whose clients may wait for data. Raises KernelError.
+
+    They are in the order of their inodes, which is about the order of their age. This creates no address objects, so
+    it is several times faster than `read_tcp_sockets`.
+    """
+    wanted = {address.packed: address.packed for address in addresses}  # all connections share these objects
+    found = []
+    for body in _dump(addresses, _WAITING_STATES) if addresses else ():
+        family, _, _, socket_id, inode = _ANSWER.unpack_from(body)
+        port, client_port, local, remote = _ID.unpack(socket_id)
+        if (address := wanted.get(_unmapped(family, local))) is not None:
+            way = Way(_unmapped(family, remote), address, client_port, port)
+            found.append((inode or _NO_INODE, way, (family, socket_id)))
+    found.sort(key=itemgetter(0))
+    return {way: socket_id for _, way, socket_id in found}
 
 
 def _filter(addresses: Collection[Address]) -> bytes:
@@ -81,10 +107,10 @@ def _filter(addresses: Collection[Address]) -> bytes:
     return attribute(_BYTECODE, program)
 
 
-def _dump(addresses: Collection[Address]) -> Iterator[bytes]:
+def _dump(addresses: Collection[Address], states: int) -> Iterator[bytes]:
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for family in (socket.AF_INET, socket.AF_INET6):
-            request = _REQUEST.pack(family, socket.IPPROTO_TCP, _OPEN_STATES, b"") + _filter(addresses)
+            request = _REQUEST.pack(family, socket.IPPROTO_TCP, states, b"") + _filter(addresses)
             try:
                 yield from netlink.dump(SOCK_DIAG_BY_FAMILY, 0, request, "list TCP sockets (kernel module tcp_diag)")
             except KernelError:
@@ -99,17 +125,18 @@ def _unmapped(family: int, address: bytes) -> bytes:
 
 def reset(sockets: Sequence[TcpSocket]) -> None:
     """Send each client a reset, and give each program an error. Raises KernelError."""
-    _destroy([(connection.family, connection.id) for connection in sockets])
+    destroy([(connection.family, connection.id) for connection in sockets])
 
 
 def check_reset() -> None:
     """Raise KernelError if the kernel cannot reset connections. It is tried with a socket of this process."""
     with socket.create_server(("127.0.0.1", 0)) as server:
         own = _ID.pack(server.getsockname()[1], 0, socket.inet_aton("127.0.0.1"), b"")
-        _destroy([(socket.AF_INET, own.removesuffix(bytes(len(_NO_COOKIE))) + _NO_COOKIE)])
+        destroy([(socket.AF_INET, own.removesuffix(bytes(len(_NO_COOKIE))) + _NO_COOKIE)])
 
 
-def _destroy(ids: Sequence[tuple[int, bytes]]) -> None:
+def destroy(ids: Sequence[SocketId]) -> None:
+    """Like `reset`, for the ids of the sockets."""
     messages = [(_SOCK_DESTROY, 0, _REQUEST.pack(family, socket.IPPROTO_TCP, 0, own)) for family, own in ids]
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for _, error in netlink.transact(messages, "reset TCP connections (kernel option CONFIG_INET_DIAG_DESTROY)"):

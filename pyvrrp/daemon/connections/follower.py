@@ -32,21 +32,23 @@ from pyvrrp.daemon.connections.place import (
     Keys,
     find_place,
     has_mixed_families,
+    resets_connections,
     shared_address,
     vrrp_devices,
 )
-from pyvrrp.daemon.connections.supervisor_reports import HEARD, INTERNET
+from pyvrrp.daemon.connections.supervisor_reports import HEARD, INTERNET, RESET_STATE
 from pyvrrp.daemon.connections.watchdog import Watchdog
 from pyvrrp.daemon.processes.messages import NoteCopies, NoteDhcpClient, NoteDirectorConnected
 from pyvrrp.daemon.state_follower import StateFollower
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.observe.codec import from_json
-from pyvrrp.observe.status import ConnectionsSnapshot, DrainSnapshot, InternetSnapshot
+from pyvrrp.observe.status import ConnectionsSnapshot, DrainSnapshot, InternetSnapshot, ResetsSnapshot
 from pyvrrp.units import MINUTE, SECOND, Instant, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.commands.databases import DatabaseQuestions
     from pyvrrp.daemon.connections.questions import Questions
+    from pyvrrp.daemon.connections.resets.settings import SettingsMaker
     from pyvrrp.daemon.drain.deprecation import Deprecate
     from pyvrrp.daemon.drain.drains import Drains
     from pyvrrp.daemon.events.history import History
@@ -74,10 +76,16 @@ class ConnectionsProcess(StateFollower):
         log: Log,
         deprecate: Deprecate | None = None,
         read_units: Callable[[], Sequence[OtherUnit]] = tuple,
+        is_testing: Callable[[], bool] = bool,
     ) -> None:
-        """Only drains need `deprecate`. `read_units` returns the units of this director, for the others."""
+        """Only drains need `deprecate`. `read_units` returns the units of this director, for the others. `is_testing`
+        returns whether `pyvrrp failover --test` runs."""
         super().__init__(workers, history, log)
         self._deprecate = deprecate
+        self._is_testing = is_testing
+        self._reset_settings: SettingsMaker | None = None
+        """It exists while `reset_broken_connections` is in effect."""
+        self._resets: ResetsSnapshot | None = None
         self._instance: VrrpInstance | None = None
         self._is_balancer = self._has_servers = self._has_mixed_families = False
         self._services: tuple[str, ...] = ()
@@ -223,8 +231,8 @@ class ConnectionsProcess(StateFollower):
 
     @property
     def reports(self) -> dict[str, object]:
-        drains = self.drain_snapshots
-        return {"connections": self._state, "internet": self._internet, "drains": drains, **self._pair.reports}
+        own = {"connections": self._state, "internet": self._internet, "resets": self._resets}
+        return {**own, "drains": self.drain_snapshots, **self._pair.reports}
 
     def configure(self, config: Config) -> None:
         """Use this configuration. The process exists only if it is needed."""
@@ -245,6 +253,12 @@ class ConnectionsProcess(StateFollower):
         elif self._watchdog is not None:
             self._watchdog.close()
             self._watchdog = self._internet = None
+        if resets_connections(config):
+            from pyvrrp.daemon.connections.resets.settings import SettingsMaker
+
+            self._reset_settings = SettingsMaker(config)
+        else:
+            self._reset_settings = self._resets = None
         if self._drains is not None:
             self._drains.configure(config)
         if self._instance is None:
@@ -269,10 +283,13 @@ class ConnectionsProcess(StateFollower):
             messages=(),
             devices=(),
             binding_pools=(),
+            resets=None,
         )
 
     def privileges(self, desired: DirectorPlace) -> frozenset[str]:
-        return frozenset({"CAP_NET_RAW"} if desired.dhcp_address is not None else ())
+        """Both keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
+        needs = {"dhcp_address": desired.dhcp_address, "reset_broken_connections": desired.resets}
+        return frozenset(keyword for keyword, settings in needs.items() if settings is not None)
 
     def desired(self, status: dict[str, Any] | None) -> DirectorPlace | None:
         if self._instance is None or status is None:
@@ -287,6 +304,10 @@ class ConnectionsProcess(StateFollower):
         self._messages |= self._pair.describe(self._own_name, status["instances"], own_address)
         place = find_place(self._instance, self._is_balancer, self._services, status["instances"], self._pair.addresses)
         self._virtual_addresses = () if place is None else place.virtual_addresses
+        resets = None
+        if self._reset_settings is not None:
+            drained = () if self._drains is None else self._drains.addresses
+            resets = self._reset_settings.make(status["instances"], drained, is_testing=self._is_testing())
         return place and replace(
             place,
             messages=tuple(self._messages.items()),
@@ -294,6 +315,7 @@ class ConnectionsProcess(StateFollower):
             shares_drains=self.shares_drains,
             has_mixed_families=self._has_mixed_families,
             binding_pools=() if place.is_master else self._binding_pools,
+            resets=resets,
         )
 
     def reported(self, snapshot: ConnectionsSnapshot) -> None:
@@ -362,6 +384,10 @@ class ConnectionsProcess(StateFollower):
             self._internet = from_json(InternetSnapshot, json.loads(text), lenient=True) if text else None
             if text and self._watchdog is not None:
                 self._watchdog.reset()
+            return
+        if word == RESET_STATE:
+            if self._reset_settings is not None:
+                self._resets = from_json(ResetsSnapshot, json.loads(text), lenient=True)
             return
         if word != HEARD:
             super()._received(word, text)

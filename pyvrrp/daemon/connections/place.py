@@ -54,6 +54,20 @@ class BindingPool:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class ResetSettings:
+    """What `reset_broken_connections` needs to know. `core.resets.situation` explains the fields."""
+
+    devices: tuple[tuple[str, str], ...] = ()
+    """Each VIP with its device."""
+    held: tuple[str, ...] = ()
+    followed: tuple[str, ...] = ()
+    drained: tuple[str, ...] = ()
+    balanced_ports: tuple[tuple[str, int], ...] = ()
+    balances_marks: bool = False
+    is_testing: bool = False
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class DirectorPlace:
     instance: str
     """The instance with the keyword."""
@@ -89,6 +103,8 @@ class DirectorPlace:
     """Only a backup gets them. See the module with this name."""
     shares_drains: bool = False
     """A change makes the directors connect again, so that this one gets the orders that it has ignored."""
+    resets: ResetSettings | None = None
+    """It is None unless `reset_broken_connections` is in effect."""
 
 
 def find_place(
@@ -153,6 +169,14 @@ def _addresses(states: Iterable[dict[str, Any]]) -> tuple[str, ...]:
 
 def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:
     return None if instance is None or instance.options is None else instance.options.dhcp_address
+
+
+def resets_connections(config: Config) -> bool:
+    """Whether `reset_broken_connections` is in effect. It needs a link that only directors with the key can use."""
+    linked = config.linked_instance
+    if linked is None or linked.auth_hmac is None or not linked.auth_hmac.is_enforced:
+        return False
+    return any(instance.options and instance.options.reset_broken_connections for instance in config.vrrp_instances)
 
 
 def vrrp_devices(config: Config) -> tuple[str, ...]:

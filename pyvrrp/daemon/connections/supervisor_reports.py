@@ -6,6 +6,7 @@ import json
 from typing import Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.daemon.connections.messages import RESETS
 from pyvrrp.daemon.processes.helper_process import send
 from pyvrrp.daemon.state_follower import ASK, tell_event, tell_state
 from pyvrrp.observe.status import ConnectionsSnapshot
@@ -16,6 +17,8 @@ HEARD: Final = "heard"
 
 INTERNET: Final = "internet"
 """Prefix of a line with the snapshot of `dhcp_address`; alone: it has ended."""
+RESET_STATE: Final = "resets"
+"""Prefix of a line with the snapshot of `reset_broken_connections`."""
 
 
 class SupervisorReports:
@@ -30,7 +33,8 @@ class SupervisorReports:
         tell_event(level, self.instance, f"connections: {text}")
 
     def heard(self, peer: str, topic: str, text: str) -> None:
-        send(HEARD, json.dumps((peer, topic, text)))
+        if topic not in RESETS:  # they are large, and only the helper needs them
+            send(HEARD, json.dumps((peer, topic, text)))
 
     def state(self, state: ConnectionsSnapshot) -> None:
         tell_state(state)

@@ -77,6 +77,11 @@ class Drains:
     def snapshots(self) -> tuple[DrainSnapshot, ...]:
         return tuple(_snapshot(record.drain) for record in self._records)
 
+    @property
+    def addresses(self) -> frozenset[str]:
+        """The VIPs of the running drains."""
+        return frozenset(vip for drain in self._running() for vip in drain.addresses)
+
     # Commands
 
     async def hand_over(

@@ -9,6 +9,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 
 from pyvrrp.daemon.connections import program
+from pyvrrp.daemon.connections.place import ResetSettings
 from pyvrrp.daemon.processes.traits import traits_of
 from pyvrrp.daemon.processes.workers import Workers
 
@@ -23,6 +24,7 @@ class Task:
     has_mixed_families: bool = False
     held_addresses: tuple = ()
     binding_pools: tuple = ()
+    resets: ResetSettings | None = None
 
 
 @pytest.fixture
@@ -68,6 +70,8 @@ def play(monkeypatch):
         monkeypatch.setattr(program, name, Mock())
     monkeypatch.setattr(program, "SavedSettings", lambda suffix: Mock(entries={}, adopt=dict))
     monkeypatch.setattr("pyvrrp.daemon.connections.dhcp.Internet", uplink)
+    resets = Mock(configure=lambda settings: steps[-1].append("list"), stop=step("close sockets"))
+    monkeypatch.setattr("pyvrrp.daemon.connections.resets.runner.ResetRunner", lambda *_: resets)
     monkeypatch.setattr("pyvrrp.kernel.uplink.restore", lambda _: steps[-1].append("restore"))
 
     async def play(*tasks):
@@ -135,9 +139,16 @@ async def test_an_edited_uplink_replaces_the_old_one(play) -> None:
 
 
 @pytest.mark.parametrize(("uplink", "more"), [(None, ()), ("eth1", ("CAP_NET_RAW",))])
-async def test_only_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> None:
+async def test_the_dhcp_client_keeps_raw_sockets(play, uplink, more) -> None:
     await play(Task(False, uplink), Task(True, uplink))
     program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", *more)
+
+
+async def test_the_last_list_for_resets_leaves_before_the_link_closes(play) -> None:
+    held, testing = ResetSettings(held=("192.0.2.11",)), ResetSettings(held=("192.0.2.11",), is_testing=True)
+    steps = await play(Task(True, resets=held), Task(True, resets=testing), Task(False, resets=ResetSettings()))
+    assert steps == [["list", "Master"], ["list"], ["list", "stop", "Backup"], ["close sockets", "stop"]]
+    program.become_nobody.assert_called_once_with("CAP_NET_ADMIN", "CAP_NET_BIND_SERVICE", "CAP_NET_RAW")
 
 
 async def test_a_master_keeps_its_ipvs_connections_across_a_reload(play) -> None:

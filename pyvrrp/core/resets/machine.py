@@ -1,0 +1,74 @@
+"""Decides on one director which clients get tickles, and which sockets are closed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Final
+
+from pyvrrp.core.resets.messages import Report, SharedList
+from pyvrrp.core.resets.others import OtherLists
+from pyvrrp.core.resets.own import OwnConnections
+from pyvrrp.core.resets.schedule import Schedule, Tickle
+from pyvrrp.core.resets.situation import Situation
+from pyvrrp.units import MILLISECOND, Micros
+from pyvrrp.wire.connections import Way
+
+SETTLE_TIME: Final[Micros] = 700 * MILLISECOND
+"""Nothing is reset until a VIP has stayed here, or stayed away, for this long. Meanwhile, the gratuitous ARP arrives,
+and an old master that still has the VIP can say so."""
+
+
+class Resets:
+    """Call `update` every second, after each change, and at `settles_at`."""
+
+    def __init__(self) -> None:
+        self.situation = Situation()
+        self.own = OwnConnections()
+        self.others = OtherLists()
+        self.shared = SharedList()
+        self.schedule = Schedule()
+        self._held_since: dict[bytes, Micros] = {}
+        """Since when this director is the master of each VIP, without a drain."""
+        self._settled: frozenset[bytes] = frozenset()
+        """The VIPs for which this director sends tickles."""
+        self.settles_at: Micros | None = None
+        """When the last change of the situation takes effect; None after that."""
+
+    @property
+    def report(self) -> Report:
+        held, is_testing = self.situation.held, self.situation.is_testing
+        return Report(held=held, listed=self.shared.vips, parts=self.shared.parts, is_testing=is_testing)
+
+    def update(self, at: Micros, situation: Situation) -> None:
+        if situation != self.situation:
+            if self.settles_at is None or situation.held != self.situation.held:
+                self.settles_at = at + SETTLE_TIME
+            self.situation = situation
+        if self.settles_at is not None and at >= self.settles_at:
+            self.settles_at = None
+        self.own.follow(at, situation, self.others.held(at))
+        self._held_since = {vip: self._held_since.get(vip, at) for vip in situation.held - situation.drained}
+        stable = frozenset(vip for vip, since in self._held_since.items() if at - since >= SETTLE_TIME)
+        before, self._settled = self._settled, stable - self.others.contested(at, self._held_since)
+        if not before <= self._settled:
+            self.schedule.keep(lambda way: way.destination in self._settled)
+        self.schedule.add(at, self.own.take_closed(self._settled))
+        self.schedule.add(at, self.others.take_broken(at, self._settled))
+        self.others.expire(at, situation.followed | self._settled)
+
+    def list_sockets(self, at: Micros, sockets: Collection[Way]) -> dict[int, str]:
+        """Take the kernel's sockets, the oldest first. Returns the parts of the list that must be sent."""
+        self.own.update(at, self.situation, sockets)
+        return self.shared.update(self.own.all)
+
+    def take_tickles(self, at: Micros) -> list[Tickle]:
+        """Return the next batch. It lacks clients that have connected again from the same port, as those of NFS do."""
+        return [
+            tickle
+            for tickle in self.schedule.take_batch(at)
+            if tickle.connection not in self.own.open and not self.situation.is_balanced(tickle.connection)
+        ]
+
+    def broken_sockets(self, at: Micros, *, is_stopping: bool = False) -> list[Way]:
+        """Return the sockets to close. Call `own.note_closed` afterwards."""
+        return self.own.broken(at, 0 if is_stopping else SETTLE_TIME)

@@ -1,0 +1,43 @@
+"""Collects in the supervisor what the helper must know for `reset_broken_connections`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from pyvrrp.core.drain.ports import balanced_ports
+from pyvrrp.daemon.connections.place import ResetSettings
+from pyvrrp.daemon.takeover_time import acts_as_master
+
+if TYPE_CHECKING:
+    from pyvrrp.model.config import Config
+
+
+class SettingsMaker:
+    def __init__(self, config: Config) -> None:
+        vips = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+        balanced = balanced_ports(config).items()
+        self._balanced_ports = tuple((str(vip), port) for vip, ports in balanced if vip in vips for port in ports)
+        keys = (key for server in config.virtual_servers for key in server.services())
+        self._balances_marks = any(key.endpoint is None for key in keys)
+
+    def make(self, states: Sequence[Mapping[str, Any]], drained: Collection[str], *, is_testing: bool) -> ResetSettings:
+        """`states` has the instances as JSON."""
+        return ResetSettings(
+            devices=tuple(_devices(states).items()),
+            held=tuple(_devices(filter(acts_as_master, states))),
+            followed=tuple(_devices(filter(_hears_master, states))),
+            drained=tuple(sorted(drained)),
+            balanced_ports=self._balanced_ports,
+            balances_marks=self._balances_marks,
+            is_testing=is_testing,
+        )
+
+
+def _devices(states: Iterable[Mapping[str, Any]]) -> dict[str, str]:
+    """Return the device of each VIP of these instances."""
+    return {vip["address"].partition("/")[0]: vip["dev"] for state in states for vip in state["addresses"]}
+
+
+def _hears_master(state: Mapping[str, Any]) -> bool:
+    return state["state"] == "BACKUP" and bool((state["last_advert"] or 0) > state["since"])

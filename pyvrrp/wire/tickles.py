@@ -1,0 +1,24 @@
+"""A tickle is a TCP segment that makes a client repeat its sequence numbers (RFC 9293, section 3.10.7.4)."""
+
+from __future__ import annotations
+
+from struct import Struct
+from typing import Final
+
+from pyvrrp.wire.checksum import checksum
+from pyvrrp.wire.connections import Way
+
+_TCP: Final = 6
+_SYN, _ACK = 0x02, 0x10
+_HEADER: Final = Struct("!HH8xBBHH2x")
+"""Both ports, the header length, the flags, the window and the checksum. The sequence numbers are 0."""
+_WINDOW: Final = 1024
+_PSEUDO_HEADER_END: Final = bytes((0, _TCP, 0, _HEADER.size))
+"""It has the same sum as the end of the pseudo header of IPv6."""
+
+
+def encode_tickle(connection: Way, *, has_syn: bool) -> bytes:
+    """Return the segment for the client. `connection` has the addresses and ports of the client's packets."""
+    client, vip, client_port, port = connection
+    fields = port, client_port, _HEADER.size << 2, _ACK | (_SYN if has_syn else 0), _WINDOW
+    return _HEADER.pack(*fields, checksum(vip + client + _PSEUDO_HEADER_END + _HEADER.pack(*fields, 0)))
