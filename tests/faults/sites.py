@@ -33,7 +33,10 @@ events {{ worker_connections 1000; }}
 http {{ access_log off; server {{ listen {port}; return 204; }} }}
 """
 CONNTRACK_MAX = 512
-OUR_KEYWORDS = re.compile(r"^ *(keep_connections|reset_broken_connections|share_drains|track_virtual_servers|track_gateway)\b.*\n", re.MULTILINE)
+OUR_KEYWORDS = re.compile(
+    r"^ *(keep_connections|reset_broken_connections|share_drains|track_virtual_servers|track_gateway)\b.*\n",
+    re.MULTILINE,
+)
 """The lines of `pyvrrp init --password --server` that keepalived does not know."""
 
 
