@@ -37,6 +37,7 @@ _PROXIES: Final = {
 _FILE_SERVERS: Final = dict.fromkeys(("samba", "smb", "smbd"), ("smbd",))
 _UDP_SERVERS: Final = {
     **{name: (name,) for name in ("unbound", "dnsmasq", "dnsdist", "coredns", "kresd", "openvpn", "freeradius")},
+    **{name: (name,) for name in ("kamailio", "opensips", "asterisk")},
     **dict.fromkeys(("bind", "bind9", "named"), ("named",)),
     **dict.fromkeys(("pdns", "powerdns"), ("pdns_server",)),
     **dict.fromkeys(("pihole", "pihole-ftl"), ("pihole-FTL",)),

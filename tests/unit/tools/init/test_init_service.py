@@ -134,6 +134,7 @@ def test_names_that_are_refused(tmp_path: Path, name: str) -> None:
         ("haprxy", "`haprxy` does not run on this machine now. Did you mean haproxy?"),
         ("vpn", "stays active when a program dies"),
         ("unbound", "its UDP answers can come from the director's own address"),
+        ("kamailio", "its UDP answers can come from the director's own address"),
         ("mongodb", "read-only replica"),
         ("shop", "install the package dbus"),
     ],
