@@ -25,8 +25,9 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.site.master_actions import MasterActions, Start, master_actions
-from pyvrrp.site.ports import EPHEMERAL, ServiceSockets, owners_of, program_of
+from pyvrrp.site.ports import ServiceSockets, owners_of, program_of
 from pyvrrp.site.program_settings import DNSMASQ, Binding, binding
+from pyvrrp.site.temporary_ports import EPHEMERAL
 from pyvrrp.site.tracked_programs import Container, Target
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.client_routes import default_routes

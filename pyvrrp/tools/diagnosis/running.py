@@ -131,6 +131,7 @@ def shown(case: Case) -> Iterator[ConfigProblem]:
                 severity,
                 hint,
                 machine=sentence.machine,
+                down_servers=sentence.down_servers,
             )
 
 
@@ -140,7 +141,8 @@ def unexplained(status: Status) -> Iterator[ConfigProblem]:
         is_fault = sentence.verdict is not Verdict.OK and not sentence.can_be_meant
         if sentence.check == "status" and (is_fault or sentence.command):
             message = sentence.text.removesuffix(SEE_DOCTOR).removesuffix(".")
-            yield finding(sentence.check, message, "", "pyvrrp show", hint="this has the details")
+            hint = "this has the details"
+            yield finding(sentence.check, message, "", "pyvrrp show", hint=hint, down_servers=sentence.down_servers)
 
 
 def successor(status: Status | None) -> Successor | None:

@@ -46,7 +46,7 @@ def service_notes(pair: Pair) -> Iterator[str]:
             "pyvrrp copies no files. Unless the directors share their storage, a failover loses the files that the"
             f" backup does not have yet. The steps below have no failover test, which could lose more: {MANUAL}."
         )
-    if pair.more_pools:
+    if len(pair.pools) > 1:
         ports = listing(str(pool.port) for pool in pair.pools)
         yield (
             f"The ports {ports} of the VIP each have their own virtual server."
@@ -151,7 +151,7 @@ def _sysctl_commands(pair: Pair) -> list[str]:
         settings = [(f"net/ipv{version}/ip_nonlocal_bind", 1) for version in versions]
         commands.append(set_sysctls(*settings))
     # For IPv6, doctor prints the command, because forwarding can remove this machine's default route.
-    has_ipv4_nat = pair.pool is not None and pair.pool.method == "NAT" and pair.vip.version == 4
+    has_ipv4_nat = pair.vip.version == 4 and any(pool.method == "NAT" for pool in pair.pools)
     if has_ipv4_nat or pair.uplink is not None:
         commands.append(set_sysctls(("net/ipv4/ip_forward", 1)))
     return commands
@@ -159,7 +159,7 @@ def _sysctl_commands(pair: Pair) -> list[str]:
 
 def _container_start_step(where: str, pair: Pair) -> str:
     commands = _sysctl_commands(pair)
-    if pair.pool is not None:  # the container cannot load it
+    if pair.pools:  # the container cannot load it
         commands.append("modprobe ip_vs && echo ip_vs > /etc/modules-load.d/pyvrrp.conf")
     # Compose would leave a running container with its former configuration.
     commands.append(f"{_COMPOSE_RUN} doctor --before-start && docker compose up --detach --force-recreate")
