@@ -55,7 +55,7 @@ class Pair:
         """Write the configuration for the director with this priority."""
         lines = global_lines(self.services)
         for service in self.services:
-            lines += service.lines()
+            lines += service.lines(self.vip.ip)
         lines += [
             ("vrrp_instance main {", ""),
             ("    state BACKUP", ""),
