@@ -8,8 +8,6 @@ from pyvrrp.model.routing import Route
 from tests.unit.core.vrrp.helpers.nat_site import INSIDE, ROUTER, NatSite
 from tests.unit.record.helpers.restored import check
 
-pytestmark = pytest.mark.slow
-
 TAKEOVER = 3.2
 DEFAULT_ROUTE = Route(destination=ip_interface("0.0.0.0/0"), via=ROUTER, dev="eth0")
 
@@ -65,6 +63,30 @@ def test_a_cut_is_not_taken_for_a_filter(cut) -> None:
     for _ in range(10):
         site.run(1)
         assert site.a.view.track_gateway.unanswered_on + site.b.view.track_gateway.unanswered_on == ()
+
+
+@pytest.mark.parametrize("seconds", [2, 3])
+def test_a_backup_that_cannot_send_before_its_cut_becomes_no_second_master(seconds) -> None:
+    """It still hears the master, which answers no probes. Since the router is silent too, that shows no filter."""
+    site = NatSite().start()
+    site.mute.update(("b0", "b1"))
+    site.run(seconds)
+    site.join("b1")
+    site.cut("b0")
+    assert site.run(10) == 0
+    assert site.b.states == ["FAULT"]
+
+
+def test_questions_that_were_not_sent_show_no_filter() -> None:
+    """A socket can refuse them for a while. The backup must still notice a cut that follows."""
+    site = NatSite().start()
+    site.b.down = {"eth0", "eth1"}  # only for its questions
+    site.run(7)
+    assert site.b.view.track_gateway.unanswered_on == ()
+    site.b.down = set()
+    site.cut("b0")
+    assert site.run(10) == 0
+    assert site.b.states == ["FAULT"]
 
 
 def test_a_successor_forgets_that_the_master_had_lost_the_servers() -> None:

@@ -12,8 +12,6 @@ from tests.conformance.helpers.play import vip
 from tests.unit.core.vrrp.helpers.nat_site import INSIDE, ROUTER, NatSite, nat_config, nat_instance
 from tests.unit.record.helpers.restored import check
 
-pytestmark = pytest.mark.slow
-
 TAKEOVER = 3.2
 CAUSE = "cut off: the router 192.0.2.254 does not answer on eth0, and another machine has 10.0.0.254 on eth1"
 
