@@ -106,6 +106,7 @@ async def run(daemon: Daemon, arguments: Mapping[str, JSON]) -> JSON:
     test = running.test = FailoverTest(
         daemon, name, instances, named=named, timeout=timeout, check=check, drains=drains
     )
+    daemon.services.status_changed()  # the other directors must not reset connections during the test
     try:
         return to_json(await asyncio.shield(test.task))
     except asyncio.CancelledError:

@@ -87,6 +87,8 @@ class Pair:
                 ("    higher_prio_send_advert", "a master that yields tells the new one, which then"),
                 ("", "announces the address to the routers again"),
             ]
+        if self.services and self.key is not None:
+            lines.append(("    reset_broken_connections", "waiting clients learn of a failover at once"))
         if self.pool is not None and self.key is not None:
             lines.append(("    share_drains", "pyvrrp drain and undrain reach all directors"))
         if self.tracks_pool:
