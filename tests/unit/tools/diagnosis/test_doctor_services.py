@@ -46,10 +46,15 @@ def marking(*matches: str) -> str:
     ],
 )
 def test_ftp_without_nat_needs_persistence(place: str, lines: str, expected: str, version: int) -> None:
-    assert ftp_persistence in doctor.MACHINE
     rules = marking("-p tcp -m multiport --dports 21,30000:31000")
     case = director(service(place, "protocol TCP", lines, port=21), rules, version=version)
     assert names(ftp_persistence(case)) == expected
+
+
+def test_doctor_advises_persistence_for_ftp() -> None:
+    case = director(service("192.0.2.10 21", "protocol TCP", "lb_kind DR"), "")
+    (found,) = (problem for problem in diagnose(case, doctor.MACHINE) if problem.check == "ftp")
+    assert "persistence" in found.suggestion
 
 
 @pytest.mark.parametrize("method", ["DR", "TUN"])
