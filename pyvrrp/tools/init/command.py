@@ -52,10 +52,10 @@ def init(paths: Sequence[str], options: Options, *, force: bool) -> int:
         raise typer.BadParameter("two directors have the same file: name one file for each")
     pair = choose(options)
     # Two runs of init would write different keys. An instance cannot have both a key and a password.
-    if len(paths) > 1 and pair.password is None and (pair.services or pair.pool or pair.uplink):
+    if len(paths) > 1 and pair.password is None and (pair.services or pair.pools or pair.uplink):
         pair = replace(pair, key=token_bytes(_KEY_BYTES))
     is_unreachable = _only_master_reaches_pool(pair)
-    pair = replace(pair, tracks_pool=len(paths) > 1 and pair.pool is not None and not is_unreachable)
+    pair = replace(pair, tracks_pool=len(paths) > 1 and bool(pair.pools) and not is_unreachable)
     for path, priority in zip(paths, _ALL_PRIORITIES, strict=False):
         try:
             _write(path, pair.text(priority), force=force)
@@ -66,7 +66,7 @@ def init(paths: Sequence[str], options: Options, *, force: bool) -> int:
         sys.stdout.write(render(problems, color=False, width=80, wrap=sys.stdout.isatty()))
     if len(paths) == 1 and pair.password is not None:
         typer.echo("A second director needs the same password: to write both files, run pyvrrp init FILE FILE2.")
-    if pair.pool is not None and pair.pool.method == "NAT" and pair.pool.gateway is None:
+    if pair.gateway is None and any(pool.method == "NAT" for pool in pair.pools):
         typer.echo("The default gateway of the real servers must move too: add --gateway ADDRESS/LENGTH.")
     if is_unreachable and len(paths) > 1:
         typer.echo("A backup cannot check the real servers. Give each director an address in their")
@@ -103,7 +103,7 @@ def _looks_like_value(path: str, all_paths: Sequence[str]) -> bool:
 
 def _only_master_reaches_pool(pair: Pair) -> bool:
     """Whether this machine is a director whose only address in the network of the servers is the shared gateway."""
-    if pair.pool is None or (gateway := pair.pool.gateway) is None:
+    if (gateway := pair.gateway) is None:
         return False
     own = read_network().own_addresses - {gateway.ip}
     return (

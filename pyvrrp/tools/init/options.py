@@ -116,8 +116,7 @@ def choose(options: Options) -> Pair:
         router_id=router_id,
         password=password,
         preempt=preempt,
-        pool=pools[0] if pools else None,
-        more_pools=tuple(pools[1:]),
+        pools=tuple(pools),
         uplink=uplink,
         services=tuple({service.name: service for service in services}.values()),
     )

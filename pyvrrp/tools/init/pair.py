@@ -26,15 +26,14 @@ class Pair:
     password: str | None
     """None: version 3 of VRRP, which has no passwords, but short intervals."""
     preempt: bool
-    pool: Pool | None = None
+    pools: tuple[Pool, ...] = ()
+    """One for each balanced port of the VIP. All have the same method and the same gateway."""
     uplink: DhcpAddress | None = None
     services: tuple[LocalService, ...] = ()
     key: bytes | None = None
     """For auth_hmac. Without it, each machine in the network can connect to a director with keep_connections."""
     tracks_pool: bool = False
     more_vips: tuple[Interface, ...] = ()
-    more_pools: tuple[Pool, ...] = ()
-    """They have the method and the gateway of `pool`."""
 
     @property
     def vips(self) -> tuple[Interface, ...]:
@@ -42,9 +41,14 @@ class Pair:
         return self.vip, *self.more_vips
 
     @property
-    def pools(self) -> tuple[Pool, ...]:
-        """One pool for each balanced port of the VIP."""
-        return () if self.pool is None else (self.pool, *self.more_pools)
+    def gateway(self) -> Interface | None:
+        """The shared address in the network of the real servers."""
+        return self.pools[0].gateway if self.pools else None
+
+    @property
+    def gateway_device(self) -> str | None:
+        """The device of `gateway`; None if it is that of the instance."""
+        return self.pools[0].gateway_device if self.pools else None
 
     @property
     def stores_data(self) -> bool:
@@ -76,7 +80,7 @@ class Pair:
         lines = []
         if self.uplink is not None:
             lines.append((f"    dhcp_address {self.uplink}", "the Internet connection of all directors"))
-        if self.pool is not None or self.uplink is not None:
+        if self.pools or self.uplink is not None:
             lines.append(("    keep_connections", "they continue after a takeover"))
         elif self.services:
             lines.append(("    keep_connections", "each director knows if the other is ready"))
@@ -89,11 +93,11 @@ class Pair:
             ]
         if self.services and self.key is not None:
             lines.append(("    reset_broken_connections", "waiting clients learn of a failover at once"))
-        if self.pool is not None and self.key is not None:
+        if self.pools and self.key is not None:
             lines.append(("    share_drains", "pyvrrp drain and undrain reach all directors"))
         if self.tracks_pool:
             lines.append(("    track_virtual_servers", "fail over if only the backup reaches servers"))
-        if self.pool is not None and self.pool.gateway_device not in (None, "", self.interface):
+        if self.gateway_device not in (None, "", self.interface):
             lines.append(("    track_gateway", "a director that is cut off leaves the gateway alone"))
         if self.services and self.uplink is None and not self.stores_data:
             lines.append(("    # drain_timeout 60", "a stop or reboot waits for open connections"))
@@ -140,16 +144,15 @@ class Pair:
                 advertised.append((str(vip), "the shared address"))
             else:
                 excluded.append((str(vip), "moves with the others; IPv4 advertisements cannot list it"))
-        pool = self.pool
-        if pool is not None and pool.gateway is not None:
-            device = f" dev {pool.gateway_device}" if pool.gateway_device else ""
-            excluded.append((f"{pool.gateway}{device}", "the default gateway of the real servers"))
+        if self.gateway is not None:
+            device = f" dev {self.gateway_device}" if self.gateway_device else ""
+            excluded.append((f"{self.gateway}{device}", "the default gateway of the real servers"))
         return _block("virtual_ipaddress", advertised) + _block("virtual_ipaddress_excluded", excluded)
 
     def _tracking_lines(self) -> list[tuple[str, str]]:
         tracked: dict[str, list[str]] = {"interface": [], "process": [], "unit": [], "script": []}
-        if self.pool is not None and self.pool.gateway_device:
-            tracked["interface"].append(self.pool.gateway_device)
+        if self.gateway_device:
+            tracked["interface"].append(self.gateway_device)
         if self.uplink is not None:
             tracked["interface"].append(self.uplink.interface)
         for service in self.services:
