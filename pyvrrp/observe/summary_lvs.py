@@ -17,7 +17,7 @@ from pyvrrp.core.lvs.snapshot import (
 )
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.status import Status
-from pyvrrp.observe.verdicts import Sentence, caution, outage_style, worst_first
+from pyvrrp.observe.verdicts import Sentence, caution, outage_style, with_down_servers, worst_first
 from pyvrrp.sentences import listing
 
 SEE_DOCTOR: Final = " To find the cause, run: pyvrrp doctor"
@@ -165,8 +165,8 @@ def hidden_failures(lvs: LvsSnapshot) -> tuple[int, int]:
 
 def _quorums(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot], clients: Clients) -> Iterator[Sentence]:
     def about_quorum(text: str, style: Style, services: Iterable[VirtualServerSnapshot] = ()) -> Sentence:
-        hint, addresses = "this shows the reason for each real server", frozenset(each.address for each in services)
-        return Sentence(text, style, "quorum", "pyvrrp show lvs", hint, down_servers=addresses)
+        sentence = Sentence(text, style, "quorum", "pyvrrp show lvs", "this shows the reason for each real server")
+        return with_down_servers(sentence, (service.address for service in services))
 
     hidden, _ = hidden_failures(lvs)
     lost = [service for service in checked if not service.quorum_up]
@@ -198,7 +198,7 @@ def _real_servers(lvs: LvsSnapshot, checked: Sequence[VirtualServerSnapshot]) ->
         found = (f"{name} in {count} virtual servers" if count > 1 else name for name, count in counts.items())
         names = listing(found, hidden, short=True)
         text = f"{which} {'is' if missing == 1 else 'are'} down: {names}."
-        yield Sentence(text, Style.WARN, down_servers=frozenset(counts))
+        yield with_down_servers(Sentence(text, Style.WARN), counts)
     elif every and every == totals.real_servers_up and not balancing_problem(lvs) and not missing_in_ipvs(lvs):
         yield Sentence(f"All {every} real servers are up." if every > 1 else "The real server is up.", Style.GOOD)
     yield from _drained([server for server in servers if server.drained])
@@ -209,7 +209,7 @@ def _drained(servers: Sequence[RealServerSnapshot]) -> Iterator[Sentence]:
         yield Sentence(f"{_with_verb(running)} drained.", Style.CALM)
     if stopped := [server.address for server in servers if not server.alive]:
         text = f"{_with_verb(stopped)} drained and down."
-        yield Sentence(text, Style.CALM, command=_SHOW, down_servers=frozenset(stopped))
+        yield with_down_servers(Sentence(text, Style.CALM, command=_SHOW), stopped)
 
 
 def _with_verb(names: Sequence[str]) -> str:

@@ -24,8 +24,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.reachability import answers
 from pyvrrp.site.script_texts import Read
-from pyvrrp.site.temporary_ports import EPHEMERAL as EPHEMERAL  # noqa: PLC0414
-from pyvrrp.site.temporary_ports import by_program
+from pyvrrp.site.temporary_ports import EPHEMERAL, by_program
 from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 
 DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import time
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
 from dataclasses import dataclass, replace
 from functools import cache
@@ -28,6 +28,7 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.asking import other_master
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.evidence import Finding
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.probe import AT_A_TIME, single_requests
 
@@ -184,20 +185,15 @@ def with_reasons(case: Case, findings: Iterable[ConfigProblem]) -> Iterator[Conf
     """Add the errors of the daemon's web checks, which name their cure, to its findings about servers that are down."""
     pools = () if case.status is None else case.status.virtual_servers
     for found in findings:
+        down = found.down_servers if isinstance(found, Finding) else frozenset()
         reasons = {}
-        for pool in pools if found.check in ("quorum", "status") else ():
+        for pool in pools if down else ():
             for server in pool.real_servers:
                 checks = (check for check in server.checkers if check.kind in _WEB_CHECKS and not check.up)
                 error = next((check.last_error for check in checks if check.last_error), None)
-                if error and _names_one_of(found.message, (pool.address, server.address)):
+                if error and (pool.address in down or server.address in down):
                     reasons[server.address] = error
         yield replace(found, suggestion=f"{_describe(reasons)}; {found.suggestion}") if reasons else found
-
-
-def _names_one_of(message: str, names: Sequence[str]) -> bool:
-    """`192.0.2.1:80` is not a name in a message about `192.0.2.1:8080`."""
-    words = f" {message.replace(',', ' ').replace(';', ' ')} "
-    return any(f" {name} " in words for name in names)
 
 
 def _describe(reasons: Mapping[Endpoint, str] | Mapping[str, str]) -> str:

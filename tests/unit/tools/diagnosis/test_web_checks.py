@@ -15,10 +15,11 @@ import pytest
 from pyvrrp.checkers.outcome import PASSED, CannotCheck, CheckFailed, Outcome, Unavailable, WrongAnswer
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import HttpCheck
-from pyvrrp.tools.diagnosis import web_checks
+from pyvrrp.tools.diagnosis import running, web_checks
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Device, Heard, Sender
 from pyvrrp.tools.diagnosis.finding import finding
+from tests.unit.observe.helpers.example_status import CHECK, DEAD, EXAMPLE_STATUS, SERVICE
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 
 WRONG = WrongAnswer("HTTP status code 404 from url(/) (write virtualhost)")
@@ -184,17 +185,14 @@ def test_a_few_servers_do_not_stand_for_a_large_pool(
     assert severities(case_of(pool(20))) == [severity]
 
 
-@pytest.mark.parametrize(
-    ("check", "message", "has_reason"),
-    [
-        ("quorum", "Too few real servers take connections (no quorum) for 192.0.2.10:80", True),
-        ("status", "2 of 3 real servers are down: 10.0.0.1:80, 10.0.0.2:80", True),
-        ("status", "1 of 3 real servers is down: 10.0.0.1:8080", False),
-    ],
-)
-def test_doctor_shows_the_reason_of_the_daemon(check: str, message: str, has_reason: bool) -> None:
-    server = Mock(address="10.0.0.1:80", checkers=[Mock(kind="HTTP_GET", up=False, last_error=str(WRONG))])
+@pytest.mark.parametrize("has_quorum", [False, True])
+def test_doctor_shows_the_reason_of_the_daemon(has_quorum: bool) -> None:
+    dead = replace(DEAD, checkers=(replace(CHECK, kind="HTTP_GET", up=False, last_error=str(WRONG)),))
+    service = replace(SERVICE, real_servers=(dead,), quorum_up=has_quorum)
+    assert EXAMPLE_STATUS.lvs is not None
     case = case_of(pool())
-    case.status = Mock(virtual_servers=[Mock(address="192.0.2.10:80", real_servers=[server])])
-    (found,) = web_checks.with_reasons(case, [finding(check, message, hint="this has the details")])
-    assert found.suggestion == f"10.0.0.1:80: {WRONG}; " * has_reason + "this has the details"
+    case.status = replace(EXAMPLE_STATUS, lvs=replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,)))
+    other = finding("status", f"{dead.address} is only in the text", hint="this has the details")
+    found = web_checks.with_reasons(case, [*running.shown(case), *running.unexplained(case.status), other])
+    with_reason = [each for each in found if (each.suggestion or "").startswith(f"{dead.address}: {WRONG}; this ")]
+    assert [each.check for each in with_reason] == (["status"] if has_quorum else ["quorum", "status"])
