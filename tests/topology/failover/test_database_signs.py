@@ -1,7 +1,10 @@
-"""A sign of a database on the other director counts, and directors with release 0.13.0 keep working."""
+"""Real daemons find the signs of stored data, also on the other director, and work with earlier releases."""
 
 from __future__ import annotations
 
+import os
+import signal
+import threading
 from pathlib import Path
 
 import pytest
@@ -46,6 +49,30 @@ def test_only_the_standby_has_the_script(lab: Lab) -> None:
     lab.until(lab.daemons["d1"].count_connected, what="they are connected again")
     report = api.failover_test("VI_1", ports=[], force=True, allow_database=True, socket=master)
     assert report.ending is api.Ending.PASSED
+
+
+@pytest.mark.parametrize("standby", [OURS, pytest.param("0.14.0", marks=pytest.mark.release)])
+def test_a_busy_standby_is_not_promoted(
+    lab: Lab, standby: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    if standby != OURS:
+        add_release(standby, tmp_path, monkeypatch)
+    master = start_pair(lab, OURS, standby, of_backup=PROMOTION)
+
+    def knows_release() -> bool:
+        return any(other["units"] is not None for other in lab.daemons["d1"].show()["other_directors"] or ())
+
+    lab.until(knows_release, what="the standby has reported its units")
+    supervisor = lab.daemons["d2"].pid
+    os.kill(supervisor, signal.SIGSTOP)
+    waking = threading.Timer(5, os.kill, (supervisor, signal.SIGCONT))
+    waking.start()
+    try:
+        with pytest.raises(api.RefusedError, match=r"in front of a database: on 192\.0\.2\.2, notify_master"):
+            api.failover_test("VI_1", ports=[], socket=master)
+    finally:
+        waking.join()
+    assert "MASTER" not in lab.daemons["d2"].log()
 
 
 @pytest.mark.release
