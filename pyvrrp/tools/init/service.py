@@ -21,6 +21,7 @@ from typing import Final
 from pyvrrp.kernel import processlist
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.net import Address
+from pyvrrp.site.stores import Kind, kind_of_service
 from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
 from pyvrrp.tools.init.patroni import read_api
@@ -92,7 +93,7 @@ class LocalService:
     @property
     def is_database(self) -> bool:
         """A restart, a failover test or a drain could lose its writes."""
-        return _family(self.name) in _DATABASES
+        return kind_of_service(self.name) is Kind.DATABASE
 
     @property
     def kind(self) -> str:
