@@ -56,15 +56,18 @@ class TcpSocket(NamedTuple):
     """No program has it, and the client does not answer. The kernel keeps such a socket for minutes."""
 
 
-def read_tcp_sockets(addresses: Collection[Address]) -> list[TcpSocket]:
-    """Return the connections that have one of these local addresses. Raises KernelError."""
+def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = False) -> list[TcpSocket]:
+    """Return the connections that have one of these local addresses. Raises KernelError.
+
+    `with_closed`: also those in TIME_WAIT, which a local program has closed in the last minute.
+    """
     wanted = {address.packed: address for address in addresses}
     found = []
-    for body in _dump(addresses, _OPEN_STATES):
+    for body in _dump(addresses, _OPEN_STATES | 1 << _TIME_WAIT if with_closed else _OPEN_STATES):
         family, state, retries, socket_id, inode = _ANSWER.unpack_from(body)
         port, client_port, local, remote = _ID.unpack(socket_id)
         if (address := wanted.get(_unmapped(family, local))) is not None:
-            is_open = state != _FIN_WAIT2 or inode != 0
+            is_open = state not in (_FIN_WAIT2, _TIME_WAIT) or inode != 0
             is_abandoned = inode == 0 and retries >= _MIN_RETRIES
             packed = _unmapped(family, remote)
             client = IPv4Address(packed) if len(packed) == 4 else IPv6Address(packed)
@@ -107,7 +110,7 @@ def _filter(addresses: Collection[Address]) -> bytes:
     return attribute(_BYTECODE, program)
 
 
-def _dump(addresses: Collection[Address], states: int) -> Iterator[bytes]:
+def _dump(addresses: Collection[Address], states: int = _OPEN_STATES) -> Iterator[bytes]:
     with closing(Netlink(NETLINK_SOCK_DIAG)) as netlink:
         for family in (socket.AF_INET, socket.AF_INET6):
             request = _REQUEST.pack(family, socket.IPPROTO_TCP, states, b"") + _filter(addresses)

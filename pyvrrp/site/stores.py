@@ -145,9 +145,9 @@ def kind_of_service(name: str) -> Kind | None:
 
 
 def read_ports_in_use(vips: Collection[Address]) -> set[tuple[Address, int]]:
-    """Returns the VIPs and ports on which local programs have clients."""
+    """Returns the VIPs and ports on which local programs have clients, or have just closed a connection."""
     try:
-        return {socket.flow.vip_and_port for socket in read_tcp_sockets(vips)}
+        return {socket.flow.vip_and_port for socket in read_tcp_sockets(vips, with_closed=True)}
     except KernelError:  # the kernel lacks tcp_diag, so it lists no listeners either
         return set()
 
