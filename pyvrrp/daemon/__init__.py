@@ -19,7 +19,6 @@
 | the options of pyvrrp failover, such as --test | `failover` |
 | the drain of a director: keeping open connections during pyvrrp failover --drain | `drain` |
 | the same at a stop and after a start | `drain_timeout` |
-| listening for clients that use this director as their gateway | `gateway_clients` |
 | waiting for the answers of other directors | `waiting` |
 | storing events for pyvrrp events | `events` |
 | startup_script and shutdown_script | `startup_scripts` |

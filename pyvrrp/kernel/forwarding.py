@@ -1,13 +1,14 @@
-"""Reads whether the kernel forwards packets, and whether containers can be the reason."""
+"""Reads whether the kernel forwards packets, and whether containers or a VPN can be the reason."""
 
 from __future__ import annotations
 
 import re
-import socket
 from collections.abc import Callable
 from typing import Final
 
 _GUEST_BRIDGE: Final = r"(?:docker|podman|cni-podman|cni|nerdctl|virbr|lxcbr|lxdbr|incusbr)\d+|br-[0-9a-f]{12}"
+_VPN_DEVICE: Final = r"wg|tun(?!l)|tap|vpn|ovpn|ipsec|xfrm|vti|tailscale|zt|nebula|wt\d"
+"""The usual beginnings of their names. tunl0 belongs to the module ipip."""
 
 
 def disabled_sysctl(version: int, device: str, read: Callable[[str], str | None]) -> str | None:
@@ -30,5 +31,5 @@ def is_guest_bridge(device: str) -> bool:
     return re.fullmatch(_GUEST_BRIDGE, device) is not None
 
 
-def has_guest_bridge() -> bool:
-    return any(is_guest_bridge(name) for _, name in socket.if_nameindex())
+def is_vpn_device(device: str) -> bool:
+    return re.match(_VPN_DEVICE, device) is not None

@@ -2,6 +2,9 @@
 
 Linux answers such a probe only if it forwards, and has a route to the target. It decides that before the forward rules
 and before source NAT. So a usual firewall does not disturb the probe, and the probe does not test the firewall.
+
+A firewall can raise the TTL before that decision. Then the master sends a redirect instead, or it forwards the probe to
+this director's address on another interface. Both show that it forwards.
 """
 
 from __future__ import annotations
@@ -13,6 +16,7 @@ from collections.abc import Collection, Sequence
 from contextlib import closing
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
+from itertools import islice
 from typing import Final
 
 from pyvrrp.errors import KernelError
@@ -27,6 +31,8 @@ from pyvrrp.wire import neighbors, probes
 
 _MAX_SIDES: Final = 8
 """The maximum number of interfaces on which the master is asked."""
+_NEIGHBORS: Final = 2
+"""The number of targets in the subnet. One of them can be an address of the master."""
 _WAIT_SECONDS: Final = 0.5
 _TRACEROUTE_PORT: Final = 33434
 _FIRST_DYNAMIC_PORT: Final = 49152
@@ -76,25 +82,40 @@ def ask_master(
         return HopAnswer()
     version = sides[0][0].address.version
     port = _FIRST_DYNAMIC_PORT + int.from_bytes(os.urandom(2)) % (65536 - _FIRST_DYNAMIC_PORT)
-    was_asked = False
-    with closing(PacketSocket(_icmp_filter(version), is_filter_optional=True)) as line:
+    token, was_asked = os.urandom(8), False
+    with closing(PacketSocket(_answer_filter(version), is_filter_optional=True)) as line:
         for vip, way in sides:
             assert way.source is not None
             own_address, own_mac = way.source.ip, line.mac(way.device)
             if own_mac is None:
                 continue
-            # The master has a route to this director even if it has no other one.
-            for target in (_FAR_AWAY[version], own_address) if with_default_route else (own_address,):
+            near = _near_targets(way, [other for _, other in sides], virtual)
+            for target in [_FAR_AWAY[version], *near] if with_default_route else near:
                 path = probes.Path(own_mac, parse_mac(macs[vip.address.ip]), own_address, target)
-                was_asked |= line.try_send(way.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, b"", ttl=1))
-        errors = _receive_errors(line, port)
+                was_asked |= line.try_send(way.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, token, ttl=1))
+        frames = _receive(line)
+    decoded = filter(None, map(probes.decode_router_error, frames))
+    errors = [e for e in decoded if (e.original.source_port, e.original.target_port) == (port, _TRACEROUTE_PORT)]
+    was_routed = any(token in frame and probes.shows_routing(frame) for frame in frames)
     far = [error.has_expired for error in errors if error.original.target == _FAR_AWAY[version]]
     return HopAnswer(
         was_asked=was_asked,
-        forwards=any(error.has_expired for error in errors),
+        forwards=was_routed or any(error.has_expired for error in errors),
         has_default_route=any(far) if far else None,
-        may_be_filtered=not errors and not any(_can_send_error(vip, way) for vip, way in sides),
+        may_be_filtered=not (errors or was_routed) and not any(_can_send_error(vip, way) for vip, way in sides),
     )
+
+
+def _near_targets(way: Way, all_ways: Sequence[Way], virtual: Collection[Address]) -> list[Address]:
+    """Return addresses to which the master has a route, even without a default route.
+
+    The source of the probe is only the last resort, because switches can drop a packet to its sender as an attack.
+    """
+    assert way.source is not None
+    hosts = (host for host in way.source.network.hosts() if host not in way.local and host not in virtual)
+    own = (other.source.ip for other in all_ways if other.source is not None and other.source != way.source)
+    on_other_side = islice((address for address in own if not address.is_link_local), 1)
+    return [*islice(hosts, _NEIGHBORS), *on_other_side] or [way.source.ip]
 
 
 def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip, Way]]:
@@ -110,23 +131,28 @@ def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip,
     return list(sides.values())
 
 
-def _icmp_filter(version: int) -> list[bpf.Instruction]:
-    protocol_at = 23 if version == 4 else 20
-    return [(bpf.LOAD_BYTE, 0, 0, protocol_at), (bpf.JUMP_EQUAL, 0, 1, _ICMP[version]), bpf.KEEP, bpf.DROP]
+def _answer_filter(version: int) -> list[bpf.Instruction]:
+    """Keep ICMP, and the probes themselves."""
+    protocol_at, port_at = (23, 36) if version == 4 else (20, 56)
+    return [
+        (bpf.LOAD_BYTE, 0, 0, protocol_at),
+        (bpf.JUMP_EQUAL, 2, 0, _ICMP[version]),
+        (bpf.LOAD_HALF, 0, 0, port_at),
+        (bpf.JUMP_EQUAL, 0, 1, _TRACEROUTE_PORT),
+        bpf.KEEP,
+        bpf.DROP,
+    ]
 
 
-def _receive_errors(line: PacketSocket, port: int) -> list[probes.RouterError]:
-    """Return the answers to the probes from this port."""
-    errors = []
+def _receive(line: PacketSocket) -> list[bytes]:
+    """Return the frames for this machine. A switch that floods a probe to another interface shows nothing."""
+    frames: list[bytes] = []
     end = time.monotonic() + _WAIT_SECONDS
     while line.wait(end - time.monotonic()):
-        for frame in line.receive():
-            error = None if frame.is_outgoing else probes.decode_router_error(frame.data)
-            if error and (error.original.source_port, error.original.target_port) == (port, _TRACEROUTE_PORT):
-                errors.append(error)
+        frames += (frame.data for frame in line.receive() if frame.is_for_this_device)
         if time.monotonic() >= end:
             break
-    return errors
+    return frames
 
 
 def _can_send_error(vip: Vip, way: Way) -> bool:

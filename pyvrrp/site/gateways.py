@@ -1,68 +1,135 @@
 """Decides which instances are the gateway of their clients, and what this director forwards for them.
 
-The sysctls alone do not make a gateway: Docker switches forwarding on, too. An instance is one if its configuration
-shows that (`configured_gateways`), or if clients send packets through its master (`reachability.transit`).
+The sysctls do not make a gateway, because Docker and VPNs switch forwarding on, too. Nor does traffic: any machine can
+send a stray packet. VIPs in two networks make one, if nothing else on this machine uses them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
-from typing import TYPE_CHECKING
+import socket
+from collections.abc import Callable, Collection, Iterable, Sequence
+from contextlib import suppress
+from enum import IntEnum
+from typing import TYPE_CHECKING, Final
 
-from pyvrrp.kernel.forwarding import disabled_sysctl
-from pyvrrp.site.script_texts import Read, enables_forwarding
+from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge, is_vpn_device
 
 if TYPE_CHECKING:
+    from pyvrrp.kernel.listeners import Listener
     from pyvrrp.model.config import Config
+    from pyvrrp.model.failover_groups import FailoverGroup
     from pyvrrp.model.vrrp import VrrpInstance
 
+_SYSTEM_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953, 3784, 4784, 5353, 5355, 9100})
+"""Ports that any machine may have, and that are not the purpose of a VIP: SSH, DHCP, NTP, routing and monitoring."""
+_VPN_PORTS: Final = frozenset({500, 1194, 4500, 51820})
+_LINK_PORT: Final = 3780
+"""The port of `keep_connections`."""
+_DNS_PORT: Final = 53
+_FIRST_UNPRIVILEGED_PORT: Final = 1024
+_FIRST_EPHEMERAL_PORT: Final = 32768
 
-def failover_groups(config: Config) -> list[list[VrrpInstance]]:
-    """Return the members of each sync group, and each other instance alone."""
-    group_of = {name: group.name for group in config.vrrp_sync_groups for name in group.members}
-    groups: dict[tuple[bool, str], list[VrrpInstance]] = {}
-    for instance in config.vrrp_instances:
-        key = instance.name in group_of, group_of.get(instance.name, instance.name)
-        groups.setdefault(key, []).append(instance)
-    return list(groups.values())
+
+class Gateway(IntEnum):
+    """Whether an instance is the gateway of its clients."""
+
+    NO = 0
+    """Nothing shows that. It may still be one, for example with a single VIP."""
+    UNLIKELY = 1
+    """There are VIPs in two networks, but also a tracked program, a virtual server or containers, as on a proxy."""
+    MAYBE = 2
+    """There are VIPs in two networks, but an untracked program listens on them."""
+    ONE_SIDE = 3
+    """The instance with the other network fails over separately, perhaps to another director."""
+    YES = 4
 
 
-def configured_gateways(config: Config, *, has_guests: bool) -> set[str]:
-    """Return the instances whose configuration is that of a gateway.
+def find_gateways(
+    config: Config, devices: Collection[str], listeners: Callable[[], Iterable[Listener]]
+) -> dict[str, Gateway]:
+    """Return the answer for each instance by its name. This is the one rule for the daemon and for all commands.
 
-    `has_guests`: this machine has a bridge for containers or virtual machines.
+    `devices` and `listeners` are those of this machine. Most configurations do not need the latter.
     """
-    may_be_proxy = has_guests or bool(config.virtual_servers)
-    names: set[str] = set()
-    for members in failover_groups(config):
-        joins_networks = _has_two_sides(members) and not may_be_proxy and not any(map(_tracks_program, members))
-        if joins_networks or any(map(_has_uplink, members)) or _has_only_link_local_vips(members):
-            names.update(member.name for member in members)
-    return names
+    default = Gateway.UNLIKELY if _has_two_sides(config.vrrp_instances) else Gateway.NO
+    found = {instance.name: default for instance in config.vrrp_instances}
+    may_be_proxy = bool(config.virtual_servers) or any(map(is_guest_bridge, devices))
+    candidates = [] if may_be_proxy else [group for group in config.failover_groups if not _tracks_program(group)]
+    if _has_two_sides([member for group in candidates for member in group.members]):
+        services = _Services(config, devices, listeners())
+        for group in candidates:
+            if services.listen_on(group):
+                answer = Gateway.MAYBE
+            else:
+                answer = Gateway.YES if _has_two_sides(group.members) else Gateway.ONE_SIDE
+            found |= dict.fromkeys(group.member_names, answer)
+    for group in config.failover_groups:
+        if any(map(has_uplink, group.members)) or _has_only_link_local_vips(group):
+            found |= dict.fromkeys(group.member_names, Gateway.YES)
+    return found
 
 
-def _has_two_sides(members: Sequence[VrrpInstance]) -> bool:
+def read_gateways(config: Config) -> dict[str, Gateway]:
+    """Return the result of `find_gateways` for the current network namespace. This reads no file."""
+    from pyvrrp.kernel.listeners import read_sockets  # `pyvrrp check` does not need it
+
+    with suppress(OSError):
+        devices = [name for _, name in socket.if_nameindex()]
+        return find_gateways(config, devices, lambda: read_sockets().by_inode.values())
+    return {instance.name: Gateway.NO for instance in config.vrrp_instances}
+
+
+class _Services:
+    """The sockets that clients may use instead of a gateway."""
+
+    def __init__(self, config: Config, devices: Collection[str], listeners: Iterable[Listener]) -> None:
+        sockets = list(listeners)
+        has_vpn = any(map(is_vpn_device, devices)) or any(listener.port in _VPN_PORTS for listener in sockets)
+        metrics = config.global_defs.metrics_address
+        ignored_ports = _SYSTEM_PORTS | _VPN_PORTS | {_LINK_PORT, metrics.port if metrics else None}
+        sockets = [listener for listener in sockets if listener.port not in ignored_ports]
+        # A router often offers DNS and the like. They count only if a VPN can be the reason for forwarding.
+        sockets = [listener for listener in sockets if has_vpn or not _is_usual_on_a_router(listener)]
+        self._bound = {listener.address for listener in sockets}
+        self._wildcards = [listener for listener in sockets if _serves_all_addresses(listener)]
+
+    def listen_on(self, group: FailoverGroup) -> bool:
+        vips = (vip.address for member in group.members for vip in member.addresses)
+        return any(vip in self._bound or any(wildcard.accepts(vip) for wildcard in self._wildcards) for vip in vips)
+
+
+def _is_usual_on_a_router(listener: Listener) -> bool:
+    return listener.port == _DNS_PORT or (listener.protocol == "udp" and listener.port < _FIRST_UNPRIVILEGED_PORT)
+
+
+def _serves_all_addresses(listener: Listener) -> bool:
+    is_for_requests = listener.protocol == "udp" and listener.port >= _FIRST_EPHEMERAL_PORT
+    return listener.address.is_unspecified and not is_for_requests
+
+
+def _has_two_sides(instances: Sequence[VrrpInstance]) -> bool:
     """Whether there are VIPs of one IP version on two interfaces."""
     interfaces: dict[int, set[str]] = {4: set(), 6: set()}
-    for member in members:
-        parents = member.vmac_parents
-        for vip in member.addresses:
+    for instance in instances:
+        parents = instance.vmac_parents
+        for vip in instance.addresses:
             if vip.dev != "lo":
                 interfaces[vip.address.version].add(parents.get(vip.dev, vip.dev))
     return any(len(names) > 1 for names in interfaces.values())
 
 
-def _tracks_program(instance: VrrpInstance) -> bool:
-    return bool(instance.track_script or instance.track_process or instance.track_unit)
+def _tracks_program(group: FailoverGroup) -> bool:
+    return any(member.track_script or member.track_process or member.track_unit for member in group.members)
 
 
-def _has_uplink(instance: VrrpInstance) -> bool:
+def has_uplink(instance: VrrpInstance) -> bool:
+    """Whether it has `dhcp_address`, which only a router needs."""
     return instance.options is not None and instance.options.dhcp_address is not None
 
 
-def _has_only_link_local_vips(members: Sequence[VrrpInstance]) -> bool:
+def _has_only_link_local_vips(group: FailoverGroup) -> bool:
     """Clients use an address such as fe80::1 as their next hop, and not for a service."""
-    addresses = [vip.address for member in members for vip in member.addresses]
+    addresses = [vip.address for member in group.members for vip in member.addresses]
     return bool(addresses) and all(address.version == 6 and address.is_link_local for address in addresses)
 
 
@@ -77,20 +144,6 @@ def read_forwarding(instance: VrrpInstance, read: Callable[[str], str | None]) -
 def forwarded_versions(settings: dict[int, str | None]) -> tuple[int, ...]:
     """Return the IP versions that are on in a result of `read_forwarding`."""
     return tuple(version for version, sysctl in settings.items() if sysctl is None)
-
-
-def switched_by_scripts(config: Config, read: Read) -> set[str]:
-    """Return the instances for which a script switches forwarding on at a takeover. Their backups need not forward."""
-    fifos = config.global_defs.fifos
-    readers = () if fifos is None else (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script)
-    group_hooks = {name: group.notify for group in config.vrrp_sync_groups for name in group.members}
-    names: set[str] = set()
-    for members in failover_groups(config):
-        hooks = [group_hooks.get(members[0].name), *(member.notify for member in members)]
-        scripts = [script for hook in hooks if hook for script in (hook.notify_master, hook.notify)]
-        if enables_forwarding({script.words for script in (*scripts, *readers) if script}, read):
-            names.update(member.name for member in members)
-    return names
 
 
 def name_versions(versions: Iterable[int]) -> str:

@@ -1,17 +1,17 @@
-"""What a director does when it becomes MASTER, as far as this can open a port: run_unit, notify scripts and FIFOs."""
+"""What run_unit, notify scripts and FIFOs do at a takeover, as far as they can open a port or switch forwarding on."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from enum import IntEnum
+from functools import cache
 from typing import Final, NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
-from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.site.program_settings import Binding
-from pyvrrp.site.script_texts import SHELLS, Read, texts_of, with_called_scripts
+from pyvrrp.site.script_texts import SHELLS, Read, enables_forwarding, texts_of, with_called_scripts
 
 _HARMLESS: Final = frozenset(
     {
@@ -51,6 +51,8 @@ class MasterActions(NamedTuple):
     """Whether any of them could start a program. A script that only logs or sends mail cannot."""
     words: frozenset[str]
     """The beginnings of the words in those that could: in the names of units, and in the texts of scripts."""
+    enables_forwarding: bool = False
+    """Whether the text of a script switches IP forwarding on. With `may_start`, any program could do that, too."""
 
     def names(self, *programs: str) -> bool:
         """Whether they mention one of these programs or units."""
@@ -67,44 +69,39 @@ class MasterActions(NamedTuple):
 
 def master_actions(config: Config, read: Read) -> dict[str, MasterActions]:
     """The actions for each instance by its name, with those of its sync group, whose members become MASTER together."""
-    by_command: dict[Command, MasterActions] = {}
-
-    def of_command(command: Command) -> MasterActions:
-        if command not in by_command:
-            by_command[command] = _of_script(command, read)
-        return by_command[command]
-
-    def of_block(block: VrrpInstance | SyncGroup) -> Iterator[MasterActions]:
-        if block.options:
-            yield from (MasterActions(may_start=True, words=_words(unit)) for unit in block.options.run_unit)
-        if block.notify:
-            yield from map(of_command, filter(None, (block.notify.notify_master, block.notify.notify)))
-
+    of_script = cache(lambda command: _of_script(command, read))
     shared, fifos = [], config.global_defs.fifos
     if fifos is not None and (fifos.notify_fifo or fifos.vrrp_notify_fifo):
         readers = filter(None, (fifos.notify_fifo_script, fifos.vrrp_notify_fifo_script))
-        shared = [MasterActions(may_start=True, words=frozenset()), *map(of_command, readers)]
-    found = {instance.name: _joined([*shared, *of_block(instance)]) for instance in config.vrrp_instances}
-    for group in config.vrrp_sync_groups:
-        members = [name for name in group.members if name in found]
-        found |= dict.fromkeys(members, _joined([*of_block(group), *(found[name] for name in members)]))
+        shared = [MasterActions(may_start=True, words=frozenset()), *map(of_script, readers)]
+    found: dict[str, MasterActions] = {}
+    for group in config.failover_groups:
+        units = (MasterActions(may_start=True, words=_words(unit)) for unit in group.run_units)
+        found |= dict.fromkeys(group.member_names, _joined([*shared, *units, *map(of_script, group.master_scripts)]))
     return found
 
 
 def _joined(actions: Iterable[MasterActions]) -> MasterActions:
-    starting = {action for action in actions if action.may_start}
-    if len(starting) == 1:
-        return starting.pop()
-    return MasterActions(bool(starting), frozenset().union(*(action.words for action in starting)))
+    distinct = set(actions)
+    if len(distinct) == 1:
+        return distinct.pop()
+    return MasterActions(
+        may_start=any(action.may_start for action in distinct),
+        words=frozenset().union(*(action.words for action in distinct)),
+        enables_forwarding=any(action.enables_forwarding for action in distinct),
+    )
 
 
 def _of_script(command: Command, read: Read) -> MasterActions:
     words = command.words
     scripts = [text for path, text in texts_of(words, read) if path or words[0].rpartition("/")[2] in SHELLS]
     programs = {word for script in scripts for word in _programs(script)} if scripts else words[:1]
-    if all(program.rpartition("/")[2] in _HARMLESS for program in programs):
-        return MasterActions(may_start=False, words=frozenset())
-    return MasterActions(may_start=True, words=_words(with_called_scripts(command, read)))
+    may_start = any(program.rpartition("/")[2] not in _HARMLESS for program in programs)
+    return MasterActions(
+        may_start=may_start,
+        words=_words(with_called_scripts(command, read)) if may_start else frozenset(),
+        enables_forwarding=enables_forwarding([words], read),
+    )
 
 
 def _programs(script: str) -> set[str]:

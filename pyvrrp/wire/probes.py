@@ -34,6 +34,9 @@ _TIME_EXCEEDED: Final = {ICMP: 11, neighbors.IPPROTO_ICMPV6: 3}
 _PORT_UNREACHABLE: Final = {ICMP: 3, neighbors.IPPROTO_ICMPV6: 4}
 _NO_ROUTE: Final = 0
 """The type and the code of ICMP errors."""
+_REDIRECTS: Final = ((ICMP, 5, 1), (neighbors.IPPROTO_ICMPV6, 137, 0))
+_BEYOND_SCOPE: Final = (neighbors.IPPROTO_ICMPV6, 1, 2)
+"""The protocol, the type and the code. The last one is for a packet from a link-local address to another network."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -182,10 +185,13 @@ def decode_router_error(frame: bytes) -> RouterError | None:
     return RouterError(has_expired, original) if has_expired or has_no_route else None
 
 
-def addresses_of(frame: bytes) -> tuple[Address, Address] | None:
-    """The source and the destination of an IP packet; None for other frames."""
+def shows_routing(frame: bytes) -> bool:
+    """Whether the frame has a UDP datagram, or an ICMP message about a packet that a router has tried to forward."""
     found = _packet(frame[_ETHERNET.size :]) if _is_ip(frame) else None
-    return None if found is None else found[1:3]
+    if found is None:
+        return False
+    protocol, _, _, message = found
+    return protocol == UDP or (protocol, *message[:2]) in _REDIRECTS or (protocol, *message[:2]) == _BEYOND_SCOPE
 
 
 def ttl_of(frame: bytes) -> int:

@@ -1,7 +1,8 @@
 """Watches what this director forwards while others are connected, and compares that with their reports.
 
 Each director reports the IP versions that it forwards, and whether it is known to be a gateway. The director that
-lacks a version draws the conclusion. So a release that reports nothing causes no alarm.
+lacks a version draws the conclusion. So a release that reports nothing causes no alarm. Only if both are known to be a
+gateway, and no takeover could correct the setting, is that more than a notice.
 """
 
 from __future__ import annotations
@@ -9,33 +10,26 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+from dataclasses import replace
 from functools import cache, partial
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.daemon.gateway_clients import has_routed_clients
 from pyvrrp.kernel.child import in_child
-from pyvrrp.kernel.forwarding import has_guest_bridge
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.others import MissingForwarding, OtherDirector, OtherInstance
-from pyvrrp.site.gateways import (
-    configured_gateways,
-    failover_groups,
-    forwarded_versions,
-    read_forwarding,
-    switched_by_scripts,
-)
+from pyvrrp.site.gateways import Gateway, forwarded_versions, has_uplink, read_forwarding, read_gateways
+from pyvrrp.site.master_actions import MasterActions, master_actions
 from pyvrrp.site.script_texts import read_script
+from pyvrrp.units import SECOND
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
 
 _THROTTLE: Final = Throttle(factor=200, minimum=0.5, maximum=30.0)
 """The pause after reading the sysctls. `update` is called each second."""
-_LISTEN_SECONDS: Final = 5.0
-_LISTEN_PAUSE_SECONDS: Final = 30.0
-"""A master listens for clients this often, but only while a backup forwards more or less than it does."""
+_START_TIME: Final = 30 * SECOND
+"""How long the units and scripts of a new master may need to switch forwarding on."""
 _DISK_TIMEOUT_SECONDS: Final = 10.0
 
 
@@ -54,16 +48,14 @@ class GatewayWatch:
         self._config: Config | None = None
         self._settings: dict[str, dict[int, str | None]] = {}
         """By instance: the result of `read_forwarding`."""
-        self._with_clients: set[str] = set()
-        """The instances through which clients have sent packets."""
-        self._switched: set[str] | None = None
-        """The result of `switched_by_scripts`; None until it is needed."""
+        self._gateways: dict[str, Gateway] = {}
+        self._actions: dict[str, MasterActions] | None = None
+        """What a takeover starts; None until it is needed."""
         self._task: asyncio.Task[None] | None = None
-        self._next_reading = self._next_listening = 0.0
+        self._next_reading = 0.0
 
     def configure(self, config: Config | None) -> None:
-        self._config, self._switched = config, None
-        self._next_reading = self._next_listening = 0.0
+        self._config, self._actions, self._next_reading = config, None, 0.0
         if config is None:
             self.own, self.missing = {}, ()
         if self._task is not None:  # its result is outdated
@@ -84,60 +76,62 @@ class GatewayWatch:
         read = cache(LinuxSysctls().read)
         self._settings = {instance.name: read_forwarding(instance, read) for instance in config.vrrp_instances}
         versions = {name: forwarded_versions(settings) for name, settings in self._settings.items()}
-        gateways = set(self._with_clients)
-        if any(versions.values()):
-            with suppress(OSError):  # the devices cannot be listed
-                gateways |= configured_gateways(config, has_guests=has_guest_bridge())
-        self.own = {name: OwnForwarding(found, bool(found) and name in gateways) for name, found in versions.items()}
+        self._gateways = read_gateways(config) if any(versions.values()) else {}
+        self.own = {
+            name: OwnForwarding(found, is_gateway=bool(found) and self._gateways[name] is Gateway.YES)
+            for name, found in versions.items()
+        }
 
     def _compare(self, config: Config, instances: Mapping[str, OtherInstance], others: Sequence[OtherDirector]) -> None:
         addresses = {name: instance.addresses for name, instance in instances.items() if name in self.own}
-        missing: list[MissingForwarding] = []
-        doubtful: set[str] = set()
-        for other in others:
-            for name, theirs in other.counterparts(addresses).items():
-                missing += self._find_missing(instances[name], theirs, other.address)
-                if instances[name].state == "MASTER" and self._may_be_gateway(name, theirs):
-                    doubtful.add(name)
-        switched = self._switched
-        self.missing = () if switched is None else tuple(entry for entry in missing if entry.instance not in switched)
-        if self._task is not None and not self._task.done():
-            return
-        if missing and switched is None:
+        missing = [
+            entry
+            for other in others
+            for name, theirs in other.counterparts(addresses).items()
+            for entry in self._find_missing(instances[name], theirs, other.address)
+        ]
+        if missing:
+            self._gateways = self._gateways or read_gateways(config)
+            missing = [entry for entry in missing if self._gateways[entry.instance] >= Gateway.MAYBE]
+        if not missing:
+            self.missing = ()
+        elif self._actions is not None:
+            self.missing = tuple(self._judge(config, instances, missing, self._actions))
+        elif self._task is None or self._task.done():  # after a reload, the last result stays meanwhile
             self._task = asyncio.get_running_loop().create_task(self._read_scripts(config))
-        elif doubtful and time.monotonic() >= self._next_listening:
-            self._task = asyncio.get_running_loop().create_task(self._listen(config, doubtful))
 
     def _find_missing(self, ours: OtherInstance, theirs: OtherInstance, address: str) -> Iterator[MissingForwarding]:
         """A backup compares itself with its master. A master compares itself with each backup."""
-        if not theirs.is_gateway or {ours.state, theirs.state} != {"MASTER", "BACKUP"}:
+        if {ours.state, theirs.state} != {"MASTER", "BACKUP"}:
             return
         for version, sysctl in self._settings[ours.name].items():
             if sysctl is not None and version in (theirs.forwards or ()):
-                has_clients = ours.name in self._with_clients
                 yield MissingForwarding(
-                    instance=ours.name, version=version, sysctl=sysctl, gateway=address, has_clients=has_clients
+                    instance=ours.name, version=version, sysctl=sysctl, gateway=address, is_certain=theirs.is_gateway
                 )
 
-    def _may_be_gateway(self, name: str, theirs: OtherInstance) -> bool:
-        """Whether the directors differ in what they forward, and it is not known yet whether clients need that."""
-        own = self.own[name]
-        if theirs.forwards is None or name in self._with_clients:
-            return False
-        forwards_more = not set(own.forwards) <= set(theirs.forwards)
-        forwards_less = not set(theirs.forwards) <= set(own.forwards)
-        return (forwards_more and not own.is_gateway) or (forwards_less and theirs.is_gateway)
+    def _judge(
+        self,
+        config: Config,
+        instances: Mapping[str, OtherInstance],
+        missing: Sequence[MissingForwarding],
+        actions: Mapping[str, MasterActions],
+    ) -> Iterator[MissingForwarding]:
+        """Add what this director knows about itself."""
+        with_uplink = config.groups_with(instance.name for instance in config.vrrp_instances if has_uplink(instance))
+        routers = {name for group in with_uplink for name in group.member_names}
+        now = time.time_ns() // 1000
+        for entry in missing:
+            name, ours = entry.instance, instances[entry.instance]
+            if actions[name].enables_forwarding:
+                continue
+            has_started = ours.state == "MASTER" and now - ours.since > _START_TIME
+            may_be_enabled = actions[name].may_start and not has_started and name not in routers
+            is_certain = entry.is_certain and self._gateways[name] is Gateway.YES and not may_be_enabled
+            yield replace(entry, is_certain=is_certain)
 
     async def _read_scripts(self, config: Config) -> None:
         try:
-            find = partial(switched_by_scripts, config, cache(read_script))
-            self._switched = await in_child(find, _DISK_TIMEOUT_SECONDS)
-        except OSError:  # the disk hangs
-            self._switched = set()
-
-    async def _listen(self, config: Config, names: set[str]) -> None:
-        for members in failover_groups(config):
-            is_doubtful = any(member.name in names for member in members)
-            if is_doubtful and await has_routed_clients(config, members, _LISTEN_SECONDS):
-                self._with_clients.update(member.name for member in members)
-        self._next_listening = time.monotonic() + _LISTEN_PAUSE_SECONDS
+            self._actions = await in_child(partial(master_actions, config, cache(read_script)), _DISK_TIMEOUT_SECONDS)
+        except OSError:  # the disk hangs, so any script may start anything
+            self._actions = master_actions(config, lambda path: None)

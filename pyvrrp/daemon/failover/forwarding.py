@@ -1,6 +1,7 @@
 """Tests during a failover test whether the new master of a gateway forwards what this director forwards.
 
 Silence fails the test only if no firewall seems to be the cause, or if the new master reports that it does not forward.
+If the directors may be no gateway, the test asks too, but only reports the answer.
 """
 
 from __future__ import annotations
@@ -11,12 +12,10 @@ from dataclasses import dataclass, replace
 from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from pyvrrp.daemon.gateway_clients import has_routed_clients
 from pyvrrp.daemon.processes.unprivileged import drop_privileges, in_unprivileged_child
-from pyvrrp.kernel.forwarding import has_guest_bridge
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.reachability.next_hop import HopAnswer, ask_master, has_default_route
-from pyvrrp.site.gateways import configured_gateways, forwarded_versions, name_versions, read_forwarding
+from pyvrrp.site.gateways import Gateway, forwarded_versions, name_versions, read_forwarding, read_gateways
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.failover.new_master import NewMaster
@@ -25,7 +24,6 @@ if TYPE_CHECKING:
     from pyvrrp.net import Address
     from pyvrrp.reachability.answers import Vip
 
-_LISTEN_SECONDS: Final = 1.5
 _RETRY_SECONDS: Final = 0.5
 _MIN_ROUNDS: Final = 3
 """A probe or its answer can be lost."""
@@ -49,7 +47,7 @@ class ForwardingTest:
         self._vips = [vip for vip in vips if vip.address.ip not in in_cloud]
         self._has_ports = any(vip.ports for vip in vips)
         self._versions: list[int] = []
-        """The IP versions that this director forwards."""
+        """The IP versions that this director forwards, unless it serves ports and shows no sign of a gateway."""
         self._is_gateway = False
         self._with_default_route: set[int] = set()
 
@@ -57,12 +55,13 @@ class ForwardingTest:
         """Find out what this director forwards for its clients."""
         read = cache(LinuxSysctls().read)
         settings = (read_forwarding(instance, read) for instance in self._instances)
-        self._versions = sorted({version for found in settings for version in forwarded_versions(found)})
-        if not self._versions:
+        versions = sorted({version for found in settings for version in forwarded_versions(found)})
+        if not versions:
             return
-        self._is_gateway = self._instances[0].name in configured_gateways(self._config, has_guests=has_guest_bridge())
-        if not self._is_gateway:
-            self._is_gateway = await has_routed_clients(self._config, self._instances, _LISTEN_SECONDS)
+        gateway = read_gateways(self._config)[self._instances[0].name]
+        self._is_gateway = gateway is Gateway.YES
+        if gateway >= Gateway.MAYBE or not self._has_ports:
+            self._versions = versions
         for version in self._versions if self._is_gateway else ():
             if await _has_default_route(self._vips_of(version), self._config.vips):
                 self._with_default_route.add(version)
@@ -74,18 +73,14 @@ class ForwardingTest:
         self, master: NewMaster, macs: dict[Address, str], deadline: float, report_deadline: float
     ) -> ForwardingOutcome:
         """Ask until the new master forwards, or until the deadline. Its own report may come until `report_deadline`."""
-        if not self._is_gateway:
-            if self._versions and not self._has_ports:
-                return ForwardingOutcome(
-                    note="Forwarding was not tested: no client sent packets through this director."
-                )
+        if not self._versions:
             return ForwardingOutcome()
         loop = asyncio.get_running_loop()
         answers = dict.fromkeys(self._versions, HopAnswer())
         pending, rounds = self._versions, 0
         while True:
             rounds += 1
-            is_last_round = rounds >= _MIN_ROUNDS and loop.time() >= deadline
+            is_last_round = rounds >= _MIN_ROUNDS and (loop.time() >= deadline or not self._is_gateway)
             latest = await asyncio.gather(*(self._ask(version, macs) for version in pending))
             for version, answer in zip(pending, latest, strict=True):
                 answers[version] = _merge(answers[version], answer)
@@ -94,7 +89,8 @@ class ForwardingTest:
             lacks_report = any(not answers[version].forwards and reports[version] is None for version in pending)
             awaits_report = master.will_report and lacks_report and loop.time() < report_deadline
             if not pending or (is_last_round and not awaits_report):
-                return judge(answers, reports)
+                outcome = judge(answers, reports)
+                return outcome if self._is_gateway else _as_notice(outcome)
             await asyncio.sleep(_RETRY_SECONDS)
 
     async def _ask(self, version: int, macs: dict[Address, str]) -> HopAnswer:
@@ -102,6 +98,13 @@ class ForwardingTest:
         return await _ask_in_child(
             vips, macs, self._config.vips, with_default_route=version in self._with_default_route
         )
+
+
+def _as_notice(outcome: ForwardingOutcome) -> ForwardingOutcome:
+    if not outcome.failure:
+        return outcome
+    doubt = "That matters only if clients use a VIP as their gateway."
+    return ForwardingOutcome(note=f"The other director {outcome.failure}. {doubt}")
 
 
 def _merge(earlier: HopAnswer, latest: HopAnswer) -> HopAnswer:

@@ -15,6 +15,7 @@ from pyvrrp.model.tracked import Tracker, program_name, unit_name
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import OWNER_PRIORITY, Address, Network
 from pyvrrp.sentences import listing
+from pyvrrp.site.gateways import Gateway, find_gateways
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
@@ -181,8 +182,9 @@ def _sides_of_nat_pools(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _forwarded_families(case: Case) -> Iterator[tuple[VrrpInstance, int]]:
-    """Yields each instance with each of its IP versions that this machine forwards."""
-    for instance in case.instances:
+    """Yields each instance that may be a gateway, with each of its IP versions that this machine forwards."""
+    gateways = find_gateways(case.config, case.host.devices, lambda: case.host.listeners)
+    for instance in (instance for instance in case.instances if gateways[instance.name] is not Gateway.NO):
         # Excluded VIPs can have the other version.
         families = {instance.family} | {vip.address.version for vip in instance.addresses}
         for family in sorted(families):
@@ -191,13 +193,12 @@ def _forwarded_families(case: Case) -> Iterator[tuple[VrrpInstance, int]]:
 
 
 def _sides_of_a_router(case: Case) -> Iterator[ConfigProblem]:
-    group_of = {name: group.name for group in case.config.vrrp_sync_groups for name in group.members}
+    groups = case.config.groups_by_member()
     seen: dict[int, list[VrrpInstance]] = {4: [], 6: []}
     for second, family in _forwarded_families(case):
         others = seen[family]
         for first in others:
-            together = first.name in group_of and group_of[first.name] == group_of.get(second.name)
-            together = together or _follow_each_other(first, second)
+            together = groups[first.name] is groups[second.name] or _follow_each_other(first, second)
             if first.interface != second.interface and not together:
                 message = _can_separate(first, second)
                 effect = "this machine forwards packets: if one of the cables fails, no director can do so"

@@ -3,20 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from ipaddress import ip_network
-from socket import IPPROTO_ICMP
 from typing import Final
 
 from pyvrrp.errors import ConfigProblem
-from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge
+from pyvrrp.kernel.forwarding import disabled_sysctl
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.site.gateways import configured_gateways, switched_by_scripts
+from pyvrrp.site.gateways import Gateway, find_gateways, has_uplink
+from pyvrrp.site.master_actions import master_actions
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.tools.diagnosis.firewall import Value
 from pyvrrp.tools.diagnosis.load_balancing import enable_forwarding
 
 _EFFECT: Final = "clients that use a VIP as their gateway are cut off while this machine is master"
+_CONDITION: Final = "do this only if the directors are a gateway, and no takeover switches forwarding on"
+_ADVICE: Final = f"{_CONDITION}. To find out, run `pyvrrp failover --test` on the master"
 
 
 def gateway_forwarding(case: Case) -> Iterator[ConfigProblem]:
@@ -24,18 +24,29 @@ def gateway_forwarding(case: Case) -> Iterator[ConfigProblem]:
     reported = () if case.status is None else case.status.missing_forwarding
     for version in (4, 6):
         if missing := [entry for entry in reported if entry.version == version]:
-            names = {entry.instance for entry in missing}
+            certain = [entry for entry in missing if entry.is_certain]
+            names = {entry.instance for entry in certain or missing}
             instances = [instance for instance in case.instances if instance.name in names]
             if devices := _closed_devices(case, instances, version):  # the report can be a second old
                 message, command = enable_forwarding(case, version, devices)
-                yield finding("forwarding", f"{message}, but {missing[0].gateway} does", _EFFECT, command)
-        elif devices := _closed_devices(case, gateways := _probable_gateways(case, version), version):
+                message += f", but {(certain or missing)[0].gateway} does"
+                hint = None if certain else _ADVICE
+                yield finding("forwarding", message, _EFFECT, command, hint=hint, is_guess=not certain)
+        elif devices := _closed_devices(case, _probable_gateways(case, version), version):
             message, command = enable_forwarding(case, version, devices)
-            if any(_has_source_nat(case, instance, version) for instance in gateways):
-                yield finding("forwarding", f"{message}, but its firewall has source NAT", _EFFECT, command)
-            else:
-                hint = "do this only if the directors are a gateway"
-                yield finding("forwarding", message, _EFFECT, command, hint=hint, is_guess=True)
+            yield finding("forwarding", message, _EFFECT, command, hint=_ADVICE, is_guess=True)
+
+
+def gateways_of(case: Case) -> dict[str, Gateway]:
+    return find_gateways(case.config, case.host.devices, lambda: case.host.listeners)
+
+
+def permanent_gateways(case: Case, at_least: Gateway) -> list[VrrpInstance]:
+    """Return the gateways, except those whose scripts switch forwarding on at each takeover."""
+    answers = gateways_of(case)
+    gateways = [instance for instance in case.instances if answers[instance.name] >= at_least]
+    actions = master_actions(case.config, case.programs.read) if gateways else {}
+    return [instance for instance in gateways if not actions[instance.name].enables_forwarding]
 
 
 def _read(case: Case, path: str) -> str | None:
@@ -51,32 +62,9 @@ def _closed_devices(case: Case, instances: Sequence[VrrpInstance], version: int)
 
 def _probable_gateways(case: Case, version: int) -> list[VrrpInstance]:
     """Leaves out what another examination or a connected director decides."""
-    names = configured_gateways(case.config, has_guests=any(map(is_guest_bridge, case.host.devices)))
-    if not names:
-        return []
-    names -= switched_by_scripts(case.config, case.programs.read)
     others = () if case.status is None else case.status.other_directors or ()
-    reports = [instance.forwards for other in others for instance in other.instances if instance.forwards is not None]
-    nobody_forwards = bool(reports) and not any(version in forwards for forwards in reports)
-    found = []
-    for instance in case.instances:
-        has_uplink = instance.options is not None and instance.options.dhcp_address is not None
-        if instance.name not in names or (has_uplink and version == 4):  # `internet` reports the second case
-            continue
-        if not nobody_forwards or _has_source_nat(case, instance, version):
-            found.append(instance)
-    return found
-
-
-def _has_source_nat(case: Case, instance: VrrpInstance, version: int) -> bool:
-    """Whether the firewall translates whatever comes from the network of a VIP, as that of a gateway does.
-
-    A rule for one port or for the machine's own address lets a local service send from the VIP. So the test packet is
-    a ping, and a VIP stands for the client.
-    """
-    firewall = case.host.firewall
-    if firewall is None or version == 6:  # a rule in a table `inet` may be meant only for IPv4
-        return False
-    vips = tuple(ip_network(vip.address) for vip in instance.addresses if vip.address.version == version)
-    packet: dict[str, Value] = {"family": "ipv4", "state": "new", "protocol": IPPROTO_ICMP, "saddr": vips, "mark": 0}
-    return bool(vips) and firewall.translates(packet)
+    reports = [instance.forwards for other in others for instance in other.instances if instance.forwards]
+    if reports and not any(version in forwards for forwards in reports):  # they forward only the other version
+        return []
+    gateways = permanent_gateways(case, at_least=Gateway.YES)
+    return [instance for instance in gateways if not (has_uplink(instance) and version == 4)]  # see `internet`

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from pyvrrp.errors import ConfigProblem
+from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.checkers import MiscCheck
 from pyvrrp.model.lvs import VirtualServer
@@ -16,13 +16,14 @@ from pyvrrp.model.routing import MAIN, RouteType
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Network
-from pyvrrp.site.script_texts import enables_forwarding
+from pyvrrp.site.master_actions import MasterActions, master_actions
 from pyvrrp.tools.diagnosis.case import Case
 
 
 class _Reason(NamedTuple):
     text: str
     fix: str
+    severity: Severity = Severity.WARNING
 
 
 def master_pools(case: Case) -> Iterator[ConfigProblem]:
@@ -36,13 +37,16 @@ def master_pools(case: Case) -> Iterator[ConfigProblem]:
     reachable += [
         route.destination.network for route in case.config.static_routes if route.destination.network.prefixlen
     ]
+    actions = master_actions(case.config, case.programs.read)
     for tracked in case.config.tracked_pools:
-        master = _Master(case, [instances[name] for name in tracked.instances], reachable)
+        master = _Master(
+            case, [instances[name] for name in tracked.instances], reachable, actions[tracked.instances[0]]
+        )
         for name in tracked.virtual_servers:
             if reason := master.needed_by(virtuals[name]):
                 line = case.line(next(member for member in master.members if member.track_virtual_servers), KEYWORD)
                 effect = f"with {KEYWORD}, a backup seems unable to serve {name}, and may never preempt"
-                yield case.problem(line, reason.text, effect, f"{reason.fix}, or delete {KEYWORD}")
+                yield case.problem(line, reason.text, effect, f"{reason.fix}, or delete {KEYWORD}", reason.severity)
                 break
 
 
@@ -54,11 +58,16 @@ class _Master:
     members: Sequence[VrrpInstance]
     reachable: Sequence[Network]
     """The networks that a backup reaches too."""
+    actions: MasterActions
 
     def needed_by(self, virtual: VirtualServer) -> _Reason | None:
         """Why a backup loses this virtual server; None if it does not."""
-        if self._enables_forwarding and any(kind.forwarding is Forwarding.NAT for kind in virtual.real_servers.kinds()):
-            return _Reason("notify_master turns on forwarding, which NAT needs", "turn it on at boot, and leave it on")
+        has_nat = any(kind.forwarding is Forwarding.NAT for kind in virtual.real_servers.kinds())
+        if has_nat and self.actions.enables_forwarding:
+            version = next(iter(virtual.real_servers)).endpoint.address.version
+            is_on = self.case.host.sysctls.get(f"net/ipv{version}/conf/all/forwarding")  # perhaps since the boot
+            text, fix = "a notify script turns on forwarding, which NAT needs", "turn it on at boot, and leave it on"
+            return _Reason(text, fix, Severity.NOTICE if is_on else Severity.WARNING)
         reason = None
         for server in virtual.real_servers:
             if (reason := self._needed_by_server(server)) is None:
@@ -103,10 +112,3 @@ class _Master:
     def _is_director(self) -> bool:
         """Whether this machine is in the network of a VIP. A file may be checked anywhere."""
         return any(address in network for address in self.case.host.own_addresses for network in self._networks)
-
-    @cached_property
-    def _enables_forwarding(self) -> bool:
-        groups = (group for group in self.case.config.vrrp_sync_groups if self.members[0].name in group.members)
-        hooks = [*(member.notify for member in self.members), *(group.notify for group in groups)]
-        commands = [hook.notify_master.words for hook in hooks if hook and hook.notify_master]
-        return enables_forwarding(commands, self.case.programs.read)

@@ -9,8 +9,10 @@ from typing import Final
 
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.real_server import Forwarding
+from pyvrrp.site.gateways import Gateway, has_uplink
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import SYSCTL_FILE, edit, finding
+from pyvrrp.tools.diagnosis.forwarding import permanent_gateways
 
 _OTHER_NAMES: Final = {"net/ipv4/conf/all/forwarding": "net/ipv4/ip_forward"}
 
@@ -43,7 +45,10 @@ def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Ite
 def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
     """Yields only notices, because Docker, firewalld and network managers switch forwarding on, too."""
     versions = {real.endpoint.address.version for real in case.real_servers if real.forwarding is Forwarding.NAT}
-    versions |= {4 for instance in case.instances if instance.options and instance.options.dhcp_address}
+    for instance in permanent_gateways(case, at_least=Gateway.MAYBE):
+        versions |= {vip.address.version for vip in instance.addresses}
+    if any(map(has_uplink, case.instances)):
+        versions.add(4)
     for version in sorted(versions):
         effect = "after a reboot, this machine forwards nothing, unless another program sets it"
         yield from lost_at_boot(case, f"net/ipv{version}/conf/all/forwarding", effect, is_sure=False)

@@ -13,13 +13,16 @@ from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.errors import ConfigProblem, Severity
-from pyvrrp.kernel.forwarding import is_guest_bridge
+from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
+from pyvrrp.site.gateways import Gateway
+from pyvrrp.site.master_actions import master_actions
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.firewall import Chain, Firewall, Match, Value
 from pyvrrp.tools.diagnosis.firewall_commands import accept
+from pyvrrp.tools.diagnosis.forwarding import gateways_of
 
 VmacsByParent: TypeAlias = Mapping[str, list[str]]
 _ANY_DEVICE: Final = ""
@@ -38,6 +41,14 @@ class Way(NamedTuple):
     @property
     def properties(self) -> dict[str, Value]:
         return {key: name for key, name in self._asdict().items() if name != _ANY_DEVICE}
+
+
+class _Site(NamedTuple):
+    """What is known about the instances with `use_vmac`."""
+
+    gateway: Gateway
+    may_start: bool
+    """A takeover may start a service, which would show that this is a proxy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +72,9 @@ def bypassed_forward_rules(case: Case) -> Iterator[ConfigProblem]:
     firewall = case.host.firewall
     if firewall is None or not case.config.vmac_parents:
         return
-    is_gateway = _is_gateway(case)
+    answers, actions = gateways_of(case), master_actions(case.config, case.programs.read)
+    names = [instance.name for instance in case.instances if instance.vmacs]
+    site = _Site(max(answers[name] for name in names), may_start=any(actions[name].may_start for name in names))
     for version, family in ((4, "ip"), (6, "ip6")):
         if case.host.sysctls.get(f"net/ipv{version}/conf/all/forwarding") == 0:
             continue
@@ -71,15 +84,7 @@ def bypassed_forward_rules(case: Case) -> Iterator[ConfigProblem]:
                 rules = ForwardChain(firewall, chain, version)
                 for named in _named_ways(rules, [*case.host.devices]):
                     for used in _used_ways(named, entries, exits):
-                        yield from _compare(rules, named, used, is_gateway=is_gateway)
-
-
-def _is_gateway(case: Case) -> bool:
-    """Whether the configuration has VIPs in two networks, or an Internet connection."""
-    parents = case.config.vmac_parents
-    devices = {parents.get(vip.dev, vip.dev) for instance in case.instances for vip in instance.addresses}
-    has_uplink = any(instance.options and instance.options.dhcp_address for instance in case.instances)
-    return len(devices) > 1 or has_uplink
+                        yield from _compare(rules, named, used, site)
 
 
 def _used_vmacs(case: Case, version: int) -> tuple[VmacsByParent, VmacsByParent]:
@@ -122,13 +127,13 @@ def _used_ways(named: Way, entries: VmacsByParent, exits: VmacsByParent) -> list
     return [way for way in map(Way._make, ends) if way != named]
 
 
-def _compare(rules: ForwardChain, named: Way, used: Way, *, is_gateway: bool) -> Iterator[ConfigProblem]:
+def _compare(rules: ForwardChain, named: Way, used: Way, site: _Site) -> Iterator[ConfigProblem]:
     """On other machines than gateways, the answers usually go to an own address, and so they arrive on the parent."""
     chain = rules.chain
     place = f"chain {chain.name} of table {chain.family} {chain.table}"
     renamed = [f"{vmac} beside {parent}" for parent, vmac in zip(named, used, strict=True) if vmac != parent]
     hint = f"name {listing(renamed)} in the forward rules of both directors"
-    for state in ("new", "established") if is_gateway else ("new",):
+    for state in ("new", "established") if site.gateway is not Gateway.NO else ("new",):
         intended, actual = rules.decisions(named, state), rules.decisions(used, state)
         if _missed("accept", intended, actual):
             is_open = state == "new" and all(match.rule.verdict == "accept" for match in intended)
@@ -136,14 +141,20 @@ def _compare(rules: ForwardChain, named: Way, used: Way, *, is_gateway: bool) ->
             command = accept(chain, rules.packet(used, state), rules.firewall) if can_add_rule else ""
             message = f"the firewall forwards packets {named}, but with use_vmac they go {used} ({place})"
             effect = "clients that use the VIP as their gateway are cut off while this director is master"
-            # firewalld has such rules for each zone, and other rules may be for containers or virtual machines.
-            is_sure = not is_guest_bridge(used.oifname) and (is_gateway or (is_open and chain.table != "firewalld"))
-            yield finding("firewall", message, effect, command, hint=hint, is_guess=not is_sure)
+            yield finding("firewall", message, effect, command, hint=hint, is_guess=not _is_sure(chain, used, site))
             return
         if any(_depends_on(match, named) for match in _missed("drop", intended, actual)):
             message = f"the firewall drops packets {named}, but with use_vmac they go {used} ({place})"
             yield finding("firewall", message, "they are forwarded", severity=Severity.NOTICE, hint=hint)
             return
+
+
+def _is_sure(chain: Chain, used: Way, site: _Site) -> bool:
+    """Whether clients need the rule. Otherwise it may be for containers or a VPN, or just a zone of firewalld."""
+    if site.gateway < Gateway.ONE_SIDE or is_guest_bridge(used.oifname):
+        return False
+    is_usual_on_a_proxy = chain.table == "firewalld" or is_vpn_device(used.oifname)
+    return not (is_usual_on_a_proxy and site.may_start)
 
 
 def _missed(verdict: str, intended: list[Match], actual: list[Match]) -> list[Match]:

@@ -45,6 +45,7 @@ CLOSED = [
 ]
 """A firewall that accepts nothing new, and filters forged packets and all incoming ICMP."""
 ONLY_ANSWERS = chain("output", f"policy drop; ct state established,related accept; {NEIGHBORS}")
+RAISE_TTL = chain("prerouting", "ip ttl 1 ip ttl set 64; udp dport 33434 ip6 hoplimit set 64", -150)
 NO_ERRORS = chain("output", f"policy drop; {NEIGHBORS}")
 
 
@@ -178,29 +179,64 @@ def test_the_probe_passes_ufw(lab: Lab, run: Run, tmp_path: Path, outgoing: str)
     assert words in run()[1]
 
 
-def test_clients_make_a_pair_with_one_vip_a_gateway(lab: Lab, run: Run) -> None:
-    with client_traffic(lab):
-        start(lab, "keep_connections")
-        lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
-        lab.until(lambda: outlook(lab) is Outlook.IMPAIRED, within=60, what="d1 knows that d2 does not forward")
-        status, output = run(failover)
-        assert status == 1
-        assert f"192.0.2.2 would take over, but sysctl {FORWARD_4} is 0 there" in output
-        first = summarize(read_status(lab.daemons["d2"].socket))[0]
-        assert first.text.startswith("After a takeover, clients would be cut off: 192.0.2.1 forwards IPv4")
-
-        lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=1")
-        lab.until(lambda: outlook(lab) is Outlook.SERVED, what="d1 knows that d2 forwards again")
+@pytest.mark.parametrize(
+    ("rule", "redirects"),
+    [
+        (chain("prerouting", "ip saddr 192.0.2.1 ip daddr 192.0.2.1 drop", -300), 1),
+        (RAISE_TTL, 0),
+        pytest.param(f"{RAISE_TTL}; {chain('forward', 'policy drop')}", 1, marks=pytest.mark.release),
+    ],
+    ids=["packets to their sender are dropped", "the TTL is raised", "the TTL is raised, and all is dropped"],
+)
+def test_the_probe_of_a_gateway_without_a_default_route(lab: Lab, run: Run, rule: str, redirects: int) -> None:
+    start(lab, TWO_SIDES, rules=[rule])
+    for host in lab.hosts.values():
+        host.run_ip("route del default")
+        host.set_sysctls(*(f"net.ipv4.conf.{name}.send_redirects={redirects}" for name in ("all", "eth0", "eth1")))
+    status, output = run()
+    assert status == 0, output
+    assert "The other director forwards IPv4 and IPv6" in output
 
 
 @pytest.mark.release
-def test_the_probe_also_tests_a_gateway_with_one_vip(lab: Lab, run: Run) -> None:
-    with client_traffic(lab):
-        start(lab, "")
-        lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
-        status, output = run()
+def test_a_raised_ttl_does_not_hide_that_the_backup_forwards_nothing(lab: Lab, run: Run) -> None:
+    start(lab, TWO_SIDES, rules=[RAISE_TTL])
+    lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0", f"{FORWARD_6}=0")
+    status, output = run()
     assert status == 1
-    assert "took over, but does not forward IPv4" in output
+    assert "does not forward IPv4" in output
+    assert "does not forward IPv6" in output
+
+
+def test_a_backup_that_does_not_forward_is_refused_until_a_service_shows_a_proxy(lab: Lab, run: Run) -> None:
+    start(lab, f"keep_connections\n{TWO_SIDES}")
+    lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
+    lab.until(lambda: outlook(lab) is Outlook.IMPAIRED, within=60, what="d1 knows that d2 does not forward")
+    status, output = run(failover)
+    assert status == 1
+    assert f"192.0.2.2 would take over, but sysctl {FORWARD_4} is 0 there" in output
+    first = summarize(read_status(lab.daemons["d2"].socket))[0]
+    assert first.text.startswith("After a takeover, clients would be cut off: 192.0.2.1 forwards IPv4")
+
+    with contextlib.ExitStack() as stack:
+        for host in lab.hosts.values():
+            with inside(host.namespace):
+                stack.enter_context(socket.create_server(("", 80)))
+        lab.until(lambda: outlook(lab) is Outlook.SERVED, within=60, what="d1 knows that d2 need not forward")
+        status, output = run(failover)
+    assert status == 0, output
+
+
+@pytest.mark.release
+def test_the_probe_only_reports_what_a_pair_with_one_vip_lacks(lab: Lab, run: Run) -> None:
+    with client_traffic(lab):
+        start(lab, "keep_connections")
+        lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
+        until_reported(lab, ())
+        lab.holds_for(lambda: outlook(lab) is Outlook.SERVED, seconds=7, what="d2 would take over")
+        status, output = run()
+    assert status == 0, output
+    assert "The other director does not forward IPv4" in output
 
 
 @pytest.mark.release

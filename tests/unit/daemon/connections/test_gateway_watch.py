@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable
 from dataclasses import replace
+from functools import partial
+from ipaddress import ip_address
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
-from unittest.mock import AsyncMock, Mock
+from unittest.mock import Mock
 
 import pytest
 
@@ -19,58 +22,33 @@ from pyvrrp.daemon.connections.messages import UNITS
 from pyvrrp.daemon.connections.other_directors import OtherDirectors
 from pyvrrp.daemon.connections.this_director import ThisDirector
 from pyvrrp.daemon.units import UnitsProcess
-from pyvrrp.kernel.forwarding import is_guest_bridge
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.kernel.throttle import Throttle
 from pyvrrp.observe.others import MissingForwarding, Outlook, Takeover, UnitPhase, predict_takeovers
 from pyvrrp.observe.status import UnitSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict
-from pyvrrp.site.gateways import configured_gateways, switched_by_scripts
-from tests.topology.helpers.lab import instance, sync_group
+from pyvrrp.site.gateways import find_gateways
+from pyvrrp.site.master_actions import master_actions
+from pyvrrp.units import SECOND
+from tests.topology.helpers.lab import instance
 from tests.unit.config.helpers.files import source
 from tests.unit.daemon.connections.helpers.directors import B, seen, state, told
 from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS, MASTER
 
 TWO_SIDES = "virtual_ipaddress_excluded {\n198.51.100.100/24 dev eth1\nfe80::1/64\n}"
-OUTSIDE = instance("out", vrid=52, device="eth1", vips=("198.51.100.100/24",))
-PROCESS = "vrrp_track_process p {\nprocess haproxy\n}\n"
-POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80 {\n}\n}\n"
-
-
-@pytest.mark.parametrize(
-    ("text", "is_gateway", "with_docker"),
-    [
-        (instance(), False, False),
-        (instance(more=TWO_SIDES), True, False),
-        (instance() + OUTSIDE + sync_group("both", "VI_1", "out"), True, False),
-        (instance() + OUTSIDE, False, False),
-        (instance(more=TWO_SIDES) + POOL, False, False),
-        (PROCESS + instance(more=TWO_SIDES + "\ntrack_process {\np\n}"), False, False),
-        (instance(more="use_vmac\nvirtual_ipaddress_excluded {\n192.0.2.11/24 dev eth0\n}"), False, False),
-        (instance(more="virtual_ipaddress_excluded {\n192.0.2.11/32 dev lo\nfd00::1/64 dev eth1\n}"), False, False),
-        (instance(more="dhcp_address eth1 52:54:00:12:34:56"), True, True),
-        (instance(vips=("fe80::1/64",)), True, True),
-        (instance(vips=("fe80::1/64", "fd00::1/64")), False, False),
-    ],
-    ids=range(11),
-)
-def test_the_configuration_of_a_gateway(text: str, is_gateway: bool, with_docker: bool) -> None:
-    config = load(source(text)).config
-    assert ("VI_1" in configured_gateways(config, has_guests=False)) == is_gateway
-    assert ("VI_1" in configured_gateways(config, has_guests=True)) == with_docker
-
-
-def test_the_bridges_of_guests() -> None:
-    names = ["docker0", "br-0123456789ab", "podman0", "virbr0", "br0", "br-lan", "eth0"]
-    assert list(filter(is_guest_bridge, names)) == names[:4]
+PROCESS = "vrrp_track_process p {\nprocess nginx\n}\n"
+UPLINK = "dhcp_address eth1 52:54:00:12:34:56"
+WEB_SERVER = Listener(protocol="tcp", address=ip_address("0.0.0.0"), port=80)
 
 
 class WatchingDirector:
-    def __init__(self, role: str, more: str, *forwards: int, is_old: bool = False, has_clients: bool = False) -> None:
-        config = load(source(instance("web", more=more))).config
+    def __init__(self, role: str, more: str, *forwards: int, is_old: bool = False) -> None:
+        self.config = config = load(source(PROCESS + instance("web", more=more))).config
         addresses = [{"address": str(vip.interface)} for vip in config.vrrp_instances[0].addresses]
         self.forwards, self.is_old = forwards, is_old
-        self.listen = AsyncMock(return_value=has_clients)
+        self.devices: list[str] = []
+        self.listeners: list[Listener] = []
         self.own, self.others, self.watch = ThisDirector(), OtherDirectors(), gateway_watch.GatewayWatch()
         self.texts = self.own.describe_instances([state(state=role, addresses=addresses, trackers=[])], 0)
         self.watch.configure(config)
@@ -80,7 +58,8 @@ class WatchingDirector:
 
     async def hear(self, other: WatchingDirector, monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(gateway_watch, "LinuxSysctls", lambda: SimpleNamespace(read=self.read_sysctl))
-        monkeypatch.setattr(gateway_watch, "has_routed_clients", self.listen)
+        read_gateways = partial(find_gateways, devices=self.devices, listeners=lambda: self.listeners)
+        monkeypatch.setattr(gateway_watch, "read_gateways", read_gateways)
         told(self.others, other.texts, {"director": "{}"})
         if not self.is_old:
             self.watch.update(self.own.instances, [seen(self.others, self.own)])
@@ -96,7 +75,6 @@ def settle(monkeypatch: pytest.MonkeyPatch) -> Callable[..., Any]:
         return function()
 
     monkeypatch.setattr(gateway_watch, "_THROTTLE", Throttle(factor=0, maximum=0))
-    monkeypatch.setattr(gateway_watch, "has_guest_bridge", lambda: False)
     monkeypatch.setattr(gateway_watch, "in_child", in_child)
 
     async def settle(master: WatchingDirector, backup: WatchingDirector) -> Takeover:
@@ -128,31 +106,62 @@ async def test_a_backup_must_forward_what_its_master_forwards(settle, on_master,
     assert takeover.harms_clients(MASTER) == bool(sysctl)
     assert [entry.sysctl for entry in backup.watch.missing] == ([sysctl] if sysctl else [])
     assert sysctl in takeover.text
-    assert master.listen.called == (len(on_master) < len(on_backup)), "only then can clients decide the verdict"
 
     backup.forwards = (4, 6)
     assert (await settle(master, backup)).outlook is Outlook.SERVED
 
 
-@pytest.mark.parametrize("has_clients", [False, True])
-async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle, has_clients: bool) -> None:
-    master, backup = (
-        WatchingDirector("MASTER", TWO_SIDES, 6, has_clients=has_clients),
-        WatchingDirector("BACKUP", TWO_SIDES, 4, 6),
-    )
+def verdicts(director: WatchingDirector) -> list[str]:
+    return ["warning" if entry.is_certain else "notice" for entry in director.watch.missing]
+
+
+async def test_a_master_that_forwards_less_knows_it_but_ends_no_drain(settle) -> None:
+    master, backup = WatchingDirector("MASTER", TWO_SIDES, 6), WatchingDirector("BACKUP", TWO_SIDES, 4, 6)
     await settle(master, backup)
-    assert [(entry.version, entry.has_clients) for entry in master.watch.missing] == [(4, has_clients)]
+    assert verdicts(master) == ["warning"]
     assert seen(backup.others, backup.own).instances[0].failed_trackers == ()
 
 
-@pytest.mark.parametrize(("has_clients", "outlook"), [(False, Outlook.SERVED), (True, Outlook.IMPAIRED)])
-async def test_with_one_vip_only_clients_make_a_gateway(settle, has_clients: bool, outlook: Outlook) -> None:
-    master, backup = WatchingDirector("MASTER", "", 4, has_clients=has_clients), WatchingDirector("BACKUP", "", 4)
+@pytest.mark.parametrize(("age", "verdict"), [(1, "notice"), (60, "warning")])
+async def test_the_unit_of_a_new_master_gets_time_to_switch_forwarding_on(settle, age: int, verdict: str) -> None:
+    more = f"{TWO_SIDES}\nrun_unit vpn"
+    master, backup = WatchingDirector("MASTER", more), WatchingDirector("BACKUP", more, 4)
+    master.own.instances["web"] = replace(master.own.instances["web"], since=time.time_ns() // 1000 - age * SECOND)
     await settle(master, backup)
-    assert not master.listen.called, "a pair that agrees needs no capture"
-    backup.forwards = ()
-    assert (await settle(master, backup)).outlook is outlook
-    assert master.listen.call_count == 1
+    assert verdicts(master) == [verdict]
+
+
+@pytest.mark.parametrize("forwarder", ["MASTER", "BACKUP"])
+@pytest.mark.parametrize("device", ["docker0", "wg0", "eth2"])
+@pytest.mark.parametrize(
+    ("more", "expected"),
+    [("", []), (TWO_SIDES, ["notice"]), (f"{TWO_SIDES}\ntrack_process {{\np\n}}", [])],
+    ids=["one network", "two networks", "tracked"],
+)
+async def test_a_proxy_may_forward_on_one_director(settle, more, expected, device: str, forwarder: str) -> None:
+    pair = {role: WatchingDirector(role, more) for role in ("MASTER", "BACKUP")}
+    pair[forwarder].forwards, pair[forwarder].devices = (4,), [device]
+    for director in pair.values():
+        director.listeners = [WEB_SERVER]
+    assert (await settle(*pair.values())).outlook is Outlook.SERVED
+    assert [verdict for director in pair.values() for verdict in verdicts(director)] == expected
+
+
+async def test_a_backup_does_not_believe_that_a_web_pair_is_a_gateway(settle) -> None:
+    """A master with 0.14.0 says that after a stray packet."""
+    master, backup = WatchingDirector("MASTER", "", 4, is_old=True), WatchingDirector("BACKUP", "")
+    master.texts |= master.own.describe_forwarding({"web": gateway_watch.OwnForwarding((4,), is_gateway=True)}, ())
+    assert (await settle(master, backup)).outlook is Outlook.SERVED
+    assert verdicts(backup) == []
+
+
+async def test_a_reload_does_not_clear_the_verdict(settle, monkeypatch: pytest.MonkeyPatch) -> None:
+    master, backup = WatchingDirector("MASTER", TWO_SIDES, 4), WatchingDirector("BACKUP", TWO_SIDES)
+    await settle(master, backup)
+    backup.watch.configure(backup.config)
+    for _ in range(3):
+        await backup.hear(master, monkeypatch)
+        assert verdicts(backup) == ["warning"]
 
 
 @pytest.mark.parametrize("old", ["MASTER", "BACKUP"])
@@ -164,12 +173,26 @@ async def test_an_earlier_release_causes_no_alarm(settle, old: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("line", "outlook"), [("sysctl -w net.ipv4.ip_forward=1", Outlook.SERVED), ("logger master", Outlook.IMPAIRED)]
+    ("keywords", "line", "expected"),
+    [
+        ("notify_master {}", "sysctl -w net.ipv4.ip_forward=1", []),
+        ("notify_master {}", "echo 1 > /proc/sys/net/ipv4/ip_forward", []),
+        ("notify_master {}", "sysctl -p /etc/router.conf", ["notice"]),
+        ("notify {}", "wg-quick up wg0", ["notice"]),
+        ("run_unit vpn", "", ["notice"]),
+        ("notify_master {}", "logger master", ["warning"]),
+        ("notify_backup {}", "wg-quick down wg0", ["warning"]),
+        (f"{UPLINK}\nrun_unit radvd", "", ["warning"]),
+        (f"{UPLINK}\nnotify_master {{}}", "sysctl -w net.ipv4.ip_forward=1", []),
+    ],
 )
-async def test_a_notify_script_may_switch_forwarding_on(settle, tmp_path: Path, line: str, outlook: Outlook) -> None:
+async def test_a_takeover_may_switch_forwarding_on(settle, tmp_path: Path, keywords: str, line: str, expected) -> None:
     (script := tmp_path / "master.sh").write_text(f"#!/bin/sh\n{line}\n")
-    more = f"{TWO_SIDES}\nnotify_master {script}"
-    assert (await settle(WatchingDirector("MASTER", more, 4), WatchingDirector("BACKUP", more))).outlook is outlook
+    more = f"{TWO_SIDES}\n{keywords.format(script)}"
+    master, backup = WatchingDirector("MASTER", more, 4), WatchingDirector("BACKUP", more)
+    takeover = await settle(master, backup)
+    assert verdicts(backup) == expected
+    assert takeover.harms_clients(MASTER) == (expected == ["warning"])
 
 
 @pytest.mark.parametrize(
@@ -187,27 +210,32 @@ async def test_a_notify_script_may_switch_forwarding_on(settle, tmp_path: Path, 
 def test_the_ways_in_which_a_script_switches_forwarding_on(line: str, is_switched: bool) -> None:
     config = load(source(instance(more="notify /notify.sh"))).config
     files = {"/notify.sh": line, "/etc/keepalived/master.sh": "#!/bin/sh\nsysctl -w net.ipv4.ip_forward=1"}
-    assert bool(switched_by_scripts(config, files.get)) == is_switched
+    assert master_actions(config, files.get)["VI_1"].enables_forwarding == is_switched
 
 
 @pytest.mark.parametrize(
-    ("own", "has_clients", "start", "verdict"),
-    [
-        (BACKUP, True, "After a takeover, clients would be", Verdict.WARNING),
-        (MASTER, True, "Clients are", Verdict.CRITICAL),
-        (MASTER, False, "Clients that use this gateway would be", Verdict.WARNING),
-    ],
-    ids=["backup", "master", "master without such clients"],
+    ("own", "start"),
+    [(BACKUP, "After a takeover, clients would be"), (MASTER, "Clients that use this gateway would be")],
+    ids=["backup", "master"],
 )
-def test_show_and_the_plugin_name_the_sysctl(own, has_clients: bool, start: str, verdict: Verdict) -> None:
-    missing = MissingForwarding(
-        instance=own.name, version=4, sysctl="net.ipv4.ip_forward", gateway=B, has_clients=has_clients
-    )
+def test_show_and_the_plugin_name_the_sysctl(own, start: str) -> None:
+    missing = MissingForwarding(instance=own.name, version=4, sysctl="net.ipv4.ip_forward", gateway=B)
     status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=(own,)), lvs=None, missing_forwarding=(missing,))
     first, *others = summarize(status)
     assert first.text.startswith(f"{start} cut off: {B} forwards IPv4, but this machine does not (net.ipv4.ip_forward")
-    assert first.verdict is verdict
+    assert first.verdict is Verdict.WARNING
     assert not any("would take over" in sentence.text for sentence in others)
+
+
+def test_a_doubt_only_adds_a_notice_to_the_summary() -> None:
+    doubt = MissingForwarding(
+        instance=BACKUP.name, version=4, sysctl="net.ipv4.ip_forward", gateway=B, is_certain=False
+    )
+    status = replace(EXAMPLE_STATUS, vrrp=VrrpSnapshot(instances=(BACKUP,)), lvs=None)
+    *others, notice = summarize(replace(status, missing_forwarding=(doubt,)))
+    assert [sentence.verdict for sentence in others] == [sentence.verdict for sentence in summarize(status)]
+    assert notice.verdict is Verdict.OK
+    assert notice.text.endswith("To find out, run on the master: pyvrrp failover --test")
 
 
 def test_the_units_reach_the_other_director_with_their_failures() -> None:

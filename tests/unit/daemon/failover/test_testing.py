@@ -7,6 +7,7 @@ import math
 import selectors
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from ipaddress import ip_address
 from types import SimpleNamespace
 from typing import Any
@@ -18,11 +19,13 @@ from pyvrrp.cli.failover_report import print_report
 from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.daemon.failover import forwarding, testing
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict
 from pyvrrp.observe.others import OtherDirector, OtherUnit
 from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.next_hop import HopAnswer
+from pyvrrp.site.gateways import find_gateways
 from pyvrrp.site.vips import VipMaker
 from pyvrrp.units import SECOND
 from tests.topology.helpers.lab import VIP, instance
@@ -37,6 +40,7 @@ DNS = ip_address(VIP), Port(53, "udp")
 ROUTES = HopAnswer(was_asked=True, forwards=True, has_default_route=True)
 NO_ROUTE = HopAnswer(was_asked=True, forwards=True, has_default_route=False)
 NEAR_ONLY = HopAnswer(was_asked=True, forwards=True)
+WEB_SERVER = Listener(protocol="tcp", address=ip_address("0.0.0.0"), port=80)
 SILENT = HopAnswer(was_asked=True)
 FILTERED = HopAnswer(was_asked=True, may_be_filtered=True)
 RUNS = OtherUnit(owner=READY.name, unit="vpn.service", is_well=True, text="runs")
@@ -82,8 +86,8 @@ class FakeSite:
     wrong_sources: Sequence[object] = ()
     forwarding: str = "1"
     """The sysctls of this director."""
-    has_docker: bool = False
-    has_clients: bool = False
+    devices: Sequence[str] = ()
+    listeners: Sequence[Listener] = ()
     hops: dict[int, list[HopAnswer]] = field(default_factory=dict)
     """The answers to the probes in each round, by IP version. The last one repeats."""
     link: str = ""
@@ -183,8 +187,8 @@ def play(site: FakeSite, monkeypatch: pytest.MonkeyPatch) -> tuple[Report, FakeD
     monkeypatch.setattr(testing, "GatewayTest", lambda *_: director)
     monkeypatch.setattr(testing, "watch_check", run_unwatched)
     monkeypatch.setattr(forwarding, "LinuxSysctls", lambda: SimpleNamespace(read=settings_of(site)))
-    monkeypatch.setattr(forwarding, "has_guest_bridge", lambda: site.has_docker)
-    monkeypatch.setattr(forwarding, "has_routed_clients", AsyncMock(return_value=site.has_clients))
+    read_gateways = partial(find_gateways, devices=site.devices, listeners=lambda: site.listeners)
+    monkeypatch.setattr(forwarding, "read_gateways", read_gateways)
     monkeypatch.setattr(forwarding, "_has_default_route", AsyncMock(return_value=True))
     monkeypatch.setattr(forwarding, "_ask_in_child", director.probe)
     services = SimpleNamespace(link=director if site.link else None, questions=None)
@@ -269,10 +273,15 @@ CASES: dict[str, tuple[FakeSite, Ending, str]] = {
     ),
     "a healthy gateway with 0.13.0": (FakeSite(GATEWAY, link=OLD), PASSED, "forwards IPv4 and IPv6"),
     "neither forwards": (FakeSite(GATEWAY, forwarding="0", hops={4: [SILENT]}), PASSED, ""),
-    "a proxy with Docker": (FakeSite(GATEWAY, has_docker=True, hops={4: [SILENT]}), PASSED, ""),
-    "a gateway with Docker": (FakeSite(GATEWAY, has_docker=True, has_clients=True, hops={4: [SILENT]}), FAILED, "IPv4"),
-    "one VIP, no clients": (FakeSite(hops={4: [SILENT]}), PASSED, "Forwarding was not tested: no client sent packets"),
-    "one VIP, clients": (FakeSite(has_clients=True, hops={4: [SILENT]}), FAILED, "does not forward IPv4"),
+    "a proxy with Docker": (FakeSite(GATEWAY, devices=["docker0"], port_opens=0, hops={4: [SILENT]}), PASSED, ""),
+    "a gateway with Docker": (FakeSite(GATEWAY, devices=["docker0"], hops={4: [SILENT]}), PASSED, "matters only if"),
+    "an untracked proxy": (FakeSite(GATEWAY, listeners=[WEB_SERVER], hops={4: [SILENT]}), PASSED, "matters only if"),
+    "one VIP": (FakeSite(hops={4: [SILENT]}), PASSED, "The other director does not forward IPv4"),
+    "a unit switches forwarding on": (
+        FakeSite(GATEWAY, hops={4: [SILENT] * 9 + [ROUTES]}, timeout=10),
+        PASSED,
+        "forwards IPv4 and IPv6",
+    ),
     # Units
     "the unit runs": (FakeSite(UNIT, link=NEW, units={0: STARTS, 2: RUNS}), PASSED, "it has started vpn.service"),
     "the job has finished": (FakeSite(UNIT, link=NEW, units={0: replace(RUNS, text="has finished")}), PASSED, ""),

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from ipaddress import ip_address, ip_interface
 from pathlib import Path
 
 import pytest
 
+from pyvrrp.errors import Severity
 from pyvrrp.tools.diagnosis.facts import Device, Host, Route
 from pyvrrp.tools.diagnosis.master_pools import master_pools
 from pyvrrp.tools.init.command import init
@@ -58,6 +60,7 @@ def host(*private: str, public: str = "192.0.2.1/24") -> Host:
         (ROUTE % "10.0.0.0/8", "", host("10.0.0.2/24"), None),
         (ROUTE % "default", "", host(), None),
         ('notify_master "/sbin/sysctl -w net.ipv4.ip_forward=1"', "", host("10.0.0.2/24"), "turns on forwarding"),
+        ('notify "/sbin/sysctl -w net.ipv4.ip_forward=1"', "", host("10.0.0.2/24"), "turns on forwarding"),
         ("", "", host(), None),
     ],
 )
@@ -65,6 +68,13 @@ def test_check(instance: str, check: str, machine: Host, words: str | None) -> N
     text = CONF % (instance, check)
     assert [str(words) in found.message for found in examine(text, machine, [master_pools])] == [True] * bool(words)
     assert not examine(text.replace("track_virtual_servers", ""), machine, [master_pools])
+
+
+@pytest.mark.parametrize(("forwarding", "severity"), [(0, Severity.WARNING), (1, Severity.NOTICE)])
+def test_the_text_of_a_script_is_no_problem_on_a_machine_that_forwards(forwarding: int, severity: Severity) -> None:
+    text = CONF % ('notify_master "/sbin/sysctl -w net.ipv4.ip_forward=1"', "")
+    machine = replace(host("10.0.0.2/24"), sysctls={"net/ipv4/conf/all/forwarding": forwarding})
+    assert [found.severity for found in examine(text, machine, [master_pools])] == [severity]
 
 
 @pytest.mark.parametrize(

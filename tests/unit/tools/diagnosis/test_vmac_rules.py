@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from ipaddress import ip_interface
+from dataclasses import replace
+from ipaddress import ip_address, ip_interface
 
 import pytest
 
 from pyvrrp.config import load
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.kernel.listeners import Listener
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.tools.diagnosis.doctor import MACHINE
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
@@ -26,27 +27,36 @@ INSIDE = instance(51, "eth0", "10.9.0.1/24")
 GATEWAY = INSIDE + instance(52, "eth1", "203.0.113.1/24", keyword="")
 BOTH_SIDES = INSIDE + instance(52, "eth1", "203.0.113.1/24")
 OTHER_SUBNET = INSIDE + instance(52, "eth1", "198.51.100.1/29")
-ADDRESSES = {"eth0": ("10.9.0.2/24", "fd00:9::2/64"), "eth1": ("203.0.113.2/24",), "eth2": (), "docker0": ()}
+ADDRESSES = {"eth0": ("10.9.0.2/24", "fd00:9::2/64"), "eth1": ("203.0.113.2/24",), "eth2": (), "wg0": ()}
 ANSWERS = "-m conntrack --ctstate RELATED,ESTABLISHED -j ACCEPT"
 OUT = "-i eth0 -o eth1 -j ACCEPT"
 
 
-def found(conf: str, *rules: str, policy: str = "DROP", family: str = "ip", forwarding: int = 1) -> list[ConfigProblem]:
+def found(
+    conf: str,
+    *rules: str,
+    policy: str = "DROP",
+    family: str = "ip",
+    forwarding: int = 1,
+    listeners: tuple[Listener, ...] = (),
+    table: str = "filter",
+) -> list[ConfigProblem]:
+    """The machine has the device docker0 if a rule names it."""
     lines = ["*filter", f":FORWARD {policy} [0:0]", *(f"-A FORWARD {rule}" for rule in rules), "COMMIT"]
+    chains = tuple(replace(chain, table=table) for chain in read_iptables("\n".join(lines), family, "iptables"))
     devices = {name: Device(name=name, addresses=tuple(map(ip_interface, own))) for name, own in ADDRESSES.items()}
+    if any("docker0" in rule for rule in rules):
+        devices["docker0"] = Device(name="docker0")
     host = Host(
         devices=devices,
-        firewall=Firewall(tuple(read_iptables("\n".join(lines), family, "iptables"))),
+        firewall=Firewall(chains),
+        listeners=listeners,
         sysctls={f"net/ipv{version}/conf/all/forwarding": forwarding for version in (4, 6)},
     )
     return list(bypassed_forward_rules(Case("k.conf", load(source(conf)), host)))
 
 
-def test_doctor_runs_the_examination() -> None:
-    assert bypassed_forward_rules in MACHINE
-
-
-@pytest.mark.parametrize("conf", [INSIDE, GATEWAY, BOTH_SIDES])
+@pytest.mark.parametrize("conf", [GATEWAY, BOTH_SIDES])
 def test_the_rule_for_the_parent_is_a_problem(conf: str) -> None:
     (problem,) = found(conf, ANSWERS, "-p icmp -j ACCEPT", OUT)
     assert problem.severity is Severity.WARNING
@@ -95,6 +105,35 @@ def test_each_way_needs_its_rule() -> None:
 def test_a_rule_that_may_be_for_containers_is_a_notice(conf: str, condition: str) -> None:
     (notice,) = found(conf, f"-i eth0 -o docker0 {condition} -j ACCEPT")
     assert notice.severity is Severity.NOTICE
+
+
+WEB_SERVER = (Listener(protocol="tcp", address=ip_address("0.0.0.0"), port=80),)
+TRACKED = "vrrp_track_process p {\nprocess haproxy\n}\n" + GATEWAY.replace(
+    "use_vmac", "use_vmac\ntrack_process {\np\n}"
+)
+STARTED = GATEWAY.replace("use_vmac", "use_vmac\nrun_unit haproxy")
+
+
+@pytest.mark.parametrize(("rule", "table"), [("-i eth0 -o wg0 -j ACCEPT", "filter"), (OUT, "firewalld")])
+@pytest.mark.parametrize(
+    ("conf", "listeners", "severity"),
+    [
+        (INSIDE, (), Severity.NOTICE),
+        (TRACKED, (), Severity.NOTICE),
+        (STARTED, (), Severity.NOTICE),
+        (GATEWAY, WEB_SERVER, Severity.NOTICE),
+        (GATEWAY, (), Severity.WARNING),
+    ],
+    ids=["one network", "tracked proxy", "proxy with run_unit", "untracked proxy", "gateway"],
+)
+def test_the_rules_of_a_vpn_or_of_firewalld_stop_only_a_gateway(conf, listeners, severity, rule, table) -> None:
+    (finding,) = found(conf, rule, listeners=listeners, table=table)
+    assert finding.severity is severity
+
+
+def test_a_unit_does_not_excuse_a_rule_between_the_networks_of_a_gateway() -> None:
+    (problem,) = found(STARTED, OUT)
+    assert problem.severity is Severity.WARNING
 
 
 def test_a_bypassed_ban_is_a_notice() -> None:

@@ -1,8 +1,4 @@
-"""Finds out whether clients use this machine as their gateway. It only listens, and sends nothing.
-
-A gateway gets frames for its MAC address whose packets are for another machine. A proxy gets none, even if it runs
-in a container: its clients send their packets to the VIP.
-"""
+"""The module `pyvrrp.reachability.transit` of version 0.14.0, which listened for the clients of a gateway."""
 
 from __future__ import annotations
 
@@ -17,7 +13,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.forwarding import is_guest_bridge
 from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.kernel.route_lookups import find_route
-from pyvrrp.wire import probes
+from pyvrrp.released.wire_probes import addresses_of
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
@@ -43,7 +39,7 @@ def has_transit(config: Config, devices: Collection[str], seconds: float) -> boo
                 count += 1
                 if not frame.is_for_this_device or frame.device not in devices:
                     continue
-                addresses = probes.addresses_of(frame.data)
+                addresses = addresses_of(frame.data)
                 if addresses is None or addresses[0] in real_servers or addresses[1] in ignored_targets:
                     continue
                 if _is_other_machine(addresses[1]):

@@ -1,4 +1,4 @@
-"""Runs `reachability.transit` in a child process, because the supervisor reads no packet."""
+"""The module `pyvrrp.daemon.gateway_clients` of version 0.14.0, which listened in a child process."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ async def has_routed_clients(config: Config, instances: Sequence[VrrpInstance], 
 
 
 def _listen(config: Config, devices: Collection[str], seconds: float) -> _Result:
-    from pyvrrp.reachability.transit import has_transit  # only the child needs it
+    from pyvrrp.released.reachability_transit import has_transit  # only the child needs it
 
     drop_privileges("CAP_NET_RAW")
     return _Result(has_transit(config, devices, seconds))
