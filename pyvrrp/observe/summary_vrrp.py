@@ -304,7 +304,7 @@ def _backup_problem(
         text = f"{start}. On this machine, {describe_failures(failed)}: {effect}."
         is_link = any(tracker.kind == Tracker.INTERFACE and tracker.is_down for tracker in failed)
         return _about_trackers(instance, text, Style.WARN, can_be_meant=not is_link)
-    lacks_forwarding = disabled_forwarding(status) or status.missing_forwarding
+    lacks_forwarding = disabled_forwarding(status) or any(entry.is_certain for entry in status.missing_forwarding)
     if instance.warnings or lacks_forwarding or balancing_problem(status.lvs):  # each has its own sentence
         return Sentence(f"{start}.", Style.CALM)
     return None
