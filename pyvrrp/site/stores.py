@@ -158,7 +158,12 @@ class _StoreSockets:
     def __init__(self, config: Config, sockets: ServiceSockets, in_use: Collection[tuple[Address, int]]) -> None:
         self._sockets, self._in_use = sockets, in_use
         tcp = [listener for listener in sockets.all if listener.protocol == "tcp"]
-        self._stores = [(listener, store) for listener in tcp if (store := _store_of(listener))]
+        self._by_address: dict[Address | None, list[tuple[Listener, _Store]]] = {}
+        """Those on a wildcard address have the key None."""
+        for listener in tcp:
+            if store := _store_of(listener):
+                address = None if listener.address.is_unspecified else listener.address
+                self._by_address.setdefault(address, []).append((listener, store))
         self._galera_programs = {program_of(listener) for listener in tcp if listener.port == _GALERA_PORT} - {""}
         self._balanced = {(port.address, port.number) for port in virtual_server_ports(config)}
 
@@ -166,9 +171,9 @@ class _StoreSockets:
         """Yields a sign for each socket with which a store serves a VIP. `units`: those of `run_unit`."""
         targets = self._sockets.targets(instance)
         tracks_proxy = any(target.name in _POOL_PROXIES for target in targets)
-        for listener, store in self._stores:
-            program = program_of(listener)
-            for vip in self._served_vips(instance, listener):
+        for vip in (vip.address for vip in instance.addresses if not vip.address.is_link_local):
+            for listener, store in self._reached_through(vip):
+                program = program_of(listener)
                 is_service = any(map(store.has_name, units)) or self._is_tracked_service(listener, store, vip, targets)
                 if tracks_proxy and not program and not is_service:
                     continue  # a confined daemon sees no owners of sockets, so this one may belong to the proxy
@@ -181,11 +186,11 @@ class _StoreSockets:
                         is_galera=program in self._galera_programs,
                     )
 
-    def _served_vips(self, instance: VrrpInstance, listener: Listener) -> Iterator[Address]:
-        """Yields the VIPs whose connections reach this socket, and no virtual server."""
-        for vip in (vip.address for vip in instance.addresses if not vip.address.is_link_local):
+    def _reached_through(self, vip: Address) -> Iterator[tuple[Listener, _Store]]:
+        """Yields the sockets that get connections to a VIP. A virtual server on the same port would get them first."""
+        for listener, store in (*self._by_address.get(vip, ()), *self._by_address.get(None, ())):
             if listener.accepts(vip) and self._balanced.isdisjoint({(vip, listener.port), (vip, 0)}):
-                yield vip
+                yield listener, store
 
     def _is_tracked_service(self, listener: Listener, store: _Store, vip: Address, targets: Collection[Target]) -> bool:
         """Decides whether the trackers make a store the service of the VIP.
