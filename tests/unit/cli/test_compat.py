@@ -197,7 +197,6 @@ def test_config_test_has_the_exit_status_of_keepalived(tmp_path: Path, conf: str
     assert bool(done.stderr) is bool(said)
 
 
-@pytest.mark.slow
 def test_config_test_can_write_to_a_file(tmp_path: Path) -> None:
     (tmp_path / "k.conf").write_text("no_such_word\n")
     (tmp_path / "log").write_text("before\n")

@@ -51,7 +51,6 @@ def broken(lines):
             yield line
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("width", [50, 80, 120])
 @pytest.mark.parametrize("words", COMMANDS, ids=" ".join)
 def test_help_pages(words, width):

@@ -90,7 +90,6 @@ def test_servers_that_never_stop_sending_fail_their_checks(tmp_path: Path) -> No
     assert [server["reason"] for server in json.loads(done.stdout)] == [reason for _, _, reason in CHECKS]
 
 
-@pytest.mark.slow
 def test_a_mail_server_that_never_stops_sending_gets_no_mail() -> None:
     mail = {"host": "127.0.0.1", "helo": "a", "timeout": 30, "sender": "a@a", "recipients": ["b@b"], "message": ""}
     with endless_server(b"220-x\r\n" * 100) as port:

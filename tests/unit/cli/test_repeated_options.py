@@ -14,7 +14,6 @@ from pyvrrp.tools import genhash
 from tests.unit.cli.helpers.commands import VIP, init
 
 
-@pytest.mark.slow
 def test_each_option_keeps_its_values_or_warns(capsys: pytest.CaptureFixture[str]) -> None:
     """The command lines are only parsed."""
     commands = typer.main.get_command(app).commands

@@ -34,7 +34,6 @@ def test_the_reference_configuration(layout: str) -> None:
     same_again(LAYOUTS[layout])
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("path", sorted((TESTS.parent / "examples").rglob("*.conf")), ids=lambda path: path.parent.name)
 def test_the_examples(path: Path) -> None:
     same_again(path.read_text())
@@ -160,7 +159,6 @@ real_server 192.0.2.12:80 {
 """
 
 
-@pytest.mark.slow
 def test_values_that_the_daemon_changes() -> None:
     first = source(REFUSED)
     written = render(first)

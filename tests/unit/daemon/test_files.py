@@ -76,7 +76,6 @@ def test_a_pid_file_has_the_process_id_and_is_removed(tmp_path: Path) -> None:
     assert not path.exists()
 
 
-@pytest.mark.slow
 def test_a_second_daemon_is_refused_with_the_process_id(tmp_path: Path) -> None:
     path = str(tmp_path / "a.pid")
     file = PidFile(path)

@@ -87,7 +87,6 @@ def test_a_child_has_the_default_signals() -> None:
         signal.signal(signal.SIGUSR1, before)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("number", [request.value for request in (Request.RELOAD, *DUMPS)])
 def test_a_request_to_all_processes_of_the_daemon_does_not_end_a_child(number: int) -> None:
     assert wait_for(lambda: signal.raise_signal(number) or "written", 30) == "written"

@@ -63,7 +63,6 @@ def harmless() -> Message:
     return RTM_GETLINK, 0, IFINFOMSG.pack(0, 0, 1, 0, 0)
 
 
-@pytest.mark.slow
 @given(st.dictionaries(st.integers(1, 0x3FFF), st.binary(max_size=40), max_size=8))
 def test_attributes_round_trip(values: dict[int, bytes]) -> None:
     buffer = b"head" + b"".join(attribute(kind, data) for kind, data in values.items())

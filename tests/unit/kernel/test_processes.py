@@ -27,7 +27,6 @@ def test_a_redirection_is_run_by_a_shell(tmp_path: Path) -> None:
     assert status(f"<{tmp_path}/there", "test", "a b", "=", "a b") == 0
 
 
-@pytest.mark.slow
 def test_a_script_without_a_shebang_is_run_by_a_shell(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     script = tmp_path / "check"
     script.write_text('exit "$1"\n')

@@ -111,7 +111,6 @@ async def test_a_burst_of_notifications_leaves_the_cpu_to_a_busy_client(client: 
     await eventually(lambda: all(process.has_ended for process in notifications))
 
 
-@pytest.mark.slow
 async def test_queued_notifications_are_not_dropped(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither by the limit of running scripts, nor by a socket that is full."""
     monkeypatch.setattr(scripts, "RUNNING_MAX", 2)
@@ -161,7 +160,6 @@ async def test_a_script_whose_disk_hangs_delays_no_other_one(client: Client, tmp
             await misc.check(check, client.programs.start)
 
 
-@pytest.mark.slow
 async def test_a_user_database_that_hangs(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     client.programs.prepare([Command(("/bin/true",))])
     await eventually(lambda: client.programs._users)
@@ -206,14 +204,12 @@ async def test_many_short_checks(client: Client) -> None:
     assert client.warnings == []
 
 
-@pytest.mark.slow
 async def test_an_error_of_the_starter_is_logged(client: Client) -> None:
     client.starter.connect().send(b"\xff")
     await eventually(lambda: client.warnings)
     assert client.warnings[0].startswith("The script starter has failed with ")
 
 
-@pytest.mark.slow
 async def test_a_starter_that_cannot_run(client: Client, monkeypatch: pytest.MonkeyPatch) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(sys, "executable", "/bin/false")
@@ -229,7 +225,6 @@ async def test_scripts_start_after_the_installation_was_removed(
     assert client.warnings == []
 
 
-@pytest.mark.slow
 async def test_a_cancelled_script_does_not_start_in_the_next_starter(client: Client, tmp_path: Path) -> None:
     pid = await client.starter_pid()
     await suspend(pid)

@@ -1,6 +1,5 @@
 from __future__ import annotations
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -57,7 +56,6 @@ def test_flow_wraps_between_pieces_only() -> None:
     assert flow([], 40, 4) == []
 
 
-@pytest.mark.slow
 @given(st.lists(st.text(min_size=1), max_size=30), st.integers(1, 100), st.integers(0, 20))
 def test_flow_loses_nothing_and_keeps_to_the_width(texts: list[str], width: int, indent: int) -> None:
     lines = flow([Piece(text) for text in texts], width, indent)

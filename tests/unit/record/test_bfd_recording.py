@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import asyncio
 
-import pytest
-
 from pyvrrp.observe.control import RecordOptions
 from pyvrrp.record.recorder import SIZE, Recorder
 from pyvrrp.tools.replay.recording import Recording
@@ -32,7 +30,6 @@ def replayed(path):
     return decisions
 
 
-@pytest.mark.slow
 async def test_a_recording_from_start_to_stop(tmp_path) -> None:
     link, a, b = pair()
     recorder = record(a, tmp_path / "tape")

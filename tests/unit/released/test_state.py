@@ -63,7 +63,6 @@ def test_the_events_of_a_daemon_are_found(directory, tmp_path):
     assert find_events(socket=f"{pid}.sock", base=str(directory.parent), sockets=str(tmp_path)) == str(directory)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("directory", DIRECTORIES, ids=ident)
 def test_what_operators_have_set_is_in_effect(directory):
     overrides = Overrides(str(directory))

@@ -5,8 +5,6 @@ from __future__ import annotations
 import itertools
 from dataclasses import replace
 
-import pytest
-
 from pyvrrp.core.bfd.messages import StopRequested
 from pyvrrp.units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import Diagnostic, SessionState
@@ -250,7 +248,6 @@ def test_a_new_session_gets_time_to_come_up() -> None:
     assert a.reports() == [False]
 
 
-@pytest.mark.slow
 def test_lost_packets_within_the_detection_time_change_nothing() -> None:
     link, a, b = connected()
     lost = itertools.cycle([True, False, False, False])

@@ -275,7 +275,6 @@ def test_2500_pools_have_one_timer_and_none_without_the_keyword(seconds: int, wa
     assert weights == {steps}
 
 
-@pytest.mark.slow
 def test_a_recording_can_begin_at_any_moment() -> None:
     director = BalancerWithKernel(pool(A, B, C, server(RS4)))
     for dead in [(RS3,), (), (RS1,), (), (RS1, RS2, RS3, RS4), (RS1,)]:

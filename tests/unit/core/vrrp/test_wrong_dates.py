@@ -112,7 +112,6 @@ def test_three_masters_at_once() -> None:
     site.assert_settled("a")
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("dates", ["old date", "was ahead"])
 @pytest.mark.parametrize("interval", [1, 3])
 def test_a_sync_group(dates: str, interval: int) -> None:

@@ -56,7 +56,6 @@ def driver() -> Driver:
     return Driver(CONFIG, table={})
 
 
-@pytest.mark.slow
 def test_all_pieces_together_are_the_snapshot(driver: Driver) -> None:
     kernel = Kernel(driver)
     text = "".join(pieces(driver.balancer, kernel.read))
@@ -77,7 +76,6 @@ def test_each_piece_is_written_quickly(driver: Driver) -> None:
     assert (reported, sum(kernel.asked)) == (19 * 8 + 401 + 2, 20 + 200)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("part", ["of a later release", OVERVIEW, DIFFERENCES, SERVICES, METRICS, named("10.0.0.1")])
 def test_no_part_delays_checks(driver: Driver, part: str) -> None:
     """Between two pieces, the worker handles its checks."""
@@ -88,7 +86,6 @@ def test_no_part_delays_checks(driver: Driver, part: str) -> None:
         asked = len(kernel.asked)
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("after", [*range(24), 40, 60, 300, 460, 475])
 def test_the_json_is_valid_after_a_reload_between_two_pieces(driver: Driver, after: int) -> None:
     kernel = Kernel(driver)

@@ -331,7 +331,6 @@ def test_the_events_of_a_lost_director_can_still_be_saved(monkeypatch: pytest.Mo
     assert [event.line for event in known.events] == ["its last event"]
 
 
-@pytest.mark.slow
 async def test_the_file_is_written_when_there_is_a_directory(tmp_path: Path) -> None:
     """The other director can be faster than the first event of this one."""
     directory = tmp_path / "later"

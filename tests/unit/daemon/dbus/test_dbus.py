@@ -66,7 +66,6 @@ async def test_the_service_tries_again_after_an_unexpected_error(monkeypatch: py
     assert serve.call_count == 2
 
 
-@pytest.mark.slow
 async def test_a_failed_connection_leaves_no_reference_cycle(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """A reload would freeze that garbage, and the main process would grow."""
     monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/missing")

@@ -127,7 +127,6 @@ def test_damaged_messages_are_ignored(backup: Backup) -> None:
     )
 
 
-@pytest.mark.slow
 def test_the_number_of_drains_is_limited(backup: Backup) -> None:
     answers = backup.answers(STRANGER, *(replace(OFFER, id=f"{number:016x}") for number in range(1, 100)))
     assert (len(backup.drains.snapshots), len(answers)) == (33, 65)

@@ -55,7 +55,6 @@ def test_listeners_get_each_note(tmp_path: Path) -> None:
     assert heard == ["one", "two", "three"]
 
 
-@pytest.mark.slow
 def test_a_killed_daemon_has_an_end_in_the_events(tmp_path: Path) -> None:
     """It could not write one itself. The next daemon does it, but not after an ordinary stop or `pyvrrp restart`."""
     started = Note(kind=Kind.DAEMON, subject="", text="pyvrrpd 0.1.0 started with /a.conf")
@@ -320,7 +319,6 @@ def test_a_daemon_that_starts_again_and_again_leaves_the_other_events(tmp_path: 
     assert len(kept) < 50
 
 
-@pytest.mark.slow
 def test_the_newest_event_is_there_however_many_were_before_it(tmp_path: Path) -> None:
     writer = EventWriter(str(tmp_path))
     for number in range(100):

@@ -26,8 +26,6 @@ from pyvrrp.daemon.processes.succession import FRESH_START
 from pyvrrp.daemon.processes.worker_process import Phase, WorkerProcess
 from tests.unit.daemon.processes.helpers.simulated import DOWN, Machine, machine
 
-pytestmark = pytest.mark.slow
-
 PAUSES = (0, 0, 0.001, 0.1, 0.21, 0.3, 0.41, 0.7, 1.1, 2.7, 6, 25, 70)
 STEPS = (
     *("kill", "kill", "suspend", "continue", "hang", "full", "room", "break", "repair", "busy", "busy"),
@@ -131,6 +129,7 @@ class Watched:
             self.reached()
 
 
+@pytest.mark.slow
 def test_random_sequences(tmp_path: Path) -> None:
     for seed in range(50):
         for role in ("vrrp", "checkers", "bfd", "units"):
@@ -151,6 +150,7 @@ FAULTS = {
 }
 
 
+@pytest.mark.slow
 def test_each_fault_in_each_phase_of_a_handover(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The old worker answers, or hangs. All changes of phases in the table occur, and no others."""
     watched = Watched()
@@ -183,6 +183,7 @@ def test_each_fault_in_each_phase_of_a_handover(tmp_path: Path, monkeypatch: pyt
     assert watched.changes == edges()
 
 
+@pytest.mark.slow
 def test_a_worker_dies_while_the_supervisor_is_busy(tmp_path: Path) -> None:
     """It is busy before it reads that the worker is ready, or much later. Then there is more to do at once."""
     for role, ran, fault in product(("vrrp", "checkers", "bfd"), (0.3, 20), FAULTS):
@@ -275,6 +276,7 @@ def test_a_busy_supervisor_finds_a_worker_that_hangs(tmp_path: Path) -> None:
     assert not lab.problems, "\n".join(lab.log)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("how", "within"), [("blocked", 5), ("uses_cpu", 9), ("is_unkillable", 7)])
 def test_a_master_that_hangs_gives_up_all_when_the_backup_takes_over(tmp_path: Path, how: str, within: int) -> None:
     for ran in (20, 20.7, 21.4):  # at different times between two pings
@@ -297,6 +299,7 @@ def test_a_master_that_hangs_gives_up_all_when_the_backup_takes_over(tmp_path: P
         assert not lab.problems, "\n".join(lab.log)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", ["short", "busy machine", "long reload", "no backup", "whole daemon"])
 def test_a_stall_costs_nothing(tmp_path: Path, case: str) -> None:
     duration = {"short": 1.9, "busy machine": 5.5}.get(case, 14)

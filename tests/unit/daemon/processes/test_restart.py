@@ -38,14 +38,12 @@ def restarting(monkeypatch: pytest.MonkeyPatch) -> pytest.MonkeyPatch:
     return monkeypatch
 
 
-@pytest.mark.slow
 async def test_there_must_be_time_for_the_start(restarting: pytest.MonkeyPatch) -> None:
     assert await reason(advert_int=SECOND) is None
     assert str(await reason(advert_int=SECOND // 10)).startswith("another director can take over A ")
     assert await reason("BACKUP", advert_int=SECOND // 10) is None
 
 
-@pytest.mark.slow
 async def test_the_daemon_must_be_able_to_start_again(restarting: pytest.MonkeyPatch) -> None:
     restarting.setattr(kept_state, "test_command", lambda *arguments: "no such file")
     assert await reason() == "the daemon could not start again: no such file"

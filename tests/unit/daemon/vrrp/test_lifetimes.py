@@ -147,7 +147,6 @@ async def test_the_lifetime_of_a_new_master_begins_at_its_takeover(monkeypatch: 
     assert list(renewals.lifetimes.expired()) == ["V"]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("stall", "expired"), [(59 * SECOND, []), (60 * SECOND - 20 * MILLISECOND, ["V"])])
 async def test_an_address_that_the_kernel_may_have_removed_is_not_renewed(
     monkeypatch: pytest.MonkeyPatch, stall: int, expired: list[str]

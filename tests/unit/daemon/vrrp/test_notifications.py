@@ -118,7 +118,6 @@ async def test_lower_priority(world: World) -> None:
     assert await world.noted() == ["lower "]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("instance", "group", "default", "reported"),
     [

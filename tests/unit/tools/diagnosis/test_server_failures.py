@@ -84,7 +84,6 @@ def test_tracking_that_needs_more_than_a_minute_gets_a_notice(settings: Settings
     assert list(map(int, re.findall(r"track_virtual_servers needs up to (\d+) s", notices))) == seconds
 
 
-@pytest.mark.slow
 def test_the_time_in_the_notice_is_that_of_the_slowest_takeover() -> None:
     """The servers become silent at different moments between two checks."""
     times = []

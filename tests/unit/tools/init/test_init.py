@@ -44,7 +44,6 @@ def test_a_pair(tmp_path: Path) -> None:
     assert first.stat().st_mode & 0o777 == 0o640
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("count", [3, 5])
 def test_more_directors_have_one_key_and_distinct_priorities(tmp_path: Path, count: int) -> None:
     paths = [tmp_path / name for name in "abcde"[:count]]
@@ -282,7 +281,6 @@ def test_a_balanced_service(tmp_path: Path, arguments: str, expected: str, comma
     assert max(map(len, path.read_text().splitlines())) <= 120
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("method", ["DR", "TUN", "NAT"])
 def test_the_steps_have_numbers_and_real_servers_need_no_pyvrrp(tmp_path: Path, method: str) -> None:
     said = init(tmp_path / "a", tmp_path / "b", *VIP, "--server", "192.0.2.21:80", "--method", method).stdout
@@ -292,7 +290,6 @@ def test_the_steps_have_numbers_and_real_servers_need_no_pyvrrp(tmp_path: Path, 
     assert ("check its setup:\n     pyvrrp doctor --real-server" in said) == (method != "NAT")
 
 
-@pytest.mark.slow
 def test_an_internet_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("pyvrrp.tools.init.options.find_mac", {"eth1": "52:54:00:12:34:56"}.get)
     first, second = tmp_path / "a.conf", tmp_path / "b.conf"
@@ -317,7 +314,6 @@ def test_no_answer(tmp_path: Path) -> None:
     assert list(tmp_path.iterdir()) == []
 
 
-@pytest.mark.slow
 def test_an_existing_file_is_kept(tmp_path: Path) -> None:
     """Neither file is written if one of them exists."""
     first, second, link = tmp_path / "a.conf", tmp_path / "b.conf", tmp_path / "link.conf"

@@ -112,7 +112,6 @@ def test_both_blocks_for_dns_show_the_same_query(tmp_path: Path) -> None:
     assert " ".join(text.split()).count("type SOA name . #") == 2
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(("port", "timeout"), [(25, 10), (587, 2)])
 def test_a_mail_exchanger_may_delay_its_greeting(tmp_path: Path, port: int, timeout: int) -> None:
     text, _ = write(tmp_path, f"192.0.2.21:{port}")

@@ -21,7 +21,6 @@ def replayed(path: Path) -> int:
     return run(str(path), instance=None, everything=True, verify=False, json_output=False)
 
 
-@pytest.mark.slow
 def test_compressed_recordings(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert replayed(RECORDINGS[0]) == 0
     out = capsys.readouterr().out

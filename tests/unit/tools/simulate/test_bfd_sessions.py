@@ -90,7 +90,6 @@ def test_a_neighbor_outside_the_simulation_is_up() -> None:
     assert states(world) == ("MASTER",)
 
 
-@pytest.mark.slow
 def test_stable_sessions_send_no_simulated_packets() -> None:
     world = played("", 10)
     before = world._sequence

@@ -32,7 +32,6 @@ def holders(configs: dict[str, Config], scenario: str) -> str:
     return found
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     ("scenario", "expected"),
     [
@@ -51,7 +50,6 @@ def test_without_the_keyword_nothing_moves() -> None:
     assert holders(pair(""), "at 1m servers a down") == "aaaa"
 
 
-@pytest.mark.slow
 def test_random_faults_include_it() -> None:
     configs = pair()
     faults = random_faults(1, configs, build_topology(configs), 30 * MINUTE, 40 * SECOND)

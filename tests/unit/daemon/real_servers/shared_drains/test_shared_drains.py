@@ -108,7 +108,6 @@ DAMAGED = {
 }
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("kind", DAMAGED)
 async def test_a_damaged_message_changes_nothing_and_is_logged_once(tmp_path: Path, kind: str) -> None:
     director = SavingSupervisor(tmp_path)
@@ -197,7 +196,6 @@ async def test_a_drain_waits_for_a_missing_worker_unless_checks_are_off(
     assert saved(director) == (LOCAL if run_checkers else {**LOCAL, ORDER.server: []})
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("drains", [True, False])
 async def test_an_order_for_a_drained_server_needs_no_health(tmp_path: Path, drains: bool) -> None:
     director = SavingSupervisor(tmp_path)
