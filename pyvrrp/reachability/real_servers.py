@@ -52,7 +52,7 @@ class Question:
     """None for DR."""
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, repr=False)  # asyncio.run formats its result, which is slow for thousands of servers
 class Answers:
     ports: dict[Question, PortAnswer] = field(default_factory=dict)
     macs: dict[Address, list[bytes]] = field(default_factory=dict)
