@@ -60,11 +60,11 @@ from pyvrrp.observe.control import (
 )
 from pyvrrp.observe.events import Event, find_events, read_batches
 from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, Stage, Verdict
-from pyvrrp.observe.reload_plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
-from pyvrrp.observe.reload_repairs import wait_for_restored
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.server_report import Confirmation
 from pyvrrp.observe.status import DrainSnapshot, Status
+from pyvrrp.reloads.plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.reloads.repairs import wait_for_restored
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.drain_wait import follow_drain

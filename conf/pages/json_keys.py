@@ -10,8 +10,8 @@ from pyvrrp.core.notes import Kind
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.failover_report import Report
 from pyvrrp.observe.json_times import SUFFIX, dataclass_in, is_instant
-from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.status import Status
+from pyvrrp.reloads.plan import ReloadReport
 from pyvrrp.tools.field_docs import docstrings
 
 INTRODUCTION = """\

@@ -17,8 +17,8 @@ from pyvrrp.cli.output import print_error, say
 from pyvrrp.cli.server_reader import pause_before
 from pyvrrp.core.lvs.snapshot import CheckerSnapshot
 from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, read_status
-from pyvrrp.observe.reload_plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
 from pyvrrp.observe.status import Status
+from pyvrrp.reloads.plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
 from pyvrrp.units import Instant, Micros, format_age, seconds
 
 _MAX_LINES: Final = 20

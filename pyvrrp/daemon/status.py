@@ -121,8 +121,8 @@ class StatusReader:
         # These import the classes of pools, drains and other directors, which would slow down each start.
         # An import opens a file, and the client may have got the last free descriptor.
         with self._release_descriptors():
-            from pyvrrp.observe.disabled_ipv6 import find_disabled_ipv6
             from pyvrrp.observe.status import Status
+            from pyvrrp.site.disabled_ipv6 import find_disabled_ipv6
 
         parts = {_FIELDS[role]: text for role, (_, text) in answers.items() if text is not None}
         status = Status(

@@ -16,8 +16,8 @@ import pytest
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import OtherDirector
-from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import SAFE_ORDER, with_effects
+from pyvrrp.reloads.changes import compare
+from pyvrrp.reloads.plan import SAFE_ORDER, with_effects
 from pyvrrp.tools.simulate.steps import Reload
 from pyvrrp.tools.simulate.topology import Topology
 from pyvrrp.tools.simulate.world import World

@@ -15,8 +15,8 @@ from pyvrrp.daemon.reload.dry_run import forecast
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError, done_line
-from pyvrrp.observe.reload_changes import compare, find_untested
-from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport
+from pyvrrp.reloads.changes import compare, find_untested
+from pyvrrp.reloads.plan import UNLISTED, ReloadReport
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.reload.running_config import RunningConfig

@@ -1,4 +1,4 @@
-"""Collects what `observe.reload_forecast` needs, and runs it in a child process, because a tracked file may hang."""
+"""Collects what `reloads.forecast` needs, and runs it in a child process, because a tracked file may hang."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from pyvrrp.kernel.inotify import read_start
 from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.tracked import Tracker, TrackFile
-from pyvrrp.observe.reload_forecast import Situation, dry_run
+from pyvrrp.reloads.forecast import Situation, dry_run
 
 if TYPE_CHECKING:
     from pyvrrp.daemon.processes.workers import Workers
     from pyvrrp.model.config import Config
-    from pyvrrp.observe.reload_plan import Forecast
+    from pyvrrp.reloads.plan import Forecast
 
 _TIMEOUT_SECONDS: Final = 20.0
 

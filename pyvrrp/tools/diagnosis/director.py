@@ -13,7 +13,7 @@ from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.observe.disabled_ipv6 import vips_that_need_ipv6
+from pyvrrp.site.disabled_ipv6 import vips_that_need_ipv6
 from pyvrrp.tools.diagnosis import machine
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import advertisements_arrive

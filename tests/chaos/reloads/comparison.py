@@ -25,8 +25,8 @@ from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.cli.reload import ask_for_reload
 from pyvrrp.config import load
 from pyvrrp.observe.control import NoDaemonError, read_status, socket_path
-from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.status import Status
+from pyvrrp.reloads.plan import ReloadReport
 from tests.chaos.reloads.edits import STOP, Settings
 from tests.topology.helpers.daemons import OURS, Daemon
 from tests.topology.helpers.net import Host, Net

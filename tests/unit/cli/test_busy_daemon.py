@@ -15,9 +15,9 @@ from pyvrrp.cli.restart import restart
 from pyvrrp.core.vrrp.snapshot import ReloadRepairs, TrackerSnapshot, VrrpSnapshot
 from pyvrrp.observe import control
 from pyvrrp.observe.codec import to_json
-from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.server_report import Reading
+from pyvrrp.reloads.plan import ReloadReport
 from pyvrrp.units import SECOND
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, serving
 

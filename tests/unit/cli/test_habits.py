@@ -17,8 +17,8 @@ from pyvrrp.observe import control
 from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.failover_report import Ending, Report
-from pyvrrp.observe.reload_plan import ReloadReport
 from pyvrrp.observe.selection import namespace_name, own_namespace
+from pyvrrp.reloads.plan import ReloadReport
 from pyvrrp.tools import genhash
 from pyvrrp.units import MINUTE
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, serving

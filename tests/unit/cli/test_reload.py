@@ -19,9 +19,9 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line, error_line, status_line
 from pyvrrp.observe.others import OtherDirector
-from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
 from pyvrrp.observe.status import Status
+from pyvrrp.reloads.changes import compare
+from pyvrrp.reloads.plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
 from pyvrrp.units import SECOND
 from tests.topology.helpers import lab
 from tests.unit.config.helpers.files import source

@@ -10,8 +10,8 @@ from pyvrrp.core.tracking.script import ScriptMachine
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, TrackerSnapshot, VrrpSnapshot
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.observe.control import SilentError
-from pyvrrp.observe.reload_changes import compare, find_untested
-from pyvrrp.observe.reload_plan import UNLISTED, ReloadReport, check_name, service_name
+from pyvrrp.reloads.changes import compare, find_untested
+from pyvrrp.reloads.plan import UNLISTED, ReloadReport, check_name, service_name
 from pyvrrp.units import SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS

@@ -19,9 +19,9 @@ from pyvrrp.config.language.source import snippet
 from pyvrrp.config.render import render
 from pyvrrp.daemon.configuration import dump_values
 from pyvrrp.model.config import Config
-from pyvrrp.observe.reload_changes import compare
 from pyvrrp.record.object_json import to_graph
 from pyvrrp.record.secrets import SecretMask
+from pyvrrp.reloads.changes import compare
 from pyvrrp.url_passwords import hide_url_passwords
 from tests.markers import MARKER, leaks, secret, secret_line, url
 from tests.unit.config.helpers.files import loaded, source

@@ -83,5 +83,5 @@ def test_a_reload_that_adds_track_gateway_needs_no_module_from_the_disk(tmp_path
 @pytest.mark.slow
 def test_the_first_status_needs_no_module_from_the_disk(tmp_path) -> None:
     """The supervisor imports it late. It has our modules in memory, but must not wait for those of Python."""
-    code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.observe.disabled_ipv6"
+    code = f"{SUPERVISOR}\nbefore = set(sys.modules)\nimport pyvrrp.observe.status, pyvrrp.site.disabled_ipv6"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()

@@ -18,7 +18,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServerChange, ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.schedulers import FALLBACK
 from pyvrrp.net import AF_INET
-from pyvrrp.observe.reload_changes import compare
+from pyvrrp.reloads.changes import compare
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.groups import addresses, group, served
 from tests.unit.core.lvs.helpers.samples import NAME, RS1, RS2, RS3, VIP, Driver, config, real_server, virtual_server

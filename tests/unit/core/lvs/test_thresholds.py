@@ -16,10 +16,10 @@ from pyvrrp.model.lvs import ServiceKey, SorryServer
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.layout import Style
-from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import with_effects
 from pyvrrp.observe.summary import Sentence, summarize
 from pyvrrp.observe.view_lvs import servers as table
+from pyvrrp.reloads.changes import compare
+from pyvrrp.reloads.plan import with_effects
 from tests.unit.core.lvs.helpers.groups import addresses, group, served
 from tests.unit.core.lvs.helpers.samples import (
     RS1,

@@ -12,10 +12,10 @@ from pyvrrp.config import load
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.daemon.connections.other_directors import OtherDirectors
 from pyvrrp.daemon.connections.this_director import ThisDirector
-from pyvrrp.observe import disabled_ipv6
 from pyvrrp.observe.others import Outlook, Takeover, predict_takeovers
 from pyvrrp.observe.status import DisabledIpv6
 from pyvrrp.observe.summary import summarize
+from pyvrrp.site import disabled_ipv6
 from tests.topology.helpers.lab import instance
 from tests.unit.config.helpers.files import source
 from tests.unit.daemon.connections.helpers.directors import B, seen, state, told

@@ -20,9 +20,9 @@ from pyvrrp.model.real_server import RealServer
 from pyvrrp.model.scripts import ScriptRules
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracked, Tracker
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.observe.down_timer import DownTimer
-from pyvrrp.observe.reload_plan import Change, How, Kept, Setting, check_name
-from pyvrrp.observe.reload_risks import RiskFinder
+from pyvrrp.reloads.plan import Change, How, Kept, Setting, check_name
+from pyvrrp.reloads.risks import RiskFinder
+from pyvrrp.site.down_timer import DownTimer
 from pyvrrp.units import format_seconds
 from pyvrrp.url_passwords import hide_url_passwords
 

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from pyvrrp.model.auth_hmac import Hmac, HmacMode
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import UnicastChecksum, VrrpInstance
-from pyvrrp.observe.reload_plan import OLD_KEEPALIVED, TWO_MASTERS, Risk, must_be_equal, new_source
+from pyvrrp.reloads.plan import OLD_KEEPALIVED, TWO_MASTERS, Risk, must_be_equal, new_source
 from pyvrrp.sentences import listing
 
 _MODES: Final = (None, HmacMode.RECEIVE_ONLY, HmacMode.PERMISSIVE, HmacMode.ENFORCE)

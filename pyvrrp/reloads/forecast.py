@@ -18,7 +18,7 @@ from pyvrrp.core.vrrp.sync_group import InstanceGroup
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracker
 from pyvrrp.model.vrrp import State
-from pyvrrp.observe.reload_plan import Forecast
+from pyvrrp.reloads.plan import Forecast
 from pyvrrp.units import Micros
 
 _Results = dict[tuple[Tracker, str], bool | int]

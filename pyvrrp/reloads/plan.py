@@ -1,6 +1,6 @@
 """The dry run of a reload: what it changes, as `pyvrrp reload` prints it.
 
-The daemon compares the configurations (`reload_changes`), and predicts the states (`reload_forecast`). `with_effects`
+The daemon compares the configurations (`changes`), and predicts the states (`forecast`). `with_effects`
 says what that means for the present masters and connections.
 """
 
@@ -11,7 +11,7 @@ from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.observe.down_timer import DownTimer, describe_slowdown, master_interval
+from pyvrrp.site.down_timer import DownTimer, describe_slowdown, master_interval
 
 if TYPE_CHECKING:
     from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot

@@ -11,9 +11,9 @@ from pyvrrp.core.vrrp.messages import InterfaceChanged, InterfaceFacts, Started,
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import TrackerSnapshot
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_forecast import Situation, dry_run
-from pyvrrp.observe.reload_plan import ReloadReport, side_effects, with_effects
+from pyvrrp.reloads.changes import compare
+from pyvrrp.reloads.forecast import Situation, dry_run
+from pyvrrp.reloads.plan import ReloadReport, side_effects, with_effects
 from pyvrrp.units import SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS

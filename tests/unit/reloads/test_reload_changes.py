@@ -6,8 +6,8 @@ import itertools
 
 from pyvrrp.cli.reload import _lines
 from pyvrrp.observe.codec import from_json, to_json
-from pyvrrp.observe.reload_changes import compare
-from pyvrrp.observe.reload_plan import Kept, ReloadReport
+from pyvrrp.reloads.changes import compare
+from pyvrrp.reloads.plan import Kept, ReloadReport
 from tests.unit.config.helpers.files import loaded
 
 OLD = """
