@@ -1,6 +1,7 @@
 """In front of a real database, each command refuses, or loses no more writes than stopping keepalived does.
 
-Each layout runs the whole table on one site, while a client writes to the VIP.
+Each layout runs the whole table on one site, while a client writes to the VIP. Each incident runs twice: with the files
+of `pyvrrp init`, and with keepalived and a common check.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 import json
 import re
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from enum import Enum
@@ -17,21 +19,29 @@ from typing import Any
 
 import pytest
 
-from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
+from tests.topology.helpers.daemons import KEEPALIVED, OURS, PROGRAMS
+from tests.topology.helpers.database_incidents import (
+    ADDRESSES,
+    FILE,
+    VIP,
+    IncidentSite,
+    burst,
+    changed_password,
+    hanging_patroni,
+)
 from tests.topology.helpers.databases import Database, MariaDB, PostgreSQL, Redis
 from tests.topology.helpers.machines import Machines
+from tests.topology.helpers.patroni import Patroni
 from tests.topology.helpers.writer import Writer
 from tests.waiting import until
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.normal_priority]
 
-VIP = "192.0.2.10"
-ADDRESSES = {"director1": "192.0.2.1", "director2": "192.0.2.2", "client": "192.0.2.100"}
-FILE = "/etc/keepalived/keepalived.conf"
 GUIDE = (Path(__file__).parents[3] / "docs/replace-keepalived.md").read_text()
 DATABASE = "in front of a database"
 NO_SUCCESSOR = "would not take over"
 """The texts of refusals."""
+SLACK_SECONDS = 10
 
 
 class Layout(Enum):
@@ -279,3 +289,25 @@ def test_the_same_with_sentinel_which_then_chooses_another_primary(site: Databas
     site.backup.start()  # as a primary, until Sentinel notices it
     until(lambda: not site.backup.is_primary(), "Sentinel has made the old primary a replica", within=120)
     assert site.count_lost() == 0
+
+
+@pytest.mark.parametrize(
+    ("incident", "kind"),
+    [
+        (burst, Redis),
+        *(before_release(burst, kind) for kind in (PostgreSQL, MariaDB)),
+        *(before_release(changed_password, kind) for kind in (Redis, PostgreSQL, MariaDB)),
+        before_release(hanging_patroni, Patroni),
+    ],
+)
+def test_no_incident_does_more_damage_than_with_keepalived(
+    incident: Callable[[IncidentSite], None], kind: type[Database], tmp_path: Path
+) -> None:
+    damage = {}
+    for program in (KEEPALIVED, OURS):
+        (tmp_path / program).mkdir()
+        with ExitStack() as stack:
+            damage[program] = IncidentSite(kind, program, tmp_path / program, stack).play(incident)
+    sys.stdout.write(f"{damage}\n")
+    assert damage[OURS].lost_writes <= damage[KEEPALIVED].lost_writes
+    assert damage[OURS].longest_pause <= damage[KEEPALIVED].longest_pause + SLACK_SECONDS

@@ -10,9 +10,10 @@ import select
 import signal
 import subprocess
 import threading
+import time
 from collections.abc import Callable
 from contextlib import suppress
-from itertools import count
+from itertools import count, pairwise
 from typing import NamedTuple, Self
 
 from tests.topology.helpers.databases import Database, MariaDB, PostgreSQL, Redis
@@ -20,8 +21,6 @@ from tests.waiting import until
 
 _PAUSE_SECONDS = 0.02
 _RECONNECT_SECONDS = 0.3
-_ANSWER_SECONDS = 15.0
-"""After this time without an answer, the client connects again."""
 
 
 class _Dialect(NamedTuple):
@@ -41,13 +40,16 @@ _DIALECTS: dict[type[Database], _Dialect] = {
 
 
 class Writer:
-    def __init__(self, client: Database, address: str) -> None:
-        self._client, self._address = client, address
-        self._dialect = _DIALECTS[type(client)]
+    def __init__(self, client: Database, address: str, patience: float = 15.0) -> None:
+        """After `patience` seconds without an answer, the client connects again."""
+        self._client, self._address, self._patience = client, address, patience
+        self._dialect = next(dialect for kind, dialect in _DIALECTS.items() if isinstance(client, kind))
+        self._command = client.machines.command(client.name, f"exec {self._dialect.program.format(address)}")
         self._numbers = count(1)
         self._stopped = threading.Event()
         self._thread = threading.Thread(target=self._run)
         self.acknowledged: list[int] = []
+        self._times: list[float] = []
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -67,13 +69,20 @@ class Writer:
         acknowledged = set(self.acknowledged)
         return acknowledged - self._client.numbers(self._address)
 
+    def longest_pause(self, since: float) -> float:
+        """The longest time without an acknowledged write, from this `time.monotonic()` to the last write."""
+        times = [since, *(at for at in self._times if at > since)]
+        return max(later - earlier for earlier, later in pairwise(times))
+
+    def open_idle_session(self) -> subprocess.Popen[bytes]:
+        """Start another client, which only connects. It ends when its standard input is closed."""
+        return subprocess.Popen(self._command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
     def _run(self) -> None:
-        program = self._dialect.program.format(self._address)
-        command = self._client.machines.command(self._client.name, f"exec {program}")
         while not self._stopped.wait(_RECONNECT_SECONDS):
             pipe = subprocess.PIPE
             with subprocess.Popen(
-                command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, bufsize=0, start_new_session=True
+                self._command, stdin=pipe, stdout=pipe, stderr=subprocess.STDOUT, bufsize=0, start_new_session=True
             ) as process:
                 with suppress(BrokenPipeError):
                     self._write_until_failure(process)
@@ -86,8 +95,9 @@ class Writer:
         while not self._stopped.wait(_PAUSE_SECONDS):
             number = next(self._numbers)
             process.stdin.write(self._dialect.statement.format(number).encode())
-            if not select.select([process.stdout], [], [], _ANSWER_SECONDS)[0]:
+            if not select.select([process.stdout], [], [], self._patience)[0]:
                 return
             if not self._dialect.is_acknowledged(process.stdout.readline().decode().strip(), number):
                 return
+            self._times.append(time.monotonic())
             self.acknowledged.append(number)
