@@ -21,14 +21,9 @@
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
 | the causes of an event as sentences | `causes` |
 | who had which VIPs when; drawing that in the terminal | `timeline`, `view_timeline` |
-| **Reloads** | |
-| what changes; risks of a split brain; predicted states | `reload_changes`, `reload_risks`, `reload_forecast` |
-| the output of a dry run; what a reload has restored | `reload_plan`, `reload_repairs` |
 | **Failovers** | |
-| the time of a takeover, and whether it is too long | `down_timer` |
-| IPv6 VIPs whose device has no IPv6 | `disabled_ipv6` |
 | networks that all directors have lost; scripts that only choose a director | `lost_networks`, `role_scripts` |
-| the sentence about a gateway that does not forward | `summary_forwarding` |
+| the sentences about a gateway that does not forward | `summary_forwarding` |
 | the result of pyvrrp failover and of its test | `failover_report` |
 | what pyvrrp drain and undrain learn about a real server | `server_report` |
 | the drain that a restart would end; a new Python that needs a restart | `restart_obstacle`, `replaced_python` |

@@ -7,4 +7,6 @@
 | Is it a gateway? | `gateways` | `nat_sides` finds the instances that a NAT pool needs together |
 | Does it store data? | `stores` | |
 | What does a takeover start? | `master_actions` | `script_texts` reads the user's scripts |
+| How long does a takeover take? | `down_timer` | |
+| Which IPv6 VIPs could it not add? | `disabled_ipv6` | |
 """
