@@ -1,6 +1,6 @@
 """The check in "A service that hangs" of docs/haproxy.md, with a real HAProxy.
 
-If it failed for a full HAProxy, the VIP would go, the closes of the clients could not arrive, and HAProxy would stay full.
+A full HAProxy must keep the VIP. Otherwise the closes of its clients cannot arrive, and it stays full.
 """
 
 from __future__ import annotations
