@@ -108,7 +108,7 @@ class LocalService:
             return f"{self.name}_accepts_writes"
         return f"chk_{self.name}" if self.name.startswith("include") else self.name
 
-    def lines(self, vip: Address | None = None) -> list[tuple[str, str]]:
+    def lines(self, vip: Address) -> list[tuple[str, str]]:
         """The block that defines the tracker: each line with its comment."""
         if self.write_check is not None:
             return self._script_lines(self.write_check, vip)
@@ -121,8 +121,8 @@ class LocalService:
             ]
         return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", "")]
 
-    def _script_lines(self, check: WriteCheck, vip: Address | None) -> list[tuple[str, str]]:
-        text = check.shell_text(_client(check, self.name), None if vip is None else str(vip))
+    def _script_lines(self, check: WriteCheck, vip: Address) -> list[tuple[str, str]]:
+        text = check.shell_text(_client(check, self.name), str(vip))
         return [
             *((f"# {sentence}", "") for sentence in _describe(check)),
             ("# Add no weight: a replica could then get the address.", ""),
