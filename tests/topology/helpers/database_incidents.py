@@ -25,7 +25,7 @@ INCIDENT_SECONDS = 5
 CONNECTIONS = 12
 COMMON_CHECKS: dict[type[Database], str] = {
     Redis: "/usr/bin/pgrep -x redis-server",
-    PostgreSQL: "/usr/bin/pg_isready",
+    PostgreSQL: "/usr/bin/env pg_isready",
     MariaDB: "/usr/bin/mariadb-admin ping",
     Patroni: "/usr/bin/curl -fs http://{address}:8008/primary",
 }
