@@ -21,7 +21,7 @@ from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins, run_as_daemon
 from pyvrrp.tools.diagnosis.evidence import uncontradicted
 from pyvrrp.tools.diagnosis.local_services import local_services
-from pyvrrp.tools.write_checks import MARIADB, MYSQL, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
+from pyvrrp.tools.write_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
@@ -84,6 +84,28 @@ def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check:
     case = case_of(text + web(more="track_script {\nwrites\n}"), replace(HOST, listeners=(socket,)))
     (problem,) = local_services(case)
     assert (problem.check, problem.severity) == ("service-address", Severity.WARNING)
+
+
+def patroni_case(**addresses: str) -> Case:
+    """The arguments say where patroni and postgres listen."""
+    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{PATRONI.shell_text('curl')}'\"\n}}\n"
+    ports = {"patroni": 8009, "postgres": 5433}
+    sockets = tuple(replace(listener(ports[name], name), address=ip_address(own)) for name, own in addresses.items())
+    case = case_of(text + web(more="track_script {\nwrites\n}"), replace(HOST, listeners=sockets))
+    case.programs = Programs(find=lambda path: path)
+    return case
+
+
+def test_with_patroni_only_postgresql_must_listen_on_the_vip() -> None:
+    assert list(local_services(patroni_case(patroni="192.0.2.1", postgres="0.0.0.0"))) == []
+    (problem,) = local_services(patroni_case(patroni="0.0.0.0", postgres="192.0.2.1"))
+    assert problem.message.startswith("postgres listens on 192.0.2.1:5433 only")
+
+
+def test_patroni_on_another_port() -> None:
+    (problem,) = found(patroni_case(patroni="192.0.2.1"), Outcome(Result.DOWN, "Patroni is down: curl: (7)"))
+    assert problem.severity is Severity.WARNING
+    assert problem.suggestion == "Patroni listens on 192.0.2.1:8009. Write its port after `port=`"
 
 
 @pytest.mark.parametrize("before_start", [True, False])
