@@ -35,9 +35,11 @@ _CLIENT_PORTS: Final = {
     "showmount": 2049,
 }
 """Clients that query a server on this machine by default, and its port."""
-_ASKS_PATRONI: Final = r"(?::8008|patroni\}?)/(?:primary|master|leader|read-write)\b"
+_ASKS_PATRONI: Final = r":8008/(?:primary|master|leader|read-write)\b"
 """Its API often listens only on the address of the node, which a script then has in a variable."""
 _PATRONI_PORT: Final = 8008
+_CHECK_OF_INIT: Final = "$patroni/primary"
+"""The check of `pyvrrp init --service patroni`. The clients of its VIP need PostgreSQL, and not the API."""
 
 
 class Target(NamedTuple):
@@ -81,8 +83,14 @@ class TrackedPrograms:
     def _by_script(self, command: Command) -> Iterator[Target]:
         text = command_text(command, self._read)
         yield from (target for target in _by_commands(text) if target.name.lower() not in _NOT_SERVICES)
+        if _CHECK_OF_INIT in text:
+            yield Target("", _is_postgres, _CLIENT_PORTS["psql"])
         for port in _local_ports(text, self._hosts):
             yield Target("", self._owners.get(port, set()).__contains__, port)
+
+
+def _is_postgres(process: Process) -> bool:
+    return process.name in ("postgres", "postmaster")
 
 
 def _by_process(tracked: TrackProcess) -> Target:
