@@ -79,7 +79,7 @@ CHECKS: Final = {
         "port-silent": "A port of a VIP does not answer.",
         "answer-source": "The answer from a UDP port has another source address than the VIP.",
         "ports": "A port that the master serves would be closed here after a takeover.",
-        "database-check": "The check that `pyvrrp init` wrote for a database cannot ask it, or was not tried.",
+        "database-check": "The database check of `pyvrrp init` cannot ask, was not tried, or must be replaced.",
         "service-address": "A service does not listen on the VIP.",
         "service-bind": "A service cannot bind the VIP on a backup, because `ip_nonlocal_bind` is off.",
         "service-down": "A tracked service does not run.",
