@@ -11,6 +11,8 @@ from pyvrrp.config import load
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.tools.diagnosis.doctor import MACHINE
+from pyvrrp.tools.diagnosis.examinations import Examination, diagnose
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.firewall import Firewall
 from pyvrrp.tools.diagnosis.iptables_rules import read_iptables
@@ -40,6 +42,7 @@ def found(
     forwarding: int = 1,
     listeners: tuple[Listener, ...] = (),
     table: str = "filter",
+    examinations: tuple[Examination, ...] = (bypassed_forward_rules,),
 ) -> list[ConfigProblem]:
     """The machine has the device docker0 if a rule names it."""
     lines = ["*filter", f":FORWARD {policy} [0:0]", *(f"-A FORWARD {rule}" for rule in rules), "COMMIT"]
@@ -53,7 +56,12 @@ def found(
         listeners=listeners,
         sysctls={f"net/ipv{version}/conf/all/forwarding": forwarding for version in (4, 6)},
     )
-    return list(bypassed_forward_rules(Case("k.conf", load(source(conf)), host)))
+    return list(diagnose(Case("k.conf", load(source(conf)), host), examinations))
+
+
+def test_doctor_reports_the_rule() -> None:
+    (problem,) = found(GATEWAY, OUT)
+    assert problem in found(GATEWAY, OUT, examinations=MACHINE)
 
 
 @pytest.mark.parametrize("conf", [GATEWAY, BOTH_SIDES])
