@@ -8,7 +8,7 @@ import pytest
 
 from tests.releases import ROOT
 from tests.topology.helpers.findings import Finding, conf, doctor, of, repair
-from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.lab import VIP, VIP_2, Lab, instance
 
 pytestmark = pytest.mark.root
 
@@ -16,7 +16,8 @@ pytestmark = pytest.mark.root
 @pytest.mark.parametrize("page", ["gateways.md", "internet-connection.md"])
 def test_the_command_adds_the_forward_rule_for_the_vmac_device(lab: Lab, page: str) -> None:
     (rules,) = re.findall(r"```nft\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
-    host, file = lab.hosts["d1"], conf(lab.directory, instance(more="use_vmac"))
+    gateway = instance(more="use_vmac", vips=(f"{VIP}/24", f"{VIP_2}/24 dev eth1"))
+    host, file = lab.hosts["d1"], conf(lab.directory, gateway)
     host.run_ip("link add eth1 type veth peer name provider")
     host.set_sysctls("net.ipv4.ip_forward=1")
     host.run("nft", rules)
