@@ -112,7 +112,7 @@ class Fault(NamedTuple):
     cause: str
     cure: str
     by_doctor: str = ""
-    """The problem that `doctor` finds on the backup."""
+    """The notice of `doctor` on the backup. It is no problem, because a unit might switch forwarding on."""
     by_test: str = ""
     """What the test says without `--check`."""
     untested: str = ""
@@ -124,13 +124,13 @@ FAULTS = {
         "sysctl net.ipv4.ip_forward=0",
         APPLY_SAVED_SYSCTLS,
         by_doctor="this machine does not forward IPv4",
-        by_test="it would not forward IPv4",
+        by_test="took over, but does not forward IPv4",
     ),
     "IPv6 forwarding": Fault(
         "sysctl net.ipv6.conf.all.forwarding=0",
         APPLY_SAVED_SYSCTLS,
         by_doctor="this machine does not forward IPv6",
-        by_test="it would not forward IPv6",
+        by_test="took over, but does not forward IPv6",
     ),
     "forward rule": Fault("nft flush chain inet filter forward", RELOAD_FIREWALL, untested="forward rules"),
     "source NAT": Fault("nft delete table ip nat", RELOAD_FIREWALL, untested="source NAT"),
@@ -153,11 +153,11 @@ def test_a_broken_backup_does_not_pass(site: GatewaySite, fault: Fault) -> None:
     site.second(fault.cause)
     try:
         if fault.by_doctor:
-            site.until_master_shows("10.9.0.3 would take over, but")
-            problems = [found["message"] for found in findings(site.second) if found["severity"] == "problem"]
-            assert any(fault.by_doctor in problem for problem in problems), problems
+            site.second.until("pyvrrp show | grep -q harmless")
+            notices = [found["message"] for found in findings(site.second) if found["severity"] == "notice"]
+            assert any(fault.by_doctor in notice for notice in notices), notices
         if fault.by_test:
-            assert fault.by_test in site.first(PLAIN_TEST, 1)
+            assert fault.by_test in site.first(f"{PLAIN_TEST} --timeout 8", 1)
         else:
             limits = " ".join(PAGE.split()).partition("the test does not cover")[2].partition(".")[0]
             assert fault.untested in limits

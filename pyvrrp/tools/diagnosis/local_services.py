@@ -325,7 +325,7 @@ def _not_served(case: Case, service: LocalService, vips: list[Address]) -> Itera
     # Another program may serve the clients, or they may use the VIP only as their gateway.
     may_be_a_helper = (
         any(socket.port not in ADMIN_PORTS for socket in _accepting(_sockets(case).all, vips))
-        or _is_router(case, vips[0].version)
+        or _kernel_forwards(case, vips[0].version)
         or ADMIN_PORTS.issuperset(socket.port for socket in lacking)
     )
     usual = [socket for socket in lacking if _is_public(socket) and is_for_clients(socket)]
@@ -350,9 +350,9 @@ def _on_own_addresses(
         lacking = [socket for socket in lacking if socket.port not in ADMIN_PORTS and socket.port < EPHEMERAL]
         for name, owned in _by_program(lacking).items():
             takeover = _takeover(case, actions, LocalService(name, owned, instances, is_tracked=False))
-            is_gateway = _is_router(case, vips[0].version) and name != "docker-proxy"  # Docker switches forwarding on
+            may_route = _kernel_forwards(case, vips[0].version) and name != "docker-proxy"  # Docker switches that on
             binds_later = is_backup and (takeover.binds_dynamically or takeover.start is Start.YES)
-            if not (is_gateway or binds_later):
+            if not (may_route or binds_later):
                 yield _not_on_vip(name, owned, vips[0], is_guess=True)
 
 
@@ -369,7 +369,7 @@ def _not_on_vip(name: str, sockets: list[Listener], vip: Address, *, is_guess: b
     return finding("service-address", message, "clients of the VIP are refused", command, hint=hint, is_guess=is_guess)
 
 
-def _is_router(case: Case, version: int) -> bool:
+def _kernel_forwards(case: Case, version: int) -> bool:
     return bool(case.host.sysctls.get(f"net/ipv{version}/conf/all/forwarding"))
 
 
