@@ -10,8 +10,11 @@ from pyvrrp.wire.connections import Way
 
 _TCP: Final = 6
 _SYN, _ACK = 0x02, 0x10
-_HEADER: Final = Struct("!HH8xBBHH2x")
-"""Both ports, the header length, the flags, the window and the checksum. The sequence numbers are 0."""
+_HEADER: Final = Struct("!HHIIBBHH2x")
+"""Both ports, both sequence numbers, the header length, the flags, the window and the checksum."""
+_SEQUENCE: Final = 1
+"""Any number is wrong, but 0 is harmful: a new entry in conntrack takes it for the answer to a SYN, and then drops most
+packets of the client."""
 _WINDOW: Final = 1024
 _PSEUDO_HEADER_END: Final = bytes((0, _TCP, 0, _HEADER.size))
 """It has the same sum as the end of the pseudo header of IPv6."""
@@ -20,5 +23,5 @@ _PSEUDO_HEADER_END: Final = bytes((0, _TCP, 0, _HEADER.size))
 def encode_tickle(connection: Way, *, has_syn: bool) -> bytes:
     """Return the segment for the client. `connection` has the addresses and ports of the client's packets."""
     client, vip, client_port, port = connection
-    fields = port, client_port, _HEADER.size << 2, _ACK | (_SYN if has_syn else 0), _WINDOW
+    fields = port, client_port, _SEQUENCE, _SEQUENCE, _HEADER.size << 2, _ACK | (_SYN if has_syn else 0), _WINDOW
     return _HEADER.pack(*fields, checksum(vip + client + _PSEUDO_HEADER_END + _HEADER.pack(*fields, 0)))

@@ -62,12 +62,15 @@ class Resets:
         return self.shared.update(self.own.all)
 
     def take_tickles(self, at: Micros) -> list[Tickle]:
-        """Return the next batch. It lacks clients that have connected again from the same port, as those of NFS do."""
-        return [
-            tickle
-            for tickle in self.schedule.take_batch(at)
-            if tickle.connection not in self.own.open and not self.situation.is_balanced(tickle.connection)
-        ]
+        """Return the next batch."""
+        return [tickle for tickle in self.schedule.take_batch(at) if self._needs_tickle(tickle.connection)]
+
+    def _needs_tickle(self, connection: Way) -> bool:
+        if connection in self.own.open:  # the client has connected again from the same port, as those of NFS do
+            return False
+        if connection.source in self.situation.held:  # the client is on the old master, which closes both ends
+            return False
+        return not self.situation.is_balanced(connection)
 
     def broken_sockets(self, at: Micros, *, is_stopping: bool = False) -> list[Way]:
         """Return the sockets to close. Call `own.note_closed` afterwards."""

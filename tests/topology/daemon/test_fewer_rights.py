@@ -32,7 +32,8 @@ from tests.topology.helpers.confined_site import (
     request,
 )
 from tests.topology.helpers.engine import Options
-from tests.topology.helpers.lab import instance, sync_group
+from tests.topology.helpers.lab import CALM, instance, sync_group
+from tests.topology.helpers.waiting_clients import KEYWORD, LINK, is_established
 from tests.waiting import until
 
 pytestmark = pytest.mark.root
@@ -159,6 +160,21 @@ def test_the_file_of_init_for_a_service(site: ConfinedSite) -> None:
     assert "--pid host" not in site.log(FIRST)
     site.signal_nginx(FIRST, "KILL")
     site.until_served(SECOND, VIP)
+
+
+@columns()
+def test_resets_for_waiting_clients(site: ConfinedSite) -> None:
+    site.start_nginx(*DIRECTORS)
+    for name, priority in ((FIRST, 150), (SECOND, 100)):
+        site.write(name, FILE, instance(priority=priority, interval=CALM, vips=(f"{VIP}/24",), more=LINK + KEYWORD))
+    site.start()
+    site.until_served(FIRST, VIP)
+    connection = site.connect(VIP)
+    until_shown(site, FIRST, "192.0.2.2 would take over\\.")
+    site.stop(FIRST)
+    until(lambda: not is_established(connection.sock), "the client is reset", describe=site.describe)
+    assert "closed 1 socket" in site.log(FIRST)
+    assert site.refusals() == []
 
 
 @pytest.mark.uml

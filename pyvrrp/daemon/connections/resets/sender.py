@@ -6,6 +6,7 @@ connection gets an entry in conntrack first. The reset of the kernel ends that e
 
 from __future__ import annotations
 
+import errno
 import socket
 from collections.abc import Container, Mapping, Sequence
 from contextlib import suppress
@@ -13,7 +14,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.core.resets.schedule import Tickle
-from pyvrrp.errors import KernelError
+from pyvrrp.errors import KernelError, KernelFault, reason_of
 from pyvrrp.kernel import bpf, conntrack
 from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.rtnetlink import device_index
@@ -97,8 +98,9 @@ def _send(sock: socket.socket, tickles: Sequence[Tickle]) -> dict[Way, KernelErr
     for connection, has_syn, _ in tickles:
         client = socket.inet_ntop(sock.family, connection.source)
         try:
-            with translated(f"send a packet to the client {client}"):
-                sock.sendto(encode_tickle(connection, has_syn=has_syn), (client, 0))
-        except KernelError as error:
-            errors[connection] = error.copy()
+            sock.sendto(encode_tickle(connection, has_syn=has_syn), (client, 0))
+        except OSError as error:
+            reason = "the firewall of this director drops it" if error.errno == errno.EPERM else reason_of(error)
+            operation = f"send a packet to the client {client}"
+            errors[connection] = KernelError(error.errno or 0, operation, KernelFault.OTHER, reason)
     return errors
