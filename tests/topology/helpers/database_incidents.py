@@ -14,6 +14,7 @@ from tests.topology.helpers.daemons import KEEPALIVED, OURS, PROGRAMS
 from tests.topology.helpers.databases import Database, MariaDB, PostgreSQL, Redis
 from tests.topology.helpers.machines import Machines
 from tests.topology.helpers.patroni import KEY_SECONDS, Patroni
+from tests.topology.helpers.samba import Samba
 from tests.topology.helpers.writer import Writer
 from tests.waiting import until
 
@@ -28,6 +29,7 @@ COMMON_CHECKS: dict[type[Database], str] = {
     PostgreSQL: "/usr/bin/env pg_isready",
     MariaDB: "/usr/bin/mariadb-admin ping",
     Patroni: "/usr/bin/curl -fs http://{address}:8008/primary",
+    Samba: "/usr/bin/pgrep -x --runstates D,R,S smbd",  # nothing reaps zombies on these machines
 }
 """What guides for keepalived use. The first three need no login, so a full database or a password cannot fail them."""
 _KEEPALIVED_FILE = """
@@ -80,7 +82,7 @@ class IncidentSite:
             self.client.start_etcd()
         self.primary.create()
         self.replica.create(primary=ADDRESSES[self.primary.name])
-        if kind is not Patroni:
+        if kind not in (Patroni, Samba):
             _limit_connections(self.primary)
         if kind is MariaDB:
             self._use_account_without_privileges()

@@ -17,6 +17,7 @@ from itertools import count, pairwise
 from typing import NamedTuple, Self
 
 from tests.topology.helpers.databases import Database, MariaDB, PostgreSQL, Redis
+from tests.topology.helpers.samba import SAVE_EACH_LINE, Samba
 from tests.waiting import until
 
 _PAUSE_SECONDS = 0.02
@@ -36,6 +37,7 @@ _DIALECTS: dict[type[Database], _Dialect] = {
     Redis: _Dialect("redis-cli -h {}", "sadd numbers {}\n", lambda answer, _: answer == "1"),
     PostgreSQL: _Dialect("psql -qAt -U postgres -h {}", _INSERT, lambda answer, number: answer == str(number)),
     MariaDB: _Dialect("mariadb -Nn -u shop -h {} shop", _INSERT, lambda answer, number: answer == str(number)),
+    Samba: _Dialect(SAVE_EACH_LINE, "{}\n", lambda answer, number: answer == str(number)),
 }
 
 
