@@ -34,8 +34,8 @@ def test_a_closed_port_and_a_wrong_address(lab: Lab, tmp_path: Path) -> None:
 
     found = doctor(host, path, "--listen", "0")
     assert [finding["message"] for finding in of(found, "service-address", "firewall")] == [
-        f"haproxy listens on {lab.address('d1')}:443 only, not on the VIP {VIP}",
         f"the firewall drops TCP port 80 of {VIP} (chain INPUT of table ip filter)",
+        f"haproxy listens on {lab.address('d1')}:443 only, not on the VIP {VIP}",
     ]
     assert not is_served()
     repair(host, of(found, "firewall"))
