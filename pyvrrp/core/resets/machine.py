@@ -31,6 +31,7 @@ class Resets:
         """Since when this director is the master of each VIP, without a drain."""
         self._settled: frozenset[bytes] = frozenset()
         """The VIPs for which this director sends tickles."""
+        self._local_clients: list[Way] = []
         self.settles_at: Micros | None = None
         """When the last change of the situation takes effect; None after that."""
 
@@ -52,8 +53,9 @@ class Resets:
         before, self._settled = self._settled, stable - self.others.contested(at, self._held_since)
         if not before <= self._settled:
             self.schedule.keep(lambda way: way.destination in self._settled)
-        self.schedule.add(at, self.own.take_closed(self._settled))
-        self.schedule.add(at, self.others.take_broken(at, self._settled))
+        broken = self.own.take_closed(self._settled) + self.others.take_broken(at, self._settled)
+        self.schedule.add(at, broken)
+        self._note_local_clients(broken)
         self.others.expire(at, situation.followed | self._settled)
 
     def list_sockets(self, at: Micros, sockets: Collection[Way]) -> dict[int, str]:
@@ -73,5 +75,21 @@ class Resets:
         return not self.situation.is_balanced(connection)
 
     def broken_sockets(self, at: Micros, *, is_stopping: bool = False) -> list[Way]:
-        """Return the sockets to close. Call `own.note_closed` afterwards."""
+        """Return the sockets to close. Call `note_closed` afterwards."""
         return self.own.broken(at, 0 if is_stopping else SETTLE_TIME)
+
+    def note_closed(self, at: Micros, connections: Collection[Way]) -> None:
+        self.own.note_closed(at, connections)
+        self._note_local_clients(connections)
+
+    def _note_local_clients(self, broken: Collection[Way]) -> None:
+        local = (way for way in broken if way.source in self.situation.addresses)
+        self._local_clients += [way for way in local if not self.situation.is_balanced(way)]
+
+    def take_local_clients(self) -> list[Way]:
+        """Return the broken connections whose client runs on this director. The caller closes the client's socket.
+
+        A tickle is not enough: on a new master, an IPv6 socket keeps its route to the old one.
+        """
+        taken, self._local_clients = self._local_clients, []
+        return taken

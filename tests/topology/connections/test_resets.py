@@ -51,9 +51,8 @@ def test_both_ends_of_the_newest_connections_are_told(site: WaitingSite, lab: La
     site.start("track_file {\nfault weight 0\n}", f"track_file fault {{\nfile {lab.directory}/NAME.fault\n}}\n")
     waiters = [site.connect(vip, client=client) for vip in (VIP, VIP_6) for client in (None, lab.hosts["d2"])]
     lab.hosts["d1"].run("nft", "insert rule inet strict input iif lo accept")
-    if cause != "cable":  # this client connects from the own address of d1, so it needs a packet from d2
-        waiters.append(site.connect(client=lab.hosts["d1"]))
-    waiters.append(site.connect(VIP_6, client=lab.hosts["d1"]))  # from the VIP
+    # With IPv4, this client connects from the own address of d1, and with IPv6 from the VIP.
+    waiters += [site.connect(vip, client=lab.hosts["d1"]) for vip in (VIP, VIP_6)]
     match cause:
         case "stop":
             lab.stop("d1")
@@ -62,7 +61,7 @@ def test_both_ends_of_the_newest_connections_are_told(site: WaitingSite, lab: La
         case "fault":
             fault.write_text("1\n")
         case "cable":
-            site.until_listed("d1", 6)
+            site.until_listed("d1", 7)
             lab.set_cable("d1", up=False)
     site.until_reset(*waiters)
     site.until_closed(*waiters)

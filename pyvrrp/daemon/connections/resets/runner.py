@@ -104,6 +104,7 @@ class ResetRunner:
             if is_over or at >= end:
                 break
             await asyncio.sleep(_POLL_SECONDS)
+        self._close_local_clients()
         self._log_closed()
 
     def _end(self) -> None:
@@ -142,6 +143,7 @@ class ResetRunner:
             self._closing = [] if _CLOSE in self._problems else self._closing[BATCH_SIZE:]
             self._close_at = at + BATCH_INTERVAL
         if not self._closing:
+            self._close_local_clients()
             self._log_closed()
         self._send_tickles(at)
         self._report_state(at)
@@ -208,8 +210,17 @@ class ResetRunner:
     def _close(self, at: Micros, connections: list[Way]) -> None:
         with self._attempt(_CLOSE):
             tcp_sockets.destroy([self._sockets[way] for way in connections])
-            self._machine.own.note_closed(at, connections)
+            self._machine.note_closed(at, connections)
             self._newly_closed += len(connections)
+
+    def _close_local_clients(self) -> None:
+        if connections := self._machine.take_local_clients():
+            with self._attempt(_CLOSE):
+                addresses = {address for way in connections for address in (way.source, way.destination)}
+                sockets = tcp_sockets.read_waiting_clients(list(map(ip_address, addresses)))
+                # If the server's end is here too, the client has connected again from the same port.
+                clients = [way.reverse() for way in connections if way not in sockets]
+                tcp_sockets.destroy([sockets[client] for client in clients if client in sockets])
 
     def _log_closed(self) -> None:
         if count := self._newly_closed:

@@ -72,8 +72,7 @@ class Sender:
 
 
 def _entry(way: Way) -> Connection:
-    back = Way(way.destination, way.source, way.destination_port, way.source_port)
-    return Connection(conntrack.TCP, 0, 0, way, back, conntrack.OPEN, (0, 0), 0)
+    return Connection(conntrack.TCP, 0, 0, way, way.reverse(), conntrack.OPEN, (0, 0), 0)
 
 
 def _open(vip: bytes, device: str) -> socket.socket:

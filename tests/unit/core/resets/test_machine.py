@@ -46,7 +46,7 @@ class Director:
         if lists or has_changed:
             self.parts |= self.machine.list_sockets(at, self.sockets)
         broken = self.machine.broken_sockets(at)
-        self.machine.own.note_closed(at, broken)
+        self.machine.note_closed(at, broken)
         self.closed += broken
         for way in broken:
             del self.sockets[way]
@@ -274,6 +274,15 @@ def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: Site) -> None:
     site.move(site.b)
     site.run(1)
     assert (site.b.told, site.a.closed) == ([], both_ends)
+
+
+def test_each_director_closes_the_socket_of_its_own_client(site: Site) -> None:
+    on_a, on_b = WAITER._replace(source=OWN), WAITER._replace(source=ip_address("192.0.2.2").packed)
+    site.b.set(addresses=frozenset({on_b.source}))
+    site.a.sockets |= dict.fromkeys((on_a, on_b))
+    site.move(site.b)
+    site.run(2)
+    assert [director.machine.take_local_clients() for director in site.directors] == [[on_a], [on_b], []]
 
 
 def test_a_reload_that_removes_the_vip_resets_nothing(site: Site) -> None:

@@ -82,7 +82,7 @@ def play(monkeypatch):
             steps.append([])
 
         monkeypatch.setattr(program, "frames", frames)
-        monkeypatch.setattr(program, "from_json", lambda _, number: tasks[number])
+        monkeypatch.setattr(program, "from_json", lambda _, number, lenient: tasks[number])
         await program._main()
         return steps
 
