@@ -58,7 +58,7 @@ def tcp_expiry(case: Case) -> Iterator[ConfigProblem]:
         yield from _harm_at_failover(case, marks, pools)
         yield from _harm_at_failed_check(case, pools)
         if _helps(case, pools):
-            yield from lost_at_boot(case, GONE, f"after a reboot, {effect}", is_sure=False)
+            yield from lost_at_boot(case, GONE, f"after a reboot, {effect}")
     elif _helps(case, pools):
         hint = "with this setting, IPVS sends their repeated SYN to another server"
         if case.host.sysctls.get("net/ipv4/vs/conn_reuse_mode") == 0:

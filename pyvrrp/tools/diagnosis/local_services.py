@@ -399,4 +399,4 @@ def _cannot_bind_after_a_reboot(case: Case, service: LocalService) -> Iterator[C
     bound = {socket.address.version for socket in service.sockets if socket.address in vips and not socket.free_bind}
     effect = f"after a reboot, {service.name} cannot bind the VIP, and does not start"
     for version in sorted(bound):
-        yield from lost_at_boot(case, f"net/ipv{version}/ip_nonlocal_bind", effect, is_sure=False)
+        yield from lost_at_boot(case, f"net/ipv{version}/ip_nonlocal_bind", effect)

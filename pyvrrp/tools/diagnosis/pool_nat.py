@@ -57,7 +57,7 @@ def conntrack(case: Case) -> Iterator[ConfigProblem]:
         one.needs_tracking for one in client_drops(_with_tracking(case, 0))
     ):
         effect = "after a reboot, the firewall rules do not work for NAT pools, unless another program sets it"
-        yield from lost_at_boot(case, CONNTRACK, effect, is_sure=False)
+        yield from lost_at_boot(case, CONNTRACK, effect)
 
 
 def _with_tracking(case: Case, value: int) -> Case:

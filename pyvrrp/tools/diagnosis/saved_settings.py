@@ -17,29 +17,23 @@ from pyvrrp.tools.diagnosis.forwarding import permanent_gateways
 _OTHER_NAMES: Final = {"net/ipv4/conf/all/forwarding": "net/ipv4/ip_forward"}
 
 
-def lost_at_boot(case: Case, setting: str, effect: str, *, is_sure: bool) -> Iterator[ConfigProblem]:
-    """Yields a finding if a reboot would switch this sysctl off. `setting` is its path below /proc/sys.
+def lost_at_boot(case: Case, setting: str, effect: str) -> Iterator[ConfigProblem]:
+    """Yields a notice if a reboot would switch this sysctl off. `setting` is its path below /proc/sys.
 
-    `is_sure` says that clients depend on it, and that no other program is known to set it.
-    If pyvrrpd does not start at boot either, something else may prepare this machine, as in a container.
+    It is a guess, because programs such as Docker, tuned and network managers set sysctls, too.
     """
     host = case.host
     if host.saved_sysctls is None or not host.sysctls.get(setting):
         return
     names, name = (setting, _OTHER_NAMES.get(setting, setting)), setting.replace("/", ".")
     saved = [entry for entry in host.saved_sysctls() if any(fnmatchcase(path, entry.pattern) for path in names)]
-    is_guess = not (is_sure and host.is_enabled)
     if not saved:
         command = f"echo {quote(f'{name}=1')} >> {SYSCTL_FILE}"
         message = f"{name} is 1 now, but no file sets it at boot"
-        yield finding(
-            "sysctl-not-saved", message, effect, command, hint="run this on both directors", is_guess=is_guess
-        )
+        yield finding("sysctl-not-saved", message, effect, command, hint="run this on both directors", is_guess=True)
     elif saved[-1].value == "0":
         message = f"{name} is 1 now, but {saved[-1].file} sets it to 0 at boot"
-        yield finding(
-            "sysctl-not-saved", message, effect, edit(saved[-1].file), hint="write 1 there", is_guess=is_guess
-        )
+        yield finding("sysctl-not-saved", message, effect, edit(saved[-1].file), hint="write 1 there", is_guess=True)
 
 
 def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
@@ -51,4 +45,4 @@ def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
         versions.add(4)
     for version in sorted(versions):
         effect = "after a reboot, this machine forwards nothing, unless another program sets it"
-        yield from lost_at_boot(case, f"net/ipv{version}/conf/all/forwarding", effect, is_sure=False)
+        yield from lost_at_boot(case, f"net/ipv{version}/conf/all/forwarding", effect)
