@@ -28,7 +28,7 @@ from pyvrrp.observe.status import Status
 from pyvrrp.tools.diagnosis import doctor
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins
-from pyvrrp.tools.diagnosis.facts import Daemon, Device, Host, Route
+from pyvrrp.tools.diagnosis.facts import Daemon, Device, Host, Route, SavedSysctl
 from pyvrrp.tools.diagnosis.own_network import LazyMapping
 from tests.healthy.facts import Facts, firewall_of
 from tests.healthy.rows import ADDRESSES, BACKUP, MASTER
@@ -66,7 +66,7 @@ class RecordedDirector:
             programs=tuple(dict.fromkeys(listener.owners[0] for listener in listeners)),
             daemons=(Daemon(pid=_PID, config_file=_FILE, routers=frozenset()),),
             unit_files=frozenset(site.units),
-            saved_sysctls=tuple,
+            saved_sysctls=lambda: [SavedSysctl(*setting, "/etc/sysctl.conf") for setting in facts["sysctls"].items()],
             starts_at_boot=True,
         )
         held = {(name, address) for name, found in self.host.addresses_by_device.items() for address in found}
