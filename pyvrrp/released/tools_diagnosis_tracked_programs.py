@@ -2,19 +2,28 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from typing import NamedTuple
 
+from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.site import script_texts
-from pyvrrp.site.tracked_programs import Target as Target  # noqa: PLC0414
 from pyvrrp.site.tracked_programs import TrackedPrograms
 from pyvrrp.tools.diagnosis.case import Case
 
 
+class Target(NamedTuple):
+    """What a tracker looks for. The present class also has a port."""
+
+    name: str
+    finds: Callable[[Process], bool]
+
+
 def targets(case: Case, instance: VrrpInstance) -> Iterator[Target]:
     config, host = case.written or case.config, case.host
-    return TrackedPrograms(config, case.programs.read, host.listeners, host.own_addresses).targets(instance)
+    programs = TrackedPrograms(config, case.programs.read, host.listeners, host.own_addresses)
+    return (Target(target.name, target.finds) for target in programs.targets(instance))
 
 
 def command_text(case: Case, command: Command) -> str:

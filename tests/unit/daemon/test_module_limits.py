@@ -22,17 +22,17 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 187, 166),
-    "vrrp": (WORKER.format("vrrp"), 119, 152),
-    "checkers": (WORKER.format("checkers"), 101, 154),
+    "supervisor": (SUPERVISOR, 188, 166),
+    "vrrp": (WORKER.format("vrrp"), 120, 152),
+    "checkers": (WORKER.format("checkers"), 102, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
-    "connections": ("import pyvrrp.daemon.connections.program", 112, 159),
+    "connections": ("import pyvrrp.daemon.connections.program", 113, 159),
     "neighborhood": ("import pyvrrp.daemon.neighborhood", 38, 85),
     "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
     "units": ("import pyvrrp.daemon.units.program", 63, 194),
     "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
-    "web": ("import pyvrrp.daemon.web.program", 89, 158),
+    "web": ("import pyvrrp.daemon.web.program", 90, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
