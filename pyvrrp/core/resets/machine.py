@@ -40,6 +40,11 @@ class Resets:
         held, is_testing = self.situation.held, self.situation.is_testing
         return Report(held=held, listed=self.shared.vips, parts=self.shared.parts, is_testing=is_testing)
 
+    @property
+    def may_have_sockets(self) -> bool:
+        """An ordinary backup has none, so it need not ask the kernel."""
+        return bool(self.situation.held or len(self.shared))
+
     def update(self, at: Micros, situation: Situation) -> None:
         if situation != self.situation:
             if self.settles_at is None or situation.held != self.situation.held:

@@ -49,7 +49,9 @@ class OwnConnections:
             gone = situation.vips - situation.held - situation.drained
             self._closed |= {way: at for way in self.open if way.destination in gone and way not in present}
         present |= {way: None for way in sockets if way not in present and way.destination not in on_backup}
-        self.open = {way: None for way in present if not situation.survives_takeover(way)}
+        if situation.permanent or situation.balanced_ports:
+            present = {way: None for way in present if not situation.survives_takeover(way)}
+        self.open = present
         self._closed = {
             way: closed_at
             for way, closed_at in self._closed.items()

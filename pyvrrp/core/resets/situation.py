@@ -31,6 +31,11 @@ class Situation:
     is_testing: bool = False
     """Whether `pyvrrp failover --test` runs here. It is going to take the VIPs back."""
 
+    def has_moved_since(self, before: Situation) -> bool:
+        """Whether a VIP has come or gone, so that the list of connections must be made again at once."""
+        places = ((each.vips, each.held, each.drained, each.permanent) for each in (self, before))
+        return len(set(places)) > 1
+
     def is_balanced(self, connection: Way) -> bool:
         _, vip, _, port = connection
         return (vip, port) in self.balanced_ports or (vip, _ALL_PORTS) in self.balanced_ports

@@ -92,15 +92,16 @@ class RealWaiters:
         return {(line.split()[2], int(line.rpartition(":")[2])) for line in lines}
 
     def play(self, event: str, seconds: float) -> dict[str, float]:
-        """Return how many seconds after the event each client has noticed it. One that still waits is left out."""
+        """Return the seconds from the loss of the VIP until each client notices it. One that waits is left out."""
         waiting, noticed = self._flows(), {}
-        began = time.monotonic()
         if event == "power loss":
             self.machines.switch_off("a")
         elif self._with_keepalived:
             self.machines.run("a", "kill $(cat /run/keepalived.pid)")
         else:
             self.machines.run("a", "pyvrrp failover >/dev/null 2>&1 &")
+        until(lambda: event == "power loss" or not self.has_vip("a"), "a has released the VIP", within=60)
+        began = time.monotonic()
         while waiting and time.monotonic() < began + seconds:
             ended = waiting - self._flows()
             noticed |= {CLIENTS[port][0]: time.monotonic() - began for _, port in ended}

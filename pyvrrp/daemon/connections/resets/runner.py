@@ -166,8 +166,7 @@ class ResetRunner:
         with self._attempt(_READ):
             situation = self._read_situation()
         machine.update(at, situation)
-        has_moved = (situation.vips, situation.held, situation.drained) != (before.vips, before.held, before.drained)
-        if has_moved or at >= self._list_at:
+        if situation.has_moved_since(before) or (at >= self._list_at and machine.may_have_sockets):
             with self._attempt(_LIST):
                 self._list_sockets(at)
         if self._settings is not None and len(situation.held) < len(self._settings.held):
@@ -203,7 +202,8 @@ class ResetRunner:
         self._messages.publish({RESET_LISTS[number]: text for number, text in parts.items()})
         pause = max(_LISTING.pause(timer.seconds()), sum(map(len, parts.values())) / _LIST_BYTES_PER_SECOND)
         self._list_at = at + round(pause * SECOND)
-        self._sender.remove_entries(at, self._sockets)
+        # A backup stops listing, and needs no entries.
+        self._sender.remove_entries(at if self._machine.situation.held else None, self._sockets)
 
     # The resets
 

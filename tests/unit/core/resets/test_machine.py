@@ -41,9 +41,9 @@ class Director:
         return [tickle.connection for _, tickle in self.tickles if tickle.is_first]
 
     def step(self, at: int, *, lists: bool) -> None:
-        has_changed = self.situation != self.machine.situation
+        has_changed = self.situation.has_moved_since(self.machine.situation)
         self.machine.update(at, self.situation)
-        if lists or has_changed:
+        if has_changed or (lists and self.machine.may_have_sockets):
             self.parts |= self.machine.list_sockets(at, self.sockets)
         broken = self.machine.broken_sockets(at)
         self.machine.note_closed(at, broken)
@@ -283,6 +283,16 @@ def test_each_director_closes_the_socket_of_its_own_client(site: Site) -> None:
     site.move(site.b)
     site.run(2)
     assert [director.machine.take_local_clients() for director in site.directors] == [[on_a], [on_b], []]
+
+
+def test_the_vip_leaves_its_device_after_the_state_has_changed(site: Site) -> None:
+    """For a moment, it looks like a VIP on lo."""
+    site.a.set(held=NOTHING, permanent=ONLY_VIP, balances_marks=True)
+    site.run(0.1)
+    site.a.set(permanent=NOTHING)
+    site.move(site.b)
+    site.run(1)
+    assert site.b.told == site.a.closed == [WAITER]
 
 
 def test_a_reload_that_removes_the_vip_resets_nothing(site: Site) -> None:
