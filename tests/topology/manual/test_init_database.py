@@ -201,3 +201,21 @@ def test_doctor_finds_a_database_on_another_port(site: DatabasePair) -> None:
 
     site.first.run(f"sed -i 's/redis-cli/& -p 6380/' {FILE}")
     assert site.doctor()[1] == []
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("kind", [MySQL])
+def test_mysql_keeps_the_vip_after_a_new_password_but_not_in_offline_mode(site: DatabasePair) -> None:
+    assert isinstance(site.first, MySQL)
+    site.first.create()
+    site.first.sql("create user checker@localhost identified by 'first'")
+    site.first.run(r"printf 'user=checker\npassword=first\n' >> /etc/keepalived/my.cnf")
+    site.init()
+    site.start(FIRST)
+    site.until_writable(FIRST)
+
+    site.first.sql("alter user checker@localhost identified by 'second'")
+    until(lambda: site.holders() == [FIRST], "the VIP stays", lasting=TAKEOVER_SECONDS)
+
+    site.first.sql("alter user checker@localhost identified by 'first'; set global offline_mode = 1")
+    until(lambda: not site.holders(), "no director has the VIP")
