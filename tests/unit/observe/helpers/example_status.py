@@ -36,7 +36,15 @@ from pyvrrp.core.vrrp.snapshot import (
 from pyvrrp.observe.control import REQUEST_LIMIT, status_line
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot, WorkerSnapshot
 from pyvrrp.observe.others import OtherDirector, OtherInstance, OtherServer
-from pyvrrp.observe.status import CloudSnapshot, CloudState, ConnectionsSnapshot, InternetSnapshot, Status, UnitSnapshot
+from pyvrrp.observe.status import (
+    CloudSnapshot,
+    CloudState,
+    ConnectionsSnapshot,
+    InternetSnapshot,
+    ResetsSnapshot,
+    Status,
+    UnitSnapshot,
+)
 from pyvrrp.units import MINUTE, SECOND
 
 NOW = 1_000_000 * SECOND
@@ -427,6 +435,7 @@ WORST = replace(
     connections=ConnectionsSnapshot(
         instance="VI_6", copied=1204, sent=False, directors=("fe80::5054:ff:fe12:3456",), at=NOW - 300_000
     ),
+    resets=ResetsSnapshot(instance="VI_6", has_partner=True, told=40, told_at=NOW - 20 * MINUTE),
     internet=InternetSnapshot(
         instance="VI_6",
         device="dhcp-eth1",
