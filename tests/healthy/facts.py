@@ -63,15 +63,18 @@ def _output(*command: str) -> str:
 
 
 def _read_own_nftables() -> list[Any]:
-    """Leave out the tables of iptables, which has only the neighbor's rules, and those of the daemon."""
+    """Leave out the tables of the daemon, and the chains of iptables, whose names have capital letters."""
     found = []
     for table in _output("nft", "list", "tables").splitlines():
         if table.split()[-1].startswith(("pyvrrp", "keepalived")):
             continue
         items = json.loads(_output("nft", "--json", "list", *table.split()))["nftables"]
-        if not any(item["chain"]["name"].isupper() for item in items if "chain" in item):
-            found += (item for item in items if "metainfo" not in item)
+        found += (item for item in items if "metainfo" not in item and not _chain_of(item).isupper())
     return found
+
+
+def _chain_of(item: Any) -> str:
+    return item["chain"]["name"] if "chain" in item else item.get("rule", {}).get("chain", "")
 
 
 def _ask_daemon(part: str) -> Any:

@@ -100,7 +100,7 @@ class RunningRow:
             create = f"ip tuntap add {device} mode tun" if kind == "tun" else f"ip link add {device} type {kind}"
             self.run(name, f"{create}; ip addr add {address} dev {device}; ip link set {device} up")
             self.run(name, "sysctl -w net.ipv4.ip_forward=1")
-        self.run(name, f"iptables-restore <<'END'\n{neighbor.rules(self._site)}END")
+        self.run(name, f"iptables-restore --noflush <<'END'\n{neighbor.rules(self._site)}END")
         for program, protocol, address, port in neighbor.sockets:
             listen = f"./{program} -S /etc/keepalived/listen.py {protocol} {address} {port}"
             self.run(name, f"ln -sf {Path(sys.executable).resolve()} {program}; {listen} >/dev/null &")
