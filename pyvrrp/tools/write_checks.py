@@ -153,7 +153,8 @@ REDIS: Final = WriteCheck(
     # With min-replicas-to-write, a primary without replicas refuses writes.
     read_only="*role:slave*|*good_slaves:0*",
     writable="*role:master*",
-    down="*Connection?refused*|*No?such?file*",
+    # A stopped container has no route. While a script hangs, Redis answers each client with BUSY.
+    down="*Connection?refused*|*No?such?file*|*No?route*|*BUSY*",
     password_file=f"{_DIRECTORY}/redis.password",
     password_format="only the password",
 )
@@ -190,7 +191,7 @@ BY_PROCESS: Final = {
     "patroni": PATRONI,
 }
 """The check for each name that the process of a database can have."""
-_DOWN_IN_0_14: Final = {MARIADB.down: "*ERROR?200[23]*"}
+_DOWN_IN_0_14: Final = {MARIADB.down: "*ERROR?200[23]*", REDIS.down: "*Connection?refused*|*No?such?file*"}
 """The patterns that differed in release 0.14.0."""
 
 

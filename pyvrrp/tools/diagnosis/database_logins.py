@@ -33,8 +33,8 @@ _SERVICE_ENVIRONMENT: Final = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin
 """Under systemd, the daemon has neither the home directory nor the variables of the operator's shell."""
 _TIMEOUT_SECONDS: Final = 10
 _LOGIN_REFUSED: Final = r"(?i)NOAUTH|WRONGPASS|access denied|password|authentication"
-_STARTS_OR_STOPS: Final = "database system is"
-"""PostgreSQL says this while it listens, but lets nobody in yet."""
+_SERVES_NOBODY: Final = r"database system is|ERROR 3032|BUSY"
+"""The database listens, but PostgreSQL starts or stops, MySQL is in offline_mode, or a script of Redis hangs."""
 _KEEPS_VIP: Final = "a master keeps the VIP even if its database becomes read-only, and a backup cannot get the VIP"
 _IS_FULL: Final = r"(?i)too many (?:connections|clients)|max number of clients|connection slots are reserved"
 
@@ -152,7 +152,8 @@ def _judge(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outco
     check = written.check
     if outcome.status == Result.WRITABLE:
         return
-    is_down = outcome.status == Result.DOWN and (_STARTS_OR_STOPS in outcome.message or not listeners_of(case, check))
+    serves_nobody = re.search(_SERVES_NOBODY, outcome.message) or not listeners_of(case, check)
+    is_down = outcome.status == Result.DOWN and serves_nobody
     if outcome.status != Result.READ_ONLY and not is_down:
         yield _cannot_ask(case, script, written, outcome)
     elif is_down and not case.before_start:

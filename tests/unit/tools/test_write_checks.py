@@ -62,6 +62,8 @@ def run(directory: Path, check: WriteCheck, **outputs: str) -> subprocess.Comple
         (REDIS, "role:master\r\nmin_slaves_good_slaves:0", Result.READ_ONLY),
         (REDIS, "role:master\r\nmin_slaves_good_slaves:1", Result.WRITABLE),
         (REDIS, "NOAUTH Authentication required.", Result.CANNOT_ASK),
+        (REDIS, "BUSY Redis is busy running a script. You can only call SCRIPT KILL or SHUTDOWN NOSAVE.", Result.DOWN),
+        (REDIS, "Could not connect to Redis at 192.0.2.77:6379: No route to host", Result.DOWN),
         (REDIS, "", Result.CANNOT_ASK),
     ],
 )

@@ -77,6 +77,15 @@ def test_later_a_stopped_database_is_a_problem_but_a_replica_is_not() -> None:
     assert found(redis_case(before_start=False), READ_ONLY) == []
 
 
+@pytest.mark.parametrize(
+    "answer", ["BUSY Redis is busy running a script.", "ERROR 3032 (HY000): The server is currently in offline mode"]
+)
+def test_a_database_that_listens_but_serves_nobody_needs_no_other_port(answer: str) -> None:
+    case = redis_case(before_start=False, listeners=(listener(6379, "redis-server"),))
+    (problem,) = found(case, Outcome(Result.DOWN, answer))
+    assert (problem.check, problem.message) == ("service-down", answer)
+
+
 @pytest.mark.parametrize("check", [POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY], ids=lambda check: check.database)
 def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check: WriteCheck) -> None:
     text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{check.shell_text(check.clients[0])}'\"\n}}\n"
