@@ -13,6 +13,7 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge, is_vpn_device
+from pyvrrp.net import ADMIN_PORTS
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.listeners import Listener
@@ -20,11 +21,9 @@ if TYPE_CHECKING:
     from pyvrrp.model.failover_groups import FailoverGroup
     from pyvrrp.model.vrrp import VrrpInstance
 
-_SYSTEM_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953, 3784, 4784, 5353, 5355, 9100})
-"""Ports that any machine may have, and that are not the purpose of a VIP: SSH, DHCP, NTP, routing and monitoring."""
 _VPN_PORTS: Final = frozenset({500, 1194, 4500, 51820})
-_LINK_PORT: Final = 3780
-"""The port of `keep_connections`."""
+_OWN_PORTS: Final = frozenset({3780, 3784, 4784})
+"""The ports of `keep_connections` and BFD."""
 _DNS_PORT: Final = 53
 _FIRST_UNPRIVILEGED_PORT: Final = 1024
 _FIRST_EPHEMERAL_PORT: Final = 32768
@@ -86,7 +85,7 @@ class _Services:
         sockets = list(listeners)
         has_vpn = any(map(is_vpn_device, devices)) or any(listener.port in _VPN_PORTS for listener in sockets)
         metrics = config.global_defs.metrics_address
-        ignored_ports = _SYSTEM_PORTS | _VPN_PORTS | {_LINK_PORT, metrics.port if metrics else None}
+        ignored_ports = ADMIN_PORTS | _VPN_PORTS | _OWN_PORTS | {metrics.port if metrics else None}
         sockets = [listener for listener in sockets if listener.port not in ignored_ports]
         # A router often offers DNS and the like. They count only if a VPN can be the reason for forwarding.
         sockets = [listener for listener in sockets if has_vpn or not _is_usual_on_a_router(listener)]

@@ -21,7 +21,7 @@ from pyvrrp.kernel.rtnetlink import dump_addresses
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.net import Address
+from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.reachability import answers
 from pyvrrp.site.script_texts import Read
 from pyvrrp.site.temporary_ports import EPHEMERAL, by_program
@@ -29,7 +29,6 @@ from pyvrrp.site.tracked_programs import Target, TrackedPrograms
 
 DHCP_PORTS: Final = frozenset(("udp", port) for port in (67, 68, 546, 547))
 """DHCP clients send broadcasts, so a wildcard socket serves no VIP. Often only one of two DNS servers has it."""
-_SSH: Final = 22
 _DAEMON: Final = r"(?:pyvrrp|keepalived)[^\0]*\0|.*\bpyvrrp\.daemon\."
 """The name and the command line of a process of this daemon."""
 
@@ -191,10 +190,10 @@ def guess_ports(
 
 
 def _may_be_service(listener: Listener) -> bool:
-    """Whether other machines can reach the socket, and a test can get an answer from it. SSH does not count."""
+    """Whether other machines can reach the socket, and a test can get an answer. SSH and the like do not count."""
     is_local = listener.address.is_loopback or listener.address.is_link_local
-    is_ssh = listener.port == _SSH or program_of(listener) == "sshd"
-    return answers.Port(listener.port, listener.protocol).has_request and not is_local and not is_ssh
+    is_for_admins = listener.port in ADMIN_PORTS or program_of(listener) == "sshd"
+    return answers.Port(listener.port, listener.protocol).has_request and not is_local and not is_for_admins
 
 
 def program_of(listener: Listener) -> str:

@@ -22,7 +22,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.net import Address
+from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.sentences import listing
 from pyvrrp.site.master_actions import MasterActions, Start, master_actions
 from pyvrrp.site.ports import ServiceSockets, owners_of, program_of
@@ -34,7 +34,7 @@ from pyvrrp.tools.diagnosis.client_routes import default_routes
 from pyvrrp.tools.diagnosis.evidence import Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.finding import edit, finding, set_sysctls
 from pyvrrp.tools.diagnosis.saved_settings import lost_at_boot
-from pyvrrp.tools.diagnosis.service_firewall import ADMIN_PORTS, closed_ports, first_packet, is_for_clients
+from pyvrrp.tools.diagnosis.service_firewall import closed_ports, first_packet, is_for_clients
 
 _BINDS: Final = r"(?im)^[^#;\n]*(?:bind|listen|interface|address|virtualhost)[^#\n]*?(?<![\w.]){}(?!\w|\.\d)"
 """A line with an address to listen on, in the configuration of any service."""

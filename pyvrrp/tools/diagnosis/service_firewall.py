@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.addresses import VirtualAddress
-from pyvrrp.net import Address
+from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.sentences import listing
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.closed_interfaces import judge_interfaces, settled_vips
@@ -19,8 +19,6 @@ from pyvrrp.tools.diagnosis.firewall import PROTOCOLS, Firewall, Opening, Value
 from pyvrrp.tools.diagnosis.firewall_commands import joined, open_for, zone
 from pyvrrp.tools.diagnosis.openings import describe
 
-ADMIN_PORTS: Final = frozenset({22, 67, 68, 111, 123, 161, 179, 323, 546, 547, 953})
-"""Ports below 1024 that clients do not use through a VIP."""
 _SERVICE_PORTS: Final = frozenset(
     {1194, 1433, 1521, 1812, 1883, 2049, 3128, 3306, 3389, 5060, 5432, 5672, 6033, 6379, 6432, 6443, 8443, 16443, 27017}
 )

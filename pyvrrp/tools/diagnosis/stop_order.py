@@ -10,15 +10,14 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.daemon.drain_timeout.groups import draining_groups
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.site.ports import services
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, write_file
 from pyvrrp.tools.diagnosis.local_services import find_services
-from pyvrrp.tools.diagnosis.service_firewall import ADMIN_PORTS
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.listeners import Listener
-    from pyvrrp.net import Address
 
 _UNIT: Final = "pyvrrp.service"
 _CONDITIONS: Final = (

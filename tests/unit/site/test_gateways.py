@@ -59,6 +59,7 @@ def test_the_configuration_of_a_gateway(text: str, alone: Gateway, with_docker: 
         ("udp/0.0.0.0/53 tcp/0.0.0.0/53", YES, MAYBE),
         ("udp/0.0.0.0/53 udp/0.0.0.0/4500", MAYBE, MAYBE),
         ("tcp/0.0.0.0/22 udp/0.0.0.0/67 tcp/::/9100 udp/0.0.0.0/40123", YES, YES),
+        ("tcp/0.0.0.0/10050 tcp/0.0.0.0/5666 tcp/::/6556 tcp/::/4949 tcp/0.0.0.0/19999", YES, YES),
         ("udp/0.0.0.0/1194 udp/::/51820", YES, YES),
         ("tcp/127.0.0.1/25 tcp/192.0.2.1/80 tcp/0.0.0.0/3780", YES, YES),
     ],

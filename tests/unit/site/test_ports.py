@@ -78,6 +78,7 @@ def test_the_guess_has_high_ports_only_if_there_are_no_others() -> None:
     kernel = [listener(f"kernel 0.0.0.0:{port}", owners=()) for port in (2049, 41017)]
     assert guessed(*kernel, "rpc.mountd 0.0.0.0:20517", "agent 0.0.0.0:50000") == ["2049/tcp GUESSED"]
     assert guessed("sshd 0.0.0.0:22", "api 0.0.0.0:50051") == ["50051/tcp GUESSED"]
+    assert guessed("node_exporter :::9100", "api 0.0.0.0:50051") == ["50051/tcp GUESSED"]
 
 
 def test_the_guess_has_the_ports_of_a_tracked_program_that_lacks_the_vip() -> None:

@@ -113,6 +113,7 @@ def test_the_firewall(sockets: list[Listener | str], firewall: Firewall, expecte
         (["192.0.2.1:80", "0.0.0.0:8404"], ["service-address?"]),
         (["192.0.2.1:5432", listener("0.0.0.0:5000", OTHER)], ["service-address?"]),
         (["192.0.2.1:5432", listener("0.0.0.0:22", OTHER)], ["service-address"]),
+        (["192.0.2.1:80", listener(":::9100", OTHER), listener("0.0.0.0:10050", OTHER)], ["service-address"]),
         ([listener(":::80", ipv6_only=True)], ["service-address"]),
         ([listener("0.0.0.0:80", device="eth1")], ["service-address"]),
         ([listener("0.0.0.0:80", is_stuck=True)], ["service-stuck"]),
