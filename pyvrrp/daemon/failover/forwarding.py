@@ -60,7 +60,9 @@ class ForwardingTest:
             return
         gateway = read_gateways(self._config)[self._instances[0].name]
         self._is_gateway = gateway is Gateway.YES
-        if gateway >= Gateway.MAYBE or not self._has_ports:
+        # The ports of virtual servers show whether the new master forwards what they need.
+        probed_from = Gateway.MAYBE if self._config.virtual_servers else Gateway.UNLIKELY
+        if gateway >= probed_from or not self._has_ports:
             self._versions = versions
         for version in self._versions if self._is_gateway else ():
             if await _has_default_route(self._vips_of(version), self._config.vips):

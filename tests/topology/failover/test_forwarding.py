@@ -251,6 +251,20 @@ def test_docker_on_the_master_does_not_make_a_proxy_with_two_sides_a_gateway(lab
 
 
 @pytest.mark.release
+def test_the_probe_reports_what_a_gateway_with_docker_and_a_port_lacks(lab: Lab, run: Run) -> None:
+    lab.hosts["d1"].run_ip("link add docker0 type bridge")
+    with contextlib.ExitStack() as stack:
+        for host in lab.hosts.values():
+            with inside(host.namespace):
+                stack.enter_context(socket.create_server(("", 3128)))
+        start(lab, TWO_SIDES)
+        lab.hosts["d2"].set_sysctls(f"{FORWARD_4}=0")
+        status, output = run()
+    assert status == 0, output
+    assert "The other director does not forward IPv4" in output
+
+
+@pytest.mark.release
 @pytest.mark.parametrize("programs", [(OURS, "0.13.0"), ("0.13.0", OURS)], ids=["old backup", "old master"])
 def test_a_pair_with_an_earlier_release_gets_no_alarm(
     lab: Lab, run: Run, programs: tuple[str, str], monkeypatch: pytest.MonkeyPatch
