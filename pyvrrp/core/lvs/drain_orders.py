@@ -109,7 +109,9 @@ class Outcome(NamedTuple):
 
 def is_for_unknown_server(order: DrainOrder) -> bool:
     """Whether the order is pending only because the director lacks the server, so that it has no clients there."""
-    return order.refusal is not None and order.refusal.startswith(NOT_CONFIGURED)
+    if order.lacks_server is None:  # earlier releases say that only in words
+        return order.refusal is not None and order.refusal.startswith(NOT_CONFIGURED)
+    return order.lacks_server
 
 
 def apply_pending(
@@ -141,7 +143,10 @@ def apply_pending(
     results = []
     for order in orders:
         refusal = refusals.get(order)
-        results.append(replace(order, is_pending=bool(refusal), refusal=refusal) if order.is_pending else order)
+        if order.is_pending:
+            lacks_server = bool(refusal) and not drains.has_server_of(order)
+            order = replace(order, is_pending=bool(refusal), refusal=refusal, lacks_server=lacks_server)
+        results.append(order)
     return Outcome(tuple(results), drains.saved_form(orders))
 
 
@@ -183,6 +188,9 @@ class Drains:
             self._subjects.update(Subject(server, name) for name in names)
             if not self._limits[server].isdisjoint(names):
                 members.drain(server)
+
+    def has_server_of(self, order: DrainOrder) -> bool:
+        return subject_of(order) in self._subjects
 
     def is_drained(self, server: str, pool: Pool) -> bool:
         return self._members[pool].state_of(server) is ServerState.DRAINED
@@ -226,7 +234,7 @@ class Drains:
         refusals: dict[DrainOrder, str] = {}
         orders_in: defaultdict[Pool, list[DrainOrder]] = defaultdict(list)
         for order, pools in command.items():
-            if subject_of(order) not in self._subjects:
+            if not self.has_server_of(order):
                 where = " in that virtual server" if self.pools_of[order.server] else ""
                 refusals[order] = f"{NOT_CONFIGURED}{where}"
                 continue

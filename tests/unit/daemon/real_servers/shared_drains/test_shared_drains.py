@@ -12,7 +12,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.core.lvs.drain_orders import MAX_ORDERS
+from pyvrrp.core.lvs.drain_orders import MAX_ORDERS, NOT_CONFIGURED
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.commands import drain
 from pyvrrp.daemon.commands.overrides import renamed_values, with_overrides
@@ -157,6 +157,30 @@ def test_an_older_order_is_no_confirmation(time: int, answers: dict[str, str]) -
     receipts = Receipts([ORDER])
     receipts.add("there", OrderList((replace(ORDER, time=time),)))
     assert receipts.answers() == answers
+
+
+@pytest.mark.parametrize(
+    ("refusal", "lacks_server", "is_refused"),
+    [
+        ("other words", True, False),
+        (NOT_CONFIGURED, False, True),
+        ("the configuration does not have this server", None, False),
+        ("it is the last server", None, True),
+    ],
+)
+def test_a_director_without_the_server_refuses_nothing(refusal: str, lacks_server: bool | None, is_refused) -> None:
+    """Only for an earlier release do the words decide."""
+    receipts = Receipts([ORDER])
+    receipts.add("there", read_message(message(is_pending=True, refusal=refusal, lacks_server=lacks_server)))
+    assert bool(receipts.refusals) is is_refused
+
+
+@pytest.mark.parametrize(("server", "lacks_server"), [(ORDER.server, False), ("10.0.0.9:80", True)])
+async def test_a_director_says_whether_it_lacks_the_server(tmp_path: Path, server: str, lacks_server: bool) -> None:
+    director = SavingSupervisor(tmp_path)
+    await director.receive({DRAIN_ORDERS[0]: message(server=server)})
+    (order,) = read_message("".join(director.published.values())).orders
+    assert order.lacks_server is lacks_server
 
 
 async def test_orders_wait_until_the_saved_drains_are_read(tmp_path: Path) -> None:
