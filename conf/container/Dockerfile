@@ -16,11 +16,11 @@ RUN mkdir /package \
 
 FROM debian:trixie-slim
 COPY --from=build /package/pyvrrp_*.deb /tmp/
-# curl and dig (bind9-dnsutils) are for scripts that check a service.
+# curl, dig (bind9-dnsutils), and ip and ss (iproute2) are for scripts that check a service.
 # `pyvrrp doctor` needs both iptables and nftables to read the host's firewall.
 RUN apt-get update \
  && apt-get install --yes --no-install-recommends \
-        bind9-dnsutils ca-certificates curl iptables libnftables1 nftables /tmp/pyvrrp_*.deb \
+        bind9-dnsutils ca-certificates curl iproute2 iptables libnftables1 nftables /tmp/pyvrrp_*.deb \
  && rm -r /var/lib/apt/lists /tmp/pyvrrp_*.deb
 # With this variable, pyvrrp knows that it has neither the host's systemd nor its files.
 ENV PYVRRP_IMAGE=1

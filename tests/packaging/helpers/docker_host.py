@@ -22,7 +22,9 @@ _HOST_PACKAGES = (
     "systemd dbus iproute2 procps curl nftables bind9-dnsutils apt-utils python3-pip openssh-client openssh-server"
     " docker.io docker-cli docker-buildx docker-compose podman crun netavark"
 )
-_IMAGE_PACKAGES = "bind9-dnsutils ca-certificates curl dnsmasq-base git iptables nftables nginx passwd python3-pip"
+_IMAGE_PACKAGES = (
+    "bind9-dnsutils ca-certificates curl dnsmasq-base git iproute2 iptables nftables nginx passwd python3-pip"
+)
 _REQUIREMENTS = "conf/release/requirements.txt"
 _PREPARE_HOST = f"""
 apt-get update -q
