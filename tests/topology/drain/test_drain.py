@@ -77,6 +77,7 @@ def test_no_client_notices_the_handover_and_the_way_back(pair: Pair, lab: Lab, v
     second.close()
     status, output = ended(back)
     assert (status, "The drain is complete" in output) == (0, True), output
+    assert " 0 lost\nThese numbers count only connections. A drain copies no data" in output
 
     echo.stop_traffic()
     assert works(first)
