@@ -7,7 +7,6 @@ import socket
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import closing
 from ipaddress import IPv4Address, IPv6Address
-from operator import itemgetter
 from struct import Struct
 from typing import Final, NamedTuple, TypeAlias
 
@@ -19,6 +18,7 @@ from pyvrrp.net import Address
 from pyvrrp.wire.connections import Way
 
 _SOCK_DESTROY: Final = 21
+_LIST: Final = "list TCP sockets (kernel module tcp_diag)"
 _REQUEST: Final = Struct("=BB2xI48s")
 """struct inet_diag_req_v2: family, protocol, states, and the id of a socket."""
 _ANSWER: Final = Struct("=BBxB48s16xI")
@@ -40,7 +40,8 @@ _MIN_RETRIES: Final = 2
 """A client that has answered none of this many retransmissions seems to be gone."""
 _IPV4_MAPPED: Final = bytes(10) + b"\xff\xff"
 _NO_COOKIE: Final = b"\xff" * 8
-_NO_INODE: Final = 1 << 32
+_NO_INODE: Final = (1 << 32) - 1
+"""A socket that no program has accepted yet counts as the newest."""
 
 SocketId: TypeAlias = tuple[int, bytes]
 """The family and the id of a socket."""
@@ -75,22 +76,18 @@ def read_tcp_sockets(addresses: Collection[Address], *, with_closed: bool = Fals
     return found
 
 
-def read_waiting_clients(addresses: Collection[Address]) -> dict[Way, SocketId]:
-    """Return the sockets with one of these local addresses whose clients may wait for data. Raises KernelError.
+def read_waiting_clients(addresses: Collection[Address]) -> Iterator[tuple[int, Way, SocketId]]:
+    """Yield the sockets with one of these local addresses whose clients may wait for data. Raises KernelError.
 
-    They are in the order of their inodes, which is about the order of their age. This creates no address objects, so
-    it is several times faster than `read_tcp_sockets`.
+    Each begins with its inode, which is usually lower for an older socket. This keeps no list and creates no address
+    objects, so it is several times faster than `read_tcp_sockets`.
     """
-    wanted = {address.packed: address.packed for address in addresses}  # all connections share these objects
-    found = []
+    wanted = {address.packed for address in addresses}
     for body in _dump(addresses, _WAITING_STATES) if addresses else ():
         family, _, _, socket_id, inode = _ANSWER.unpack_from(body)
         port, client_port, local, remote = _ID.unpack(socket_id)
-        if (address := wanted.get(_unmapped(family, local))) is not None:
-            way = Way(_unmapped(family, remote), address, client_port, port)
-            found.append((inode or _NO_INODE, way, (family, socket_id)))
-    found.sort(key=itemgetter(0))
-    return {way: socket_id for _, way, socket_id in found}
+        if (address := _unmapped(family, local)) in wanted:
+            yield inode or _NO_INODE, Way(_unmapped(family, remote), address, client_port, port), (family, socket_id)
 
 
 def _filter(addresses: Collection[Address]) -> bytes:
@@ -115,7 +112,8 @@ def _dump(addresses: Collection[Address], states: int = _OPEN_STATES) -> Iterato
         for family in (socket.AF_INET, socket.AF_INET6):
             request = _REQUEST.pack(family, socket.IPPROTO_TCP, states, b"") + _filter(addresses)
             try:
-                yield from netlink.dump(SOCK_DIAG_BY_FAMILY, 0, request, "list TCP sockets (kernel module tcp_diag)")
+                for bodies in netlink.dump_in_parts(SOCK_DIAG_BY_FAMILY, request, _LIST):
+                    yield from bodies
             except KernelError:
                 if family == socket.AF_INET:  # a kernel may lack IPv6
                     raise

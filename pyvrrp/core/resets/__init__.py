@@ -7,6 +7,7 @@ numbers, and the kernel, which does not know the connection, resets it. The old 
 A connection is a `Way`: the addresses and ports of the packets from the client.
 
 - `situation`: what the decisions must know about this director
+- `connection_list`: many connections in little memory
 - `messages`: the lists, and what each director reports about itself
 - `own`: which connections this director lists, and when it closes them
 - `others`: the lists of the other directors, and which of their connections are broken

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
+from pyvrrp.core.resets.connection_list import ConnectionList
 from pyvrrp.core.resets.messages import Report, SharedList
 from pyvrrp.core.resets.others import OtherLists
 from pyvrrp.core.resets.own import OwnConnections
@@ -38,7 +39,7 @@ class Resets:
     @property
     def report(self) -> Report:
         held, is_testing = self.situation.held, self.situation.is_testing
-        return Report(held=held, listed=self.shared.vips, parts=self.shared.parts, is_testing=is_testing)
+        return Report(held=held, listed=self.shared.vips, is_testing=is_testing)
 
     @property
     def may_have_sockets(self) -> bool:
@@ -63,8 +64,8 @@ class Resets:
         self._note_local_clients(broken)
         self.others.expire(at, situation.followed | self._settled)
 
-    def list_sockets(self, at: Micros, sockets: Collection[Way]) -> dict[int, str]:
-        """Take the kernel's sockets, the oldest first. Returns the parts of the list that must be sent."""
+    def list_sockets(self, at: Micros, sockets: ConnectionList) -> dict[int, str]:
+        """Take the kernel's sockets. Returns the parts of the list that must be sent."""
         self.own.update(at, self.situation, sockets)
         return self.shared.update(self.own.all)
 

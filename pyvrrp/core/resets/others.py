@@ -39,7 +39,7 @@ class _Director:
         """Return the connections to these VIPs, except those that the last call has found too."""
         if vips == self.examined:
             return []
-        texts = [text for number, text in sorted(self.parts.items()) if number < self.report.parts] if vips else []
+        texts = self.parts.values() if vips else ()
         found = [way for text in texts for way in decode_part(text) if way.destination in vips]
         before, self.broken, self.examined = self.broken, set(found), vips
         return [way for way in found if way not in before]
@@ -57,8 +57,6 @@ class OtherLists:
         """Return whether the report has news."""
         director = self._find(at, peer)
         is_news = report != director.report or at - director.heard_at >= RECENT
-        if report.parts != director.report.parts:
-            director.examined = None
         director.report, director.heard_at = report, at
         director.outdated.clear()
         return is_news

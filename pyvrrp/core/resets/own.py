@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Container
+from collections.abc import Set as AbstractSet
 from typing import Final
 
+from pyvrrp.core.resets.connection_list import ConnectionList
 from pyvrrp.core.resets.situation import Situation
 from pyvrrp.units import SECOND, Micros
 from pyvrrp.wire.connections import Way
@@ -13,12 +15,13 @@ GRACE_TIME: Final[Micros] = 10 * SECOND
 """If no other director reports that it has the VIP, the connections wait this long for its return."""
 _DELIVERY_TIME: Final[Micros] = 10 * SECOND
 """A new master that has been connected for this long has received the whole list."""
+_OLDEST: Final = 0
 
 
 class OwnConnections:
     def __init__(self) -> None:
-        self.open: dict[Way, None] = {}
-        """Those that have a socket, the oldest first."""
+        self.open = ConnectionList()
+        """Those that had a socket at the last listing."""
         self._closed: dict[Way, Micros] = {}
         """Those that have ended while the VIP was gone, and when. Their clients have got no packet about that."""
         self._was_held: frozenset[bytes] = frozenset()
@@ -29,9 +32,18 @@ class OwnConnections:
         """Since when another director reports, without a break, that it is the master of a lost VIP."""
 
     @property
-    def all(self) -> dict[Way, object]:
+    def all(self) -> ConnectionList:
         """What a new master must know."""
-        return {**self._closed, **self.open}
+        if not self._closed:
+            return self.open
+        connections = self.open.filtered(lambda way: way not in self._closed)
+        for way in self._closed:
+            connections.add(_OLDEST, way)
+        return connections
+
+    @property
+    def has_open(self) -> bool:
+        return any(way not in self._closed for way in self.open)
 
     def follow(self, at: Micros, situation: Situation, taken: Container[bytes]) -> None:
         """Note which VIPs are gone. Other directors are the masters of those in `taken`."""
@@ -39,19 +51,22 @@ class OwnConnections:
         self._lost_at = {vip: self._lost_at.get(vip, at) for vip in lost}
         self._taken_at = {vip: self._taken_at.get(vip, at) for vip in lost if vip in taken}
 
-    def update(self, at: Micros, situation: Situation, sockets: Collection[Way]) -> None:
-        """Take a new listing of the kernel, which begins with the oldest socket."""
+    def update(self, at: Micros, situation: Situation, sockets: ConnectionList) -> None:
+        """Take a new listing of the kernel. While this director stays the master, no connection is decoded."""
         # A connection that arrives at a backup does not depend on which director is the master.
         on_backup = situation.permanent - situation.held - self._was_held
         self._was_held = situation.held
-        present = {way: None for way in self.open if way in sockets}
-        if len(present) < len(self.open):
-            gone = situation.vips - situation.held - situation.drained
-            self._closed |= {way: at for way in self.open if way.destination in gone and way not in present}
-        present |= {way: None for way in sockets if way not in present and way.destination not in on_backup}
-        if situation.permanent or situation.balanced_ports:
-            present = {way: None for way in present if not situation.survives_takeover(way)}
-        self.open = present
+        gone = situation.vips - situation.held - situation.drained
+        known = set(self._open_to(gone | on_backup))
+        if ended := {way for way in known if way.destination in gone}:
+            ended.difference_update(sockets, self._closed)
+            self._closed |= dict.fromkeys(ended, at)
+
+        def breaks_in_a_takeover(way: Way) -> bool:
+            return (way in known or way.destination not in on_backup) and not situation.survives_takeover(way)
+
+        has_exceptions = situation.permanent or situation.balanced_ports
+        self.open = sockets.filtered(breaks_in_a_takeover) if has_exceptions else sockets
         self._closed = {
             way: closed_at
             for way, closed_at in self._closed.items()
@@ -68,12 +83,15 @@ class OwnConnections:
             for vip, lost_at in self._lost_at.items()
             if at - lost_at >= (settle_time if vip in self._taken_at else GRACE_TIME)
         }
-        return [way for way in self.open if way.destination in vips] if vips else []
+        return [way for way in self._open_to(vips) if way not in self._closed]
+
+    def _open_to(self, vips: AbstractSet[bytes]) -> list[Way]:
+        if self.open.vips.isdisjoint(vips):
+            return []
+        return [way for way in self.open if way.destination in vips]
 
     def note_closed(self, at: Micros, connections: Collection[Way]) -> None:
-        for way in connections:
-            self.open.pop(way, None)
-            self._closed[way] = at
+        self._closed |= dict.fromkeys(connections, at)
 
     def take_closed(self, vips: Container[bytes]) -> list[Way]:
         """Return the closed connections of VIPs that have come back, and forget them."""

@@ -11,6 +11,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.core.resets.connection_list import ConnectionList
 from pyvrrp.core.resets.machine import Resets
 from pyvrrp.core.resets.messages import Report
 from pyvrrp.core.resets.schedule import BATCH_INTERVAL, BATCH_SIZE
@@ -55,7 +56,8 @@ class ResetRunner:
         """The device of each VIP."""
         self._machine = Resets()
         self._sender = Sender()
-        self._sockets: dict[Way, tcp_sockets.SocketId] = {}
+        self._socket_ids: dict[Way, tcp_sockets.SocketId] | None = None
+        """They are read only to close sockets, and are kept until the next survey."""
         self._changed = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
         self._survey_at = self._list_at = self._close_at = 0
@@ -99,7 +101,7 @@ class ResetRunner:
             if broken := self._machine.broken_sockets(at, is_stopping=True):
                 self._close(at, broken)
             is_over = (
-                not self._machine.own.open or not self._machine.others.has_connected(at) or _CLOSE in self._problems
+                not self._machine.own.has_open or not self._machine.others.has_connected(at) or _CLOSE in self._problems
             )
             if is_over or at >= end:
                 break
@@ -111,7 +113,7 @@ class ResetRunner:
         if self._task is not None:
             self._task.cancel()
             self._task = None
-        self._sender.remove_entries(None, self._sockets)
+        self._sender.remove_entries(None, self._machine.own.open)
 
     def _receive(self, peer: str, topic: str, text: str) -> None:
         if topic != RESET_REPORT and topic not in RESET_LISTS:
@@ -161,7 +163,7 @@ class ResetRunner:
         """Read the kernel, let the machine decide, and inform the other directors."""
         machine, before = self._machine, self._machine.situation
         self._survey_at = at + _HEARTBEAT
-        self._closing = []
+        self._closing, self._socket_ids = [], None
         situation = Situation()  # nothing is reset without facts
         with self._attempt(_READ):
             situation = self._read_situation()
@@ -195,21 +197,24 @@ class ResetRunner:
 
     def _list_sockets(self, at: Micros) -> None:
         timer = CpuTimer()
-        self._sockets = tcp_sockets.read_waiting_clients(list(map(ip_address, self._devices)))
-        for way in [way for way in self._sockets if PORT in (way.source_port, way.destination_port)]:
-            del self._sockets[way]  # the link looks after itself
-        parts = self._machine.list_sockets(at, self._sockets)
+        sockets = ConnectionList()
+        for inode, way, _ in tcp_sockets.read_waiting_clients(list(map(ip_address, self._devices))):
+            if PORT not in (way.source_port, way.destination_port):  # the link looks after itself
+                sockets.add(inode, way)
+        parts = self._machine.list_sockets(at, sockets)
         self._messages.publish({RESET_LISTS[number]: text for number, text in parts.items()})
         pause = max(_LISTING.pause(timer.seconds()), sum(map(len, parts.values())) / _LIST_BYTES_PER_SECOND)
         self._list_at = at + round(pause * SECOND)
         # A backup stops listing, and needs no entries.
-        self._sender.remove_entries(at if self._machine.situation.held else None, self._sockets)
+        self._sender.remove_entries(at if self._machine.situation.held else None, sockets)
 
     # The resets
 
     def _close(self, at: Micros, connections: list[Way]) -> None:
         with self._attempt(_CLOSE):
-            tcp_sockets.destroy([self._sockets[way] for way in connections])
+            if self._socket_ids is None:
+                self._socket_ids = _read_socket_ids(self._devices)
+            tcp_sockets.destroy([self._socket_ids[way] for way in connections if way in self._socket_ids])
             self._machine.note_closed(at, connections)
             self._newly_closed += len(connections)
 
@@ -217,7 +222,7 @@ class ResetRunner:
         if connections := self._machine.take_local_clients():
             with self._attempt(_CLOSE):
                 addresses = {address for way in connections for address in (way.source, way.destination)}
-                sockets = tcp_sockets.read_waiting_clients(list(map(ip_address, addresses)))
+                sockets = _read_socket_ids(addresses)
                 # If the server's end is here too, the client has connected again from the same port.
                 clients = [way.reverse() for way in connections if way not in sockets]
                 tcp_sockets.destroy([sockets[client] for client in clients if client in sockets])
@@ -273,6 +278,11 @@ class ResetRunner:
         if snapshot != self._snapshot:
             self._snapshot = snapshot
             send(RESET_STATE, to_json_text(snapshot))
+
+
+def _read_socket_ids(addresses: Iterable[bytes]) -> dict[Way, tcp_sockets.SocketId]:
+    sockets = tcp_sockets.read_waiting_clients(list(map(ip_address, addresses)))
+    return {way: socket_id for _, way, socket_id in sockets}
 
 
 def _packed(addresses: Iterable[str]) -> frozenset[bytes]:

@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import tracemalloc
+from collections.abc import Iterable
 from dataclasses import replace
 from ipaddress import ip_address
 
 import pytest
 
+from pyvrrp.core.resets.connection_list import ConnectionList
 from pyvrrp.core.resets.machine import Resets
 from pyvrrp.core.resets.messages import MAX_CONNECTIONS, Report, decode_part
 from pyvrrp.core.resets.schedule import BATCH_INTERVAL, Tickle
@@ -20,6 +23,14 @@ VIP, OTHER_VIP, OWN, CLIENT = (
 ONLY_VIP = frozenset({VIP})
 NOTHING = frozenset[bytes]()
 WAITER = Way(CLIENT, VIP, 40000, 5432)
+
+
+def listing(connections: Iterable[Way]) -> ConnectionList:
+    """The oldest comes first."""
+    sockets = ConnectionList()
+    for rank, way in enumerate(connections, 1):
+        sockets.add(rank, way)
+    return sockets
 
 
 class Director:
@@ -44,7 +55,7 @@ class Director:
         has_changed = self.situation.has_moved_since(self.machine.situation)
         self.machine.update(at, self.situation)
         if has_changed or (lists and self.machine.may_have_sockets):
-            self.parts |= self.machine.list_sockets(at, self.sockets)
+            self.parts |= self.machine.list_sockets(at, listing(self.sockets))
         broken = self.machine.broken_sockets(at)
         self.machine.note_closed(at, broken)
         self.closed += broken
@@ -273,7 +284,7 @@ def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: Site) -> None:
     site.run(1)
     site.move(site.b)
     site.run(1)
-    assert (site.b.told, site.a.closed) == ([], both_ends)
+    assert (site.b.told, set(site.a.closed)) == ([], set(both_ends))
 
 
 def test_each_director_closes_the_socket_of_its_own_client(site: Site) -> None:
@@ -314,7 +325,7 @@ def test_many_clients_are_told_in_time_and_the_packets_are_paced(site: Site) -> 
     site.move(site.b)
     began = site.at
     site.run(6)
-    assert site.b.told == many(20_000)
+    assert sorted(site.b.told) == many(20_000)
     assert sum(at < began + 2 * SECOND for at, _ in site.b.tickles) <= 2 * 5000
 
 
@@ -322,8 +333,32 @@ def test_many_clients_are_told_in_time_and_the_packets_are_paced(site: Site) -> 
 def test_beyond_the_limit_the_oldest_come_first() -> None:
     machine, connections = Resets(), many(MAX_CONNECTIONS + 2)
     machine.update(0, Situation(vips=ONLY_VIP, held=ONLY_VIP))
-    machine.list_sockets(0, dict.fromkeys(connections[:-1]))
-    assert machine.list_sockets(0, dict.fromkeys(reversed(connections))) == {}
+    parts = machine.list_sockets(0, listing(connections[:-1]))
+    assert sorted(way for text in parts.values() for way in decode_part(text)) == connections[:MAX_CONNECTIONS]
+    assert machine.list_sockets(0, listing(connections)) == {}
     assert (len(machine.shared), machine.shared.left_out) == (MAX_CONNECTIONS, 2)
-    (changed,) = machine.list_sockets(0, dict.fromkeys(reversed(connections[1:]))).values()
-    assert connections[-2] in decode_part(changed)
+    changed = machine.list_sockets(0, listing(connections[1:])).values()
+    assert len(changed) <= 2, "only the parts of the ended and of the added connection"
+    assert any(connections[-2] in decode_part(text) for text in changed)
+
+
+def test_the_first_list_of_a_process_replaces_all_parts_of_the_one_before(site: Site) -> None:
+    site.a.machine, site.a.sockets = Resets(), {(other := WAITER._replace(source_port=40001)): None}
+    site.run(2)
+    site.a.is_running = False
+    site.move(site.b)
+    site.run(2)
+    assert site.b.told == [other]
+
+
+@pytest.mark.slow
+def test_the_list_of_a_busy_master_needs_little_memory() -> None:
+    machine, connections = Resets(), many(MAX_CONNECTIONS)
+    machine.update(0, Situation(vips=frozenset({VIP, OTHER_VIP}), held=ONLY_VIP))
+    tracemalloc.start()
+    try:
+        machine.list_sockets(0, listing(connections))
+        size, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert size < 2 * 2**20

@@ -11,7 +11,8 @@ import pytest
 from scapy.layers.inet import IP, TCP
 from scapy.layers.inet6 import IPv6
 
-from pyvrrp.core.resets.messages import PART_SIZE, PARTS, Report, decode_part, encode_part
+from pyvrrp.core.resets.connection_list import PARTS, RECORDS
+from pyvrrp.core.resets.messages import PART_SIZE, Report, decode_part, encode_part
 from pyvrrp.daemon.connections.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RESET_REPORT, Messages
 from pyvrrp.daemon.connections.place import resets_connections
 from pyvrrp.observe.status import ResetsSnapshot
@@ -59,8 +60,9 @@ def test_only_a_director_with_the_key_is_heard_and_relayed(topic: str, has_key: 
 
 def test_each_part_fits_into_a_relayed_message() -> None:
     connections = [way(f"2001:db8::{number:x}", "2001:db8::a") for number in range(PART_SIZE)]
-    assert len(encode_part(connections)) <= MAX_MESSAGE_LENGTH
-    assert decode_part(encode_part(connections)) == connections
+    text = encode_part([RECORDS[16].pack(*connection) for connection in connections])
+    assert len(text) <= MAX_MESSAGE_LENGTH
+    assert decode_part(text) == connections
     assert len(RESET_LISTS) == PARTS
 
 
