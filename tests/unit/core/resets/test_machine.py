@@ -33,7 +33,7 @@ def listing(connections: Iterable[Way]) -> ConnectionList:
     return sockets
 
 
-class Director:
+class ResettingDirector:
     def __init__(self, name: str) -> None:
         self.name = name
         self.machine = Resets()
@@ -64,12 +64,12 @@ class Director:
         self.tickles += [(at, tickle) for tickle in self.machine.take_tickles(at)]
 
 
-class Site:
+class ResettingSite:
     """a is the master of VIP, and has a waiting client."""
 
     def __init__(self) -> None:
         self.at = 1000 * SECOND
-        self.a, self.b, self.c = self.directors = [Director(name) for name in "abc"]
+        self.a, self.b, self.c = self.directors = [ResettingDirector(name) for name in "abc"]
         self._sent: dict[tuple[str, str, int], str] = {}
         self.a.set(held=ONLY_VIP)
         self.a.sockets[WAITER] = None
@@ -87,7 +87,7 @@ class Site:
                     if receiver is not sender:
                         self._send(sender, receiver)
 
-    def _send(self, sender: Director, receiver: Director) -> None:
+    def _send(self, sender: ResettingDirector, receiver: ResettingDirector) -> None:
         for number, text in sender.parts.items():
             if self._sent.get(key := (sender.name, receiver.name, number)) is not text:
                 self._sent[key] = text
@@ -95,7 +95,7 @@ class Site:
         report = Report.decode(sender.machine.report.encode(self.at))
         receiver.machine.others.receive_report(self.at, sender.name, report)
 
-    def move(self, to: Director | None) -> None:
+    def move(self, to: ResettingDirector | None) -> None:
         for director in self.directors:
             director.set(held=ONLY_VIP if director is to else NOTHING)
 
@@ -104,11 +104,11 @@ class Site:
 
 
 @pytest.fixture
-def site() -> Site:
-    return Site()
+def site() -> ResettingSite:
+    return ResettingSite()
 
 
-def test_a_planned_failover_tells_both_ends_once(site: Site) -> None:
+def test_a_planned_failover_tells_both_ends_once(site: ResettingSite) -> None:
     newest = WAITER._replace(source_port=40001)
     site.a.sockets[newest] = None
     site.move(site.b)
@@ -122,7 +122,7 @@ def test_a_planned_failover_tells_both_ends_once(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_a_backup_that_takes_over_long_after_a_power_loss(site: Site) -> None:
+def test_a_backup_that_takes_over_long_after_a_power_loss(site: ResettingSite) -> None:
     """It was in FAULT until somebody promoted its database."""
     site.a.is_running = False
     site.run(70)
@@ -132,7 +132,7 @@ def test_a_backup_that_takes_over_long_after_a_power_loss(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_an_old_list_does_not_count_if_the_vip_had_a_master(site: Site) -> None:
+def test_an_old_list_does_not_count_if_the_vip_had_a_master(site: ResettingSite) -> None:
     """The link has failed, so the master could not announce its failover test."""
     site.a.is_connected = False
     site.b.set(followed=ONLY_VIP)
@@ -143,7 +143,7 @@ def test_an_old_list_does_not_count_if_the_vip_had_a_master(site: Site) -> None:
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(9, []), (11, [WAITER])])
-def test_the_vip_returns_without_another_master(site: Site, seconds: int, expected: list[Way]) -> None:
+def test_the_vip_returns_without_another_master(site: ResettingSite, seconds: int, expected: list[Way]) -> None:
     site.move(None)
     site.run(seconds)
     site.move(site.a)
@@ -151,7 +151,7 @@ def test_the_vip_returns_without_another_master(site: Site, seconds: int, expect
     assert site.a.closed == site.a.told == expected
 
 
-def test_a_socket_that_its_program_closes_after_the_vip_has_gone(site: Site) -> None:
+def test_a_socket_that_its_program_closes_after_the_vip_has_gone(site: ResettingSite) -> None:
     site.move(None)
     site.a.sockets.clear()
     site.run(2)
@@ -160,7 +160,7 @@ def test_a_socket_that_its_program_closes_after_the_vip_has_gone(site: Site) -> 
     assert site.b.told == [WAITER]
 
 
-def test_a_connection_that_has_ended_is_not_told(site: Site) -> None:
+def test_a_connection_that_has_ended_is_not_told(site: ResettingSite) -> None:
     site.a.sockets.clear()
     site.run(1)
     site.move(site.b)
@@ -168,7 +168,7 @@ def test_a_connection_that_has_ended_is_not_told(site: Site) -> None:
     assert site.is_quiet()
 
 
-def test_only_the_connections_of_the_moved_vip_are_told(site: Site) -> None:
+def test_only_the_connections_of_the_moved_vip_are_told(site: ResettingSite) -> None:
     site.a.set(held=frozenset({VIP, OTHER_VIP}))
     site.a.sockets[Way(bytes(15) + b"\1", OTHER_VIP, 40000, 443)] = None
     site.run(1)
@@ -178,7 +178,7 @@ def test_only_the_connections_of_the_moved_vip_are_told(site: Site) -> None:
     assert site.b.told == site.a.closed == [WAITER]
 
 
-def test_a_drain_keeps_its_connections_until_it_fails(site: Site) -> None:
+def test_a_drain_keeps_its_connections_until_it_fails(site: ResettingSite) -> None:
     site.a.set(drained=ONLY_VIP, permanent=ONLY_VIP)
     site.b.set(drained=ONLY_VIP)
     site.move(site.b)
@@ -191,7 +191,7 @@ def test_a_drain_keeps_its_connections_until_it_fails(site: Site) -> None:
 
 
 @pytest.mark.slow
-def test_a_test_keeps_the_connections_of_its_director_and_tells_those_of_the_other(site: Site) -> None:
+def test_a_test_keeps_the_connections_of_its_director_and_tells_those_of_the_other(site: ResettingSite) -> None:
     during_test = WAITER._replace(source_port=40001)
     site.a.set(is_testing=True)
     site.move(site.c)
@@ -207,7 +207,7 @@ def test_a_test_keeps_the_connections_of_its_director_and_tells_those_of_the_oth
 
 
 @pytest.mark.parametrize("has_power", [True, False])
-def test_a_test_that_does_not_take_the_vip_back(site: Site, has_power: bool) -> None:
+def test_a_test_that_does_not_take_the_vip_back(site: ResettingSite, has_power: bool) -> None:
     site.a.set(is_testing=True)
     site.move(site.b)
     site.run(3)
@@ -218,7 +218,7 @@ def test_a_test_that_does_not_take_the_vip_back(site: Site, has_power: bool) -> 
 
 
 @pytest.mark.parametrize(("seconds", "expected"), [(9, []), (11, [WAITER])])
-def test_a_split_brain(site: Site, seconds: int, expected: list[Way]) -> None:
+def test_a_split_brain(site: ResettingSite, seconds: int, expected: list[Way]) -> None:
     site.b.set(held=ONLY_VIP)
     site.run(0.2)
     site.b.is_connected = False  # two masters have no link
@@ -228,7 +228,7 @@ def test_a_split_brain(site: Site, seconds: int, expected: list[Way]) -> None:
     assert (site.b.told, site.a.closed) == (expected, [])
 
 
-def test_a_backup_that_was_cut_off_tells_again_at_the_real_takeover(site: Site) -> None:
+def test_a_backup_that_was_cut_off_tells_again_at_the_real_takeover(site: ResettingSite) -> None:
     site.b.is_connected = False
     site.run(4)
     site.b.set(held=ONLY_VIP)
@@ -251,7 +251,7 @@ def test_a_backup_that_was_cut_off_tells_again_at_the_real_takeover(site: Site) 
         pytest.param({"permanent": ONLY_VIP}, WAITER._replace(source=OWN), id="local client with the VIP on lo"),
     ],
 )
-def test_connections_that_survive_a_takeover(site: Site, changes: dict[str, object], connection: Way) -> None:
+def test_connections_that_survive_a_takeover(site: ResettingSite, changes: dict[str, object], connection: Way) -> None:
     site.a.set(**changes)
     site.a.sockets = {connection: None}
     site.run(1)
@@ -260,7 +260,7 @@ def test_connections_that_survive_a_takeover(site: Site, changes: dict[str, obje
     assert site.is_quiet()
 
 
-def test_a_director_with_the_vip_on_lo_resets_only_what_it_accepted_as_master(site: Site) -> None:
+def test_a_director_with_the_vip_on_lo_resets_only_what_it_accepted_as_master(site: ResettingSite) -> None:
     site.a.set(permanent=ONLY_VIP)
     site.move(site.b)
     site.run(0.2)
@@ -269,7 +269,7 @@ def test_a_director_with_the_vip_on_lo_resets_only_what_it_accepted_as_master(si
     assert site.b.told == site.a.closed == [WAITER]
 
 
-def test_a_client_that_is_back_on_the_same_port_gets_no_more_tickles(site: Site) -> None:
+def test_a_client_that_is_back_on_the_same_port_gets_no_more_tickles(site: ResettingSite) -> None:
     site.a.is_running = False
     site.move(site.b)
     site.run(0.8)
@@ -278,7 +278,7 @@ def test_a_client_that_is_back_on_the_same_port_gets_no_more_tickles(site: Site)
     assert len(site.b.tickles) == 1
 
 
-def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: Site) -> None:
+def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: ResettingSite) -> None:
     both_ends = [Way(VIP, VIP, 40000, 5432), Way(VIP, VIP, 5432, 40000)]
     site.a.sockets = dict.fromkeys(both_ends)
     site.run(1)
@@ -287,7 +287,7 @@ def test_a_client_that_connects_from_the_vip_gets_no_tickle(site: Site) -> None:
     assert (site.b.told, set(site.a.closed)) == ([], set(both_ends))
 
 
-def test_each_director_closes_the_socket_of_its_own_client(site: Site) -> None:
+def test_each_director_closes_the_socket_of_its_own_client(site: ResettingSite) -> None:
     on_a, on_b = WAITER._replace(source=OWN), WAITER._replace(source=ip_address("192.0.2.2").packed)
     site.b.set(addresses=frozenset({on_b.source}))
     site.a.sockets |= dict.fromkeys((on_a, on_b))
@@ -296,7 +296,7 @@ def test_each_director_closes_the_socket_of_its_own_client(site: Site) -> None:
     assert [director.machine.take_local_clients() for director in site.directors] == [[on_a], [on_b], []]
 
 
-def test_the_vip_leaves_its_device_after_the_state_has_changed(site: Site) -> None:
+def test_the_vip_leaves_its_device_after_the_state_has_changed(site: ResettingSite) -> None:
     """For a moment, it looks like a VIP on lo."""
     site.a.set(held=NOTHING, permanent=ONLY_VIP, balances_marks=True)
     site.run(0.1)
@@ -306,7 +306,7 @@ def test_the_vip_leaves_its_device_after_the_state_has_changed(site: Site) -> No
     assert site.b.told == site.a.closed == [WAITER]
 
 
-def test_a_reload_that_removes_the_vip_resets_nothing(site: Site) -> None:
+def test_a_reload_that_removes_the_vip_resets_nothing(site: ResettingSite) -> None:
     site.a.set(vips=frozenset({OTHER_VIP}), held=NOTHING)
     site.a.sockets.clear()  # the listing has only the VIPs
     site.run(12)
@@ -318,7 +318,7 @@ def many(count: int) -> list[Way]:
 
 
 @pytest.mark.slow
-def test_many_clients_are_told_in_time_and_the_packets_are_paced(site: Site) -> None:
+def test_many_clients_are_told_in_time_and_the_packets_are_paced(site: ResettingSite) -> None:
     site.a.sockets = dict.fromkeys(many(20_000))
     site.run(1)
     site.a.is_running = False
@@ -342,7 +342,7 @@ def test_beyond_the_limit_the_oldest_come_first() -> None:
     assert any(connections[-2] in decode_part(text) for text in changed)
 
 
-def test_the_first_list_of_a_process_replaces_all_parts_of_the_one_before(site: Site) -> None:
+def test_the_first_list_of_a_process_replaces_all_parts_of_the_one_before(site: ResettingSite) -> None:
     site.a.machine, site.a.sockets = Resets(), {(other := WAITER._replace(source_port=40001)): None}
     site.run(2)
     site.a.is_running = False

@@ -89,7 +89,7 @@ def nat(server: Any, client: Any = CLIENT) -> Connection:
 def test_each_connection_is_counted(
     monkeypatch: pytest.MonkeyPatch, facts: dict[str, Any], kept: int, cause: str
 ) -> None:
-    monkeypatch.setattr(tcp_sockets, "_dump", lambda _: facts.get("sockets", [sock()]))
+    monkeypatch.setattr(tcp_sockets, "_dump", lambda *_: facts.get("sockets", [sock()]))
     monkeypatch.setattr(conntrack.Conntrack, "read_translated", lambda *_, **__: facts.get("nat", []))
     fake_connections(monkeypatch, [["TCP", "C0000232", "D431", "C000020A", "0050", "C0000201", "0050"]])
     monkeypatch.setattr(clients, "Containers", lambda _: {CONTAINER.packed})
@@ -109,7 +109,7 @@ def test_a_program_stops_during_a_count(
 ) -> None:
     before = {9: Listener(protocol="tcp", address=VIP, port=80)}
     monkeypatch.setattr(clients, "read_listeners", MagicMock(side_effect=[before, {}]))
-    monkeypatch.setattr(tcp_sockets, "_dump", lambda _: sockets)
+    monkeypatch.setattr(tcp_sockets, "_dump", lambda *_: sockets)
     assert clients.count(NETWORK, OFFER, None, {}, with_nat=False).all_listeners == listeners
 
 
