@@ -31,9 +31,7 @@ def checked_virtual_servers(config: Config) -> list[tuple[Members, list[VirtualS
 
     The addresses of a firewall mark are in the firewall. So its instance is known only if all instances move together.
     """
-    single = {instance.name: instance for instance in config.vrrp_instances}
-    groups = [tuple(single.pop(name) for name in group.members if name in single) for group in config.vrrp_sync_groups]
-    groups = [*filter(None, groups), *((instance,) for instance in single.values())]
+    groups = [group.members for group in config.failover_groups]
     owners: defaultdict[Address, set[int]] = defaultdict(set)
     for number, members in enumerate(groups):
         for member in members:

@@ -22,8 +22,7 @@ class Sides(NamedTuple):
 
 def separate_sides(config: Config, subnets: Mapping[str, Collection[Network]]) -> dict[Sides, set[Address]]:
     """Returns such instances, with the real servers that need both. `subnets` are those of each device."""
-    group_of = {instance.name: instance.name for instance in config.vrrp_instances}
-    group_of |= {member: group.members[0] for group in config.vrrp_sync_groups for member in group.members}
+    group_of = {name: group.members[0].name for name, group in config.groups_by_member().items()}
     if len(set(group_of.values())) < 2:
         return {}
     owners = {vip.address: instance.name for instance in config.vrrp_instances for vip in instance.addresses}
