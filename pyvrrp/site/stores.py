@@ -158,6 +158,7 @@ class _StoreSockets:
     def __init__(self, config: Config, sockets: ServiceSockets, in_use: Collection[tuple[Address, int]]) -> None:
         self._sockets, self._in_use = sockets, in_use
         tcp = [listener for listener in sockets.all if listener.protocol == "tcp"]
+        self._ports = {listener.port for listener in tcp}
         self._by_address: dict[Address | None, list[tuple[Listener, _Store]]] = {}
         """Those on a wildcard address have the key None."""
         for listener in tcp:
@@ -197,7 +198,9 @@ class _StoreSockets:
 
         A web server or a proxy is the service instead, if the store can be its cache or only its status is tracked.
         """
-        if any(_finds(target, listener, store) for target in targets):
+        # A client program counts as a check of the default port, although its options or its socket can lead elsewhere.
+        has_other_port = store.port not in self._ports and any(target.port == store.port for target in targets)
+        if has_other_port or any(_finds(target, listener, store) for target in targets):
             return store is not _REDIS or not self._has_frontend(vip, targets)
         return any(target.port == store.status_port for target in targets) and not self._has_frontend(vip, targets)
 
