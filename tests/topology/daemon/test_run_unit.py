@@ -225,6 +225,7 @@ def test_a_unit_that_does_not_start_is_shown(lab: Lab, units: Units) -> None:
     lab.start("d1", OURS, instance(priority=100, more="run_unit broken"))
     daemon = lab.daemons["d1"]
     shown = {"owner": "VI_1", "unit": "broken.service", "is_well": False, "text": "should run, but is failed"}
+    shown["phase"] = "failed"
     lab.until(lambda: daemon.show()["units"] == [shown], what="the status says it")
     assert lab.holders() == ["d1"], "the election does not depend on the unit"
     lab.until(lambda: units.calls.count("StartUnit broken.service") > 2, what="it is tried again")
