@@ -283,8 +283,13 @@ class ConnectionsProcess(StateFollower):
             messages=(),
             devices=(),
             binding_pools=(),
-            resets=None,
         )
+
+    def encode_undo(self, undo: DirectorPlace) -> str:
+        """The cleanup needs no `resets`, and the helper of 0.14.0 refuses a field that it does not know."""
+        fields = json.loads(super().encode_undo(undo))
+        del fields["resets"]
+        return json.dumps(fields)
 
     def privileges(self, desired: DirectorPlace) -> frozenset[str]:
         """Both keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
