@@ -39,6 +39,8 @@ _LIST_BYTES_PER_SECOND: Final = 400_000
 """The link carries 1 MB of messages a second. Those of a drain must not wait behind the lists."""
 _STOP_TIME: Final[Micros] = 3 * SECOND
 """How long a master that stops waits for the report of its successor."""
+_CLOSE_RETRY_TIME: Final[Micros] = MINUTE
+"""Each attempt lists all sockets, and a kernel without CONFIG_INET_DIAG_DESTROY always refuses."""
 _POLL_SECONDS: Final = 0.05
 _SAME_TAKEOVER: Final[Micros] = 15 * SECOND
 """The newest connections of the old master can arrive this much later than the others."""
@@ -62,6 +64,7 @@ class ResetRunner:
         self._task: asyncio.Task[None] | None = None
         self._survey_at = self._list_at = self._close_at = 0
         """When the addresses must be read, when the sockets must be listed, and when the next ones may be closed."""
+        self._retry_close_at: Micros = 0
         self._closing: list[Way] = []
         """The sockets that wait for their turn."""
         self._newly_told = self._newly_closed = 0
@@ -139,11 +142,13 @@ class ResetRunner:
         machine = self._machine
         if at >= self._survey_at or at >= (machine.settles_at or self._survey_at):
             self._survey(at)
-            self._closing = machine.broken_sockets(at)
+            if at >= self._retry_close_at:
+                self._closing = machine.broken_sockets(at)
         if self._closing and at >= self._close_at:
             self._close(at, self._closing[:BATCH_SIZE])
-            self._closing = [] if _CLOSE in self._problems else self._closing[BATCH_SIZE:]
-            self._close_at = at + BATCH_INTERVAL
+            self._closing, self._close_at = self._closing[BATCH_SIZE:], at + BATCH_INTERVAL
+            if _CLOSE in self._problems:
+                self._closing, self._retry_close_at = [], at + _CLOSE_RETRY_TIME
         if not self._closing:
             self._close_local_clients()
             self._log_closed()
