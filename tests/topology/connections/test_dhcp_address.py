@@ -34,6 +34,7 @@ from tests.topology.helpers.provider import (
     Provider,
     reaches,
 )
+from tests.topology.helpers.waiting_clients import KEYWORD, LINK, is_established
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)]
 
@@ -136,6 +137,25 @@ def test_the_provider_gives_another_address_and_the_first_director_returns(lab: 
     command(lab, "d2", "failover", "VI_1")
     provider.until_online("d1", OTHER)
     lab.until(lambda: reaches(lab.hosts["d2"]), what="d2 reaches the Internet through d1")
+
+
+@pytest.mark.release
+def test_a_stop_with_reset_broken_connections(lab: Lab, provider: Provider) -> None:
+    """Both keywords need CAP_NET_RAW in the same helper, and both have work at a stop."""
+    provider.serve("dnsmasq")
+    for name in lab.hosts:
+        provider.start(name, SLOW, LINK.removeprefix("keep_connections"), KEYWORD)
+        provider.until_online("d1")
+    lab.until(lambda: lab.daemons["d2"].count_connected() == 1, what="the directors are connected")
+    lab.hosts["d1"].run("nft", "flush ruleset")
+    with inside(lab.hosts["d1"].namespace):
+        listener = socket.create_server((GATEWAY, PORT))
+    with inside(provider.client.namespace):
+        client = socket.create_connection((GATEWAY, PORT))
+    with listener, client, listener.accept()[0] as server:
+        lab.stop("d1")
+        provider.until_online("d2")
+        lab.until(lambda: not is_established(client) and not is_established(server), what="both ends are reset")
 
 
 @pytest.mark.release
