@@ -6,7 +6,7 @@
 | the configuration of each director | `pair` |
 | --server: the virtual servers; what is known about the service behind a port | `pool`, `ports` |
 | --server: which ports form one pool | `port_groups` |
-| --service: the tracker for a service that runs on each director | `service` |
+| --service: the tracker for a service that runs on each director; where Patroni's API listens | `service`, `patroni` |
 | the notes and the next steps that it prints | `steps` |
 """
 
