@@ -1,7 +1,8 @@
 """What `reset_broken_connections` gains and costs: .venv/bin/python -m tests.bench.resets clients|many [options]
 
 `clients` prints how long real clients need to notice a failover, beside keepalived. `many` opens many connections,
-prints the CPU time of the master with and without the keyword, and how long the resets take after a power loss.
+prints the CPU time of the master with and without the keyword, how long the resets take after a power loss, and
+whether they delay an advertisement.
 """
 
 from __future__ import annotations
@@ -11,20 +12,22 @@ import multiprocessing
 import os
 import resource
 import socket
+import struct
 import tempfile
 import time
 from collections import deque
-from contextlib import ExitStack, closing
-from itertools import count
+from contextlib import ExitStack, closing, suppress
+from itertools import count, pairwise
 from multiprocessing.synchronize import Semaphore
 from pathlib import Path
 
 from tests.bench.usage import running
 from tests.topology.helpers.commands import until_reloaded
-from tests.topology.helpers.lab import VIP, Lab
+from tests.topology.helpers.lab import CALM, VIP, Lab
 from tests.topology.helpers.net import Host, inside
 from tests.topology.helpers.real_waiters import CLIENTS, EVENTS, RealWaiters
 from tests.topology.helpers.routed_network import VIP_6
+from tests.topology.helpers.tap import SO_TIMESTAMPNS, VRRP_PROTOCOL, receive_with_time
 from tests.topology.helpers.waiting_clients import KEYWORD, WaitingSite
 from tests.waiting import until
 
@@ -80,6 +83,24 @@ def cpu_share(host: Host, seconds: float) -> float:
     return (running(host) - before) / seconds
 
 
+def listen_for_advertisements(host: Host) -> socket.socket:
+    """The tap of the lab would overflow, because it also gets the packets of the connections."""
+    with inside(host.namespace):
+        sock = socket.socket(socket.AF_INET, socket.SOCK_RAW | socket.SOCK_NONBLOCK, VRRP_PROTOCOL)
+    sock.setsockopt(socket.SOL_SOCKET, SO_TIMESTAMPNS, 1)
+    membership = struct.pack("=4s4xi", socket.inet_aton("224.0.0.18"), host.index("eth0"))
+    sock.setsockopt(socket.IPPROTO_IP, socket.IP_ADD_MEMBERSHIP, membership)
+    return sock
+
+
+def read_arrival_times(sock: socket.socket) -> list[float]:
+    times = []
+    with suppress(BlockingIOError):
+        while True:
+            times.append(receive_with_time(sock, 2048)[1])
+    return times
+
+
 def measure_many(number: int, per_second: float, seconds: float, vip: str) -> None:
     with tempfile.TemporaryDirectory() as directory, closing(Lab(Path(directory))) as lab, ExitStack() as stack:
         site = WaitingSite(lab, stack)
@@ -108,6 +129,7 @@ def measure_many(number: int, per_second: float, seconds: float, vip: str) -> No
             print(f"{role}: {without[name]:.1%} of a CPU without the keyword, {share:.1%} with it", flush=True)
         print(site.resets("d1").view.text)
         site.network.power_off("d1")
+        advertisements = stack.enter_context(listen_for_advertisements(site.network.router))
         until(lambda: lab.hosts["d2"].holds(vip), "d2 takes over")
         began = last_reset = time.monotonic()
         left, before = count_established(site.network.client), running(lab.hosts["d2"])
@@ -118,6 +140,8 @@ def measure_many(number: int, per_second: float, seconds: float, vip: str) -> No
         cpu = running(lab.hosts["d2"]) - before
         print(f"the last reset came {last_reset - began:.1f} s after the takeover; {left:,} of {number:,} still wait")
         print(f"the new master needed {cpu:.1f} s of CPU time")
+        delays = [later - earlier - CALM for earlier, later in pairwise(read_arrival_times(advertisements))]
+        print(f"its next {len(delays)} advertisements were at most {max(delays, default=0) * 1000:.1f} ms late")
 
 
 def main() -> None:
