@@ -44,6 +44,9 @@ def play(monkeypatch):
         def use_pools(self, pools):
             steps[-1].extend(pools)
 
+        async def send_last_changes(self):
+            steps[-1].append("last copies")
+
         async def stop(self, *, taken_over):
             steps[-1].append("keep copies" if taken_over else "stop")
             return {}
@@ -94,8 +97,14 @@ async def test_the_uplink_comes_first_at_a_takeover_and_goes_last(play) -> None:
         ["release", "Backup"],
         ["take", "keep copies", "Master"],
         ["stop", "release", "Backup"],
-        ["stop", "remove", "restore"],
+        ["remove", "restore", "stop"],
     ]
+
+
+async def test_the_copies_and_the_uplink_do_not_wait_for_the_resets_at_a_stop(play) -> None:
+    """The resets wait for the takeover. A copy that arrived after it would come too late for the next packet."""
+    steps = await play(Task(True, "eth1", resets=ResetSettings()))
+    assert steps[-1] == ["last copies", "remove", "restore", "close sockets", "stop"]
 
 
 async def test_the_checkers_stop_after_the_last_connections_are_copied(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -129,7 +138,11 @@ async def test_a_backup_learns_of_new_pools_without_a_restart(play) -> None:
 
 
 async def test_a_new_message_does_not_restart_the_role(play) -> None:
-    assert await play(Task(True), Task(True, messages=(("status", "new"),))) == [["Master"], [], ["stop"]]
+    assert await play(Task(True), Task(True, messages=(("status", "new"),))) == [
+        ["Master"],
+        [],
+        ["last copies", "stop"],
+    ]
     program.Messages().publish.assert_called_with({"status": "new"})
 
 
