@@ -7,10 +7,13 @@ import errno
 import json
 import os
 import socket
+import subprocess
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, cast
 from unittest.mock import Mock
 
@@ -31,9 +34,11 @@ from pyvrrp.daemon.processes.messages import NoteCopies
 from pyvrrp.errors import WireError
 from pyvrrp.kernel.conntrack import parse
 from pyvrrp.kernel.errors import kernel_error
+from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, decode, encode, frames, key, message, records
+from tests.releases import VERSIONS, unpack
 from tests.unit.config.helpers.files import source
 from tests.unit.helpers.ports import reserved_port
 from tests.unit.kernel.helpers.samples import ESTABLISHED as STATE
@@ -819,3 +824,24 @@ def test_a_master_ends_without_a_traceback(caplog: pytest.LogCaptureFixture) -> 
 
     asyncio.run(run())
     assert caplog.text == ""
+
+
+READ_AS_THE_HELPER = """import json, sys
+from pyvrrp.daemon.connections.place import DirectorPlace
+from pyvrrp.observe.codec import from_json
+print(from_json(DirectorPlace, json.load(sys.stdin)).is_balancer)
+"""
+
+
+@pytest.mark.slow
+def test_the_helper_of_0_14_0_reads_the_saved_cleanup_task(tmp_path: Path) -> None:
+    """It gets that task after a kill and a downgrade."""
+    workers = Mock(snapshot=lambda _: json.dumps({"instances": [STATE_OF_V]}).encode())
+    instance = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
+    server = "virtual_server 192.0.2.11 80 {\nlb_algo rr\nreal_server 192.0.2.21 80 {\n}\n}\n"
+    ConnectionsProcess(workers, Mock(), Mock()).configure(load(source(instance + server)).config)
+    saved = workers.run_helper.call_args.args[1].undo
+    assert from_json(DirectorPlace, json.loads(saved), lenient=True).resets is None
+    (commit,) = (commit for commit, version in VERSIONS.items() if version == "0.14.0")
+    command = [sys.executable, "-c", READ_AS_THE_HELPER]
+    assert subprocess.check_output(command, input=saved, cwd=unpack(commit, tmp_path / "old")) == b"True\n"
