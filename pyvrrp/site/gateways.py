@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.kernel.forwarding import disabled_sysctl, is_guest_bridge, is_vpn_device
 from pyvrrp.net import ADMIN_PORTS
+from pyvrrp.site.temporary_ports import EPHEMERAL
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.listeners import Listener
@@ -26,7 +27,6 @@ _OWN_PORTS: Final = frozenset({3780, 3784, 4784})
 """The ports of `keep_connections` and BFD."""
 _DNS_PORT: Final = 53
 _FIRST_UNPRIVILEGED_PORT: Final = 1024
-_FIRST_EPHEMERAL_PORT: Final = 32768
 
 
 class Gateway(IntEnum):
@@ -102,7 +102,7 @@ def _is_usual_on_a_router(listener: Listener) -> bool:
 
 
 def _serves_all_addresses(listener: Listener) -> bool:
-    is_for_requests = listener.protocol == "udp" and listener.port >= _FIRST_EPHEMERAL_PORT
+    is_for_requests = listener.protocol == "udp" and listener.port >= EPHEMERAL
     return listener.address.is_unspecified and not is_for_requests
 
 

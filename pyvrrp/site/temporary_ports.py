@@ -13,7 +13,7 @@ EPHEMERAL: Final = 32768
 """From this port on, the kernel has probably chosen the number."""
 _FIRST_UNPRIVILEGED: Final = 1024
 _FIRST_MEDIA_PORT: Final = 10000
-"""Asterisk, FreeSWITCH and rtpengine relay calls on UDP ports from here on, unless they are told otherwise."""
+"""By default, Asterisk, FreeSWITCH and rtpengine relay calls on UDP ports from here on."""
 _NFS: Final = 2049
 _SERVICES: Final = frozenset({1194, 1701, 1812, 1813, _NFS, 3478, 4500, 4569, *range(5060, 5100)})
 """OpenVPN, L2TP, RADIUS, NFS, STUN, IPsec, IAX and SIP. These ports are never temporary."""

@@ -107,7 +107,9 @@ def _last_run(case: Case, script: VrrpScript) -> TrackerSnapshot | None:
     if case.status is None or case.status.vrrp is None:
         return None
     trackers = case.status.vrrp.trackers
-    return next((one for one in trackers if (one.kind, one.name) == (Tracker.SCRIPT, script.name)), None)
+    return next(
+        (tracker for tracker in trackers if (tracker.kind, tracker.name) == (Tracker.SCRIPT, script.name)), None
+    )
 
 
 def _daemon_can_ask(case: Case, script: VrrpScript) -> bool:

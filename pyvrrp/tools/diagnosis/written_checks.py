@@ -53,7 +53,7 @@ def listeners_of(case: Case, check: WriteCheck) -> list[Listener]:
 
 def _belongs_to(socket: Listener, check: WriteCheck) -> bool:
     checks = (BY_PROCESS[owner.name] for owner in socket.owners if owner.name in BY_PROCESS)
-    return any(one.database == check.database for one in checks)
+    return any(owner_check.database == check.database for owner_check in checks)
 
 
 def unsafe_checks(case: Case) -> Iterator[ConfigProblem]:
@@ -74,7 +74,9 @@ def unsafe_checks(case: Case) -> Iterator[ConfigProblem]:
 
 def _vips(case: Case, script: VrrpScript) -> list[str]:
     """The VIPs of the instances that track a script. Those that need it come before those with a weight."""
-    tracks = [(track, one) for one in case.instances for track in one.track_script if track.name == script.name]
+    tracks = [
+        (track, instance) for instance in case.instances for track in instance.track_script if track.name == script.name
+    ]
     tracks.sort(key=lambda pair: pair[0].weight != 0)
     return [str(vip.address) for _, instance in tracks for vip in instance.addresses]
 

@@ -118,7 +118,8 @@ class IncidentSite:
             self.until_holder(self.primary)
 
     def holders(self) -> list[Database]:
-        return [one for one in (self.primary, self.replica) if f" {VIP}/" in one.run("ip -o address show eth0")]
+        databases = (self.primary, self.replica)
+        return [database for database in databases if f" {VIP}/" in database.run("ip -o address show eth0")]
 
     def until_holder(self, director: Database, lasting: float = 0) -> None:
         what = f"only {director.name} has the VIP"
