@@ -173,8 +173,7 @@ def shared_address(instance: VrrpInstance | None) -> DhcpAddress | None:
 
 def resets_connections(config: Config) -> bool:
     """Whether `reset_broken_connections` is in effect. It needs a link that only directors with the key can use."""
-    linked = config.linked_instance
-    if linked is None or linked.auth_hmac is None or not linked.auth_hmac.is_enforced:
+    if not config.has_signed_link:
         return False
     return any(instance.options and instance.options.reset_broken_connections for instance in config.vrrp_instances)
 

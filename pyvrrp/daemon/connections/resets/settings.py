@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 class SettingsMaker:
     def __init__(self, config: Config) -> None:
-        vips = {vip.address for instance in config.vrrp_instances for vip in instance.addresses}
+        vips = config.vips
         balanced = balanced_ports(config).items()
         self._balanced_ports = tuple((str(vip), port) for vip, ports in balanced if vip in vips for port in ports)
         keys = (key for server in config.virtual_servers for key in server.services())
