@@ -49,6 +49,7 @@ def run(directory: Path, check: WriteCheck, **outputs: str) -> subprocess.Comple
         (MARIADB, "@@read_only: OFF", Result.WRITABLE),
         (MARIADB, "@@read_only: ON", Result.READ_ONLY),
         (MARIADB, "@@read_only: NO_LOCK_NO_ADMIN", Result.READ_ONLY),
+        (MARIADB, "ERROR 1047 (08S01): WSREP has not yet prepared node for application use", Result.READ_ONLY),
         (MARIADB, "ERROR 1040 (HY000): Too many connections", Result.CANNOT_ASK),
         (MARIADB, FULL_BEFORE_TLS, Result.CANNOT_ASK),
         (MARIADB, "ERROR 1045 (28000): Access denied for user 'root'@'localhost'", Result.CANNOT_ASK),
