@@ -20,7 +20,8 @@ from pyvrrp.units import seconds
 from tests.topology.helpers.commands import add_release, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.gateways import helper
-from tests.topology.helpers.lab import CALM, VIP, Lab, instance
+from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance
+from tests.topology.helpers.routed_network import VIP_6
 from tests.topology.helpers.waiting_clients import KEYWORD, PORT, Waiter, WaitingSite, is_established
 
 pytestmark = pytest.mark.root
@@ -135,6 +136,20 @@ def test_a_short_split_brain(site: WaitingSite, lab: Lab) -> None:
     lab.net.switch.run("nft", "flush ruleset")
     lab.until_master("d1")
     assert_unharmed(site, waiters)
+
+
+@pytest.mark.parametrize("lab", [{"segments": 2}], indirect=True)
+def test_the_same_vip_on_another_interface_moves(site: WaitingSite, lab: Lab) -> None:
+    """Routers often have fe80::1 in each network."""
+    excluded = "virtual_ipaddress_excluded {\nfe80::1/64\n}"
+    other = instance("other", vrid=52, device="eth1", interval=CALM, vips=(f"{VIP_2}/24",), more=excluded)
+    files = [site.conf(name).replace(VIP_6, "fe80::1") + other for name in lab.hosts]
+    site.start_files(files[0].replace("priority 100", "priority 150"), files[1])
+    lab.until_master("d1", VIP_2)
+    waiter = site.connect(f"fe80::1%{site.network.router.index('eth0')}", client=site.network.router)
+    site.until_listed("d1", 1)
+    site.command("d1", "failover", "other")
+    assert_unharmed(site, [waiter])
 
 
 def test_a_connection_that_nat_forwards(site: WaitingSite, lab: Lab) -> None:

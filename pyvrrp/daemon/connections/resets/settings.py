@@ -23,9 +23,11 @@ class SettingsMaker:
 
     def make(self, states: Sequence[Mapping[str, Any]], drained: Collection[str], *, is_testing: bool) -> ResetSettings:
         """`states` has the instances as JSON."""
+        held = _devices(filter(acts_as_master, states))
+        devices = _devices(states) | held  # a VIP such as fe80::1 can also be in an instance that is not master
         return ResetSettings(
-            devices=tuple(_devices(states).items()),
-            held=tuple(_devices(filter(acts_as_master, states))),
+            devices=tuple(devices.items()),
+            held=tuple(held),
             followed=tuple(_devices(filter(_hears_master, states))),
             drained=tuple(sorted(drained)),
             balanced_ports=self._balanced_ports,
