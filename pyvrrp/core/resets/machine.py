@@ -39,7 +39,7 @@ class Resets:
     @property
     def report(self) -> Report:
         held, is_testing = self.situation.held, self.situation.is_testing
-        return Report(held=held, listed=self.shared.vips, is_testing=is_testing)
+        return Report(held=held, listed=self.shared.vips, in_fault=self.situation.in_fault, is_testing=is_testing)
 
     @property
     def may_have_sockets(self) -> bool:

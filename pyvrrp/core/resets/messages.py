@@ -46,12 +46,14 @@ class Report:
     """The VIPs of which it is the master."""
     listed: frozenset[bytes] = frozenset()
     """The VIPs that have connections in its list."""
+    in_fault: frozenset[bytes] = frozenset()
+    """The VIPs that it cannot take over."""
     is_testing: bool = False
 
     def encode(self, number: int) -> str:
         """The link sends only a text that differs from the last one, so each has another `number`."""
-        held, listed = (sorted(vip.hex() for vip in vips) for vips in (self.held, self.listed))
-        fields = {"held": held, "listed": listed, "is_testing": self.is_testing}
+        held, listed, in_fault = (sorted(vip.hex() for vip in vips) for vips in (self.held, self.listed, self.in_fault))
+        fields = {"held": held, "listed": listed, "in_fault": in_fault, "is_testing": self.is_testing}
         return json.dumps({"number": number, **fields})
 
     @classmethod
@@ -62,6 +64,7 @@ class Report:
             return cls(
                 held=frozenset(map(bytes.fromhex, fields["held"])),
                 listed=frozenset(map(bytes.fromhex, fields["listed"])),
+                in_fault=frozenset(map(bytes.fromhex, fields["in_fault"])),
                 is_testing=bool(fields["is_testing"]),
             )
         except (ValueError, TypeError, KeyError, RecursionError):

@@ -71,6 +71,11 @@ class OtherLists:
     def has_connected(self, at: Micros) -> bool:
         return any(at - director.heard_at < RECENT for director in self._directors.values())
 
+    def may_take_over(self, at: Micros, vips: set[bytes]) -> bool:
+        """Return whether a connected director can become the master of one of these VIPs."""
+        connected = (director for director in self._directors.values() if at - director.heard_at < RECENT)
+        return any(vips - director.report.in_fault for director in connected)
+
     def held(self, at: Micros) -> set[bytes]:
         """Return the VIPs of which a connected director is the master."""
         connected = (director for director in self._directors.values() if at - director.heard_at < RECENT)

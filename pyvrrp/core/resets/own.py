@@ -42,8 +42,9 @@ class OwnConnections:
         return connections
 
     @property
-    def has_open(self) -> bool:
-        return any(way not in self._closed for way in self.open)
+    def vips_in_use(self) -> set[bytes]:
+        """The VIPs with connections that are still open."""
+        return {way.destination for way in self.open if way not in self._closed}
 
     def follow(self, at: Micros, situation: Situation, taken: Container[bytes]) -> None:
         """Note which VIPs are gone. Other directors are the masters of those in `taken`."""

@@ -18,6 +18,8 @@ class Situation:
     """This director is their master, and they are on their devices."""
     followed: frozenset[bytes] = frozenset()
     """This director receives the advertisements of their master."""
+    in_fault: frozenset[bytes] = frozenset()
+    """Their instances are in FAULT, so this director cannot take them over."""
     drained: frozenset[bytes] = frozenset()
     """They are in a drain, on either side. The drain decides about their connections."""
     permanent: frozenset[bytes] = frozenset()

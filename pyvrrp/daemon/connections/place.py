@@ -61,6 +61,7 @@ class ResetSettings:
     """Each VIP with its device."""
     held: tuple[str, ...] = ()
     followed: tuple[str, ...] = ()
+    in_fault: tuple[str, ...] = ()
     drained: tuple[str, ...] = ()
     balanced_ports: tuple[tuple[str, int], ...] = ()
     balances_marks: bool = False

@@ -103,10 +103,8 @@ class ResetRunner:
             self._survey(at)
             if broken := self._machine.broken_sockets(at, is_stopping=True):
                 self._close(at, broken)
-            is_over = (
-                not self._machine.own.has_open or not self._machine.others.has_connected(at) or _CLOSE in self._problems
-            )
-            if is_over or at >= end:
+            has_successor = self._machine.others.may_take_over(at, self._machine.own.vips_in_use)
+            if not has_successor or _CLOSE in self._problems or at >= end:
                 break
             await asyncio.sleep(_POLL_SECONDS)
         self._close_local_clients()
@@ -192,6 +190,7 @@ class ResetRunner:
             vips=vips,
             held=frozenset(vip for vip, _ in as_master),
             followed=_packed(settings.followed),
+            in_fault=_packed(settings.in_fault),
             drained=_packed(settings.drained),
             permanent=vips.intersection(address for address, _ in present - as_master),
             addresses=frozenset(address for address, _ in present),

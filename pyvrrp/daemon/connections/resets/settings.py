@@ -29,6 +29,7 @@ class SettingsMaker:
             devices=tuple(devices.items()),
             held=tuple(held),
             followed=tuple(_devices(filter(_hears_master, states))),
+            in_fault=tuple(_devices(state for state in states if state["state"] == "FAULT")),
             drained=tuple(sorted(drained)),
             balanced_ports=self._balanced_ports,
             balances_marks=self._balances_marks,
