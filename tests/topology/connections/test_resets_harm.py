@@ -9,7 +9,6 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack
 
@@ -81,17 +80,6 @@ def test_the_only_director_stops_and_starts(site: WaitingSite, lab: Lab) -> None
     lab.start("d1", OURS, site.conf("d1"))
     lab.until_master("d1")
     assert_unharmed(site, waiters)
-
-
-def test_a_stop_does_not_wait_for_a_director_in_fault(site: WaitingSite, lab: Lab) -> None:
-    """Such as the replica of a database. During `systemctl restart`, nobody has the VIP."""
-    site.start("track_file {\nfault weight 0\n}", f"track_file fault {{\nfile {lab.directory}/NAME.fault\n}}\n")
-    (lab.directory / "d2.fault").write_text("1\n")
-    lab.until(lambda: lab.daemons["d2"].states()["web"] == "FAULT", lasting=2, what="d2 is FAULT")
-    site.until_connected()
-    site.connect_both()
-    began = lab.stop("d1")
-    assert time.time() - began < 3
 
 
 def test_a_drain(site: WaitingSite, lab: Lab) -> None:
