@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -12,10 +11,10 @@ from unittest.mock import Mock
 import pytest
 from dbus_fast import Message, MessageType, Variant
 
-from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.model.tracked import TrackUnit
 from pyvrrp.trackers import systemd_units
 from pyvrrp.trackers.systemd_units import UnitTracker
+from tests.garbage import leaves_no_garbage
 from tests.waiting import eventually
 
 UNIT = "org.freedesktop.systemd1.Unit"
@@ -165,10 +164,7 @@ async def test_a_failed_connection_leaves_no_reference_cycle(tmp_path: Path, mon
     monkeypatch.setenv("DBUS_SYSTEM_BUS_ADDRESS", f"unix:path={tmp_path}/missing")
     report = Mock()
     tracker = UnitTracker(Mock(), report)
-    gc.collect()
-    with pause_gc():
+    with leaves_no_garbage():
         tracker.watch([TrackUnit(name="u", unit="u.service")])
         await eventually(lambda: report.called)
-        garbage = gc.collect()
     tracker.close()
-    assert garbage == 0

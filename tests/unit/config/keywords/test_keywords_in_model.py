@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-import gc
-
 import pytest
 
+from tests.garbage import leaves_no_garbage
 from tests.unit.config.helpers.keyword_samples import BASE, WITHOUT_EFFECT, config, text
 from tests.unit.config.helpers.keyword_table import known
 
@@ -28,10 +27,5 @@ def test_a_configuration_has_no_reference_cycles() -> None:
             config(path, word, "nonsense {")
 
     read_all()  # what is loaded at first leaves some
-    gc.collect()
-    gc.disable()
-    try:
+    with leaves_no_garbage():
         read_all()
-        assert gc.collect() == 0
-    finally:
-        gc.enable()

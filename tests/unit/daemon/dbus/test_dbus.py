@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import json
 from dataclasses import replace
 from pathlib import Path
@@ -12,10 +11,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.config.gc_pause import pause_gc
 from pyvrrp.daemon import dbus
 from pyvrrp.daemon.dbus import Actions, DbusService, History, InstanceObject, instance_path, read_histories, root_path
 from pyvrrp.model.config import Config
+from tests.garbage import leaves_no_garbage
 from tests.unit.daemon.helpers.samples import VRRP_INSTANCE
 from tests.waiting import eventually
 
@@ -72,11 +71,8 @@ async def test_a_failed_connection_leaves_no_reference_cycle(tmp_path: Path, mon
     log = Mock()
     service = DbusService(log, None, Mock(), Mock(), Mock())
     service.configure(Config())
-    gc.collect()
-    with pause_gc():
+    with leaves_no_garbage():
         attempts = asyncio.create_task(service._run("org.example.vrrp"))
         await eventually(lambda: log.called)
-        garbage = gc.collect()
     attempts.cancel()
     assert "cannot connect to the system bus" in log.call_args.args[1]
-    assert garbage == 0
