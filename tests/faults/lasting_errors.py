@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from tests.topology.helpers.lab import instance
+from tests.topology.helpers.waiting_clients import KEYWORD, LINK
 
 STEADY, FLAPPING, ISOLATED = DIRECTORS = "steady", "flapping", "isolated"
 
@@ -99,9 +100,9 @@ def configuration(director: str, directory: str, variant: int = 0) -> str:
     """`variant` changes weights, and adds or removes an instance."""
     errors = () if director == ISOLATED else ERRORS
     priority = 200 - 50 * DIRECTORS.index(director)
-    link = "keep_connections\ndhcp_address wan0 02:00:00:00:00:99" + (
-        "" if director == STEADY else "\ndown_timer_adverts 100"
-    )
+    link = f"{LINK}{KEYWORD}\ndhcp_address wan0 02:00:00:00:00:99"
+    if director != STEADY:
+        link += "\ndown_timer_adverts 100"
     blocks = [
         block("global_defs", "script_user root", *(error.global_defs for error in errors)),
         *(error.blocks for error in errors),
