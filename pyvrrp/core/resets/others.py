@@ -68,18 +68,20 @@ class OtherLists:
             self._directors[peer] = _Director(at)
         return self._directors[peer]
 
+    def _recent_reports(self, at: Micros) -> list[Report]:
+        """Return the reports of the connected directors."""
+        return [director.report for director in self._directors.values() if at - director.heard_at < RECENT]
+
     def has_connected(self, at: Micros) -> bool:
-        return any(at - director.heard_at < RECENT for director in self._directors.values())
+        return bool(self._recent_reports(at))
 
     def may_take_over(self, at: Micros, vips: set[bytes]) -> bool:
         """Return whether a connected director can become the master of one of these VIPs."""
-        connected = (director for director in self._directors.values() if at - director.heard_at < RECENT)
-        return any(vips - director.report.in_fault for director in connected)
+        return any(vips - report.in_fault for report in self._recent_reports(at))
 
     def held(self, at: Micros) -> set[bytes]:
         """Return the VIPs of which a connected director is the master."""
-        connected = (director for director in self._directors.values() if at - director.heard_at < RECENT)
-        return {vip for director in connected for vip in director.report.held}
+        return {vip for report in self._recent_reports(at) for vip in report.held}
 
     def contested(self, at: Micros, held_since: Mapping[bytes, Micros]) -> set[bytes]:
         """Return the VIPs that another director still had after this one had taken them."""

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 from pyvrrp.core.drain.ports import balanced_ports
 from pyvrrp.daemon.connections.place import ResetSettings
 from pyvrrp.daemon.takeover_time import acts_as_master
+from pyvrrp.model.vrrp import State
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config
@@ -29,7 +30,7 @@ class SettingsMaker:
             devices=tuple(devices.items()),
             held=tuple(held),
             followed=tuple(_devices(filter(_hears_master, states))),
-            in_fault=tuple(_devices(state for state in states if state["state"] == "FAULT")),
+            in_fault=tuple(_devices(state for state in states if state["state"] == State.FAULT.name)),
             drained=tuple(sorted(drained)),
             balanced_ports=self._balanced_ports,
             balances_marks=self._balances_marks,
@@ -43,4 +44,4 @@ def _devices(states: Iterable[Mapping[str, Any]]) -> dict[str, str]:
 
 
 def _hears_master(state: Mapping[str, Any]) -> bool:
-    return state["state"] == "BACKUP" and bool((state["last_advert"] or 0) > state["since"])
+    return state["state"] == State.BACKUP.name and bool((state["last_advert"] or 0) > state["since"])
