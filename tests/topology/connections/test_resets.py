@@ -14,7 +14,7 @@ from tests.topology.helpers.commands import events, restart, until_reloaded
 from tests.topology.helpers.gateways import helper
 from tests.topology.helpers.lab import CALM, VIP, Lab, instance
 from tests.topology.helpers.routed_network import VIP_6
-from tests.topology.helpers.waiting_clients import KEYWORD, WaitingSite, is_established
+from tests.topology.helpers.waiting_clients import CROSSED_PRIORITIES, KEYWORD, WaitingSite, is_established
 
 pytestmark = pytest.mark.root
 
@@ -103,7 +103,7 @@ def test_the_link_has_another_master_than_the_vip(site: WaitingSite, lab: Lab) -
     def other(priority: int) -> str:
         return instance("other", vrid=52, priority=priority, interval=CALM, vips=(f"{OTHER_VIP}/24",))
 
-    site.start_files(*(site.conf(name) + other(rank) for name, rank in (("d1", 50), ("d2", 150), ("d3", 100))))
+    site.start_files(*(site.conf(name) + other(priority) for name, priority in CROSSED_PRIORITIES.items()))
     lab.until_master("d2", OTHER_VIP, lasting=1)
     stays, breaks = site.connect(), site.connect(OTHER_VIP, server="d2")
     site.until_listed("d2", 1)

@@ -22,7 +22,14 @@ from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.gateways import helper
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance
 from tests.topology.helpers.routed_network import VIP_6
-from tests.topology.helpers.waiting_clients import KEYWORD, PORT, Waiter, WaitingSite, is_established
+from tests.topology.helpers.waiting_clients import (
+    CROSSED_PRIORITIES,
+    KEYWORD,
+    PORT,
+    Waiter,
+    WaitingSite,
+    is_established,
+)
 
 pytestmark = pytest.mark.root
 
@@ -105,9 +112,9 @@ def test_a_failover_test(site: WaitingSite) -> None:
 @pytest.mark.release
 def test_a_long_failover_test_between_two_backups_of_the_link(site: WaitingSite, lab: Lab) -> None:
     vip = "192.0.2.101"
-    ranks = (("d1", 50), ("d2", 150), ("d3", 100))
     others = {
-        name: instance("other", vrid=52, priority=rank, interval=CALM, vips=(f"{vip}/24",)) for name, rank in ranks
+        name: instance("other", vrid=52, priority=priority, interval=CALM, vips=(f"{vip}/24",))
+        for name, priority in CROSSED_PRIORITIES.items()
     }
     site.start_files(*(site.conf(name) + other for name, other in others.items()))
     lab.until_master("d2", vip, lasting=1)

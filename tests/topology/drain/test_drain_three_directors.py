@@ -13,17 +13,19 @@ from pyvrrp.units import MINUTE
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.drains import Pair, ended
 from tests.topology.helpers.echo import Echo, works
-from tests.topology.helpers.lab import VIP, Lab, instance
+from tests.topology.helpers.lab import PRIORITY_ZERO, VIP, Lab, instance
 
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("lab", [{"directors": 3}], indirect=True)]
 
 VIP6, CROSSED = "2001:db8::100", "192.0.2.102"
 PRIORITIES = {"d1": 100, "d2": 90, "d3": 80}
-USUAL = "down_timer_adverts 15\ndrain_timeout 600\n"
 
 
 class ThreeDirectors(Pair):
-    more = "nopreempt"
+    def __init__(self, lab: Lab, stack: ExitStack) -> None:
+        super().__init__(lab, stack)
+        self.more = "nopreempt"
+        self.down_timers = dict.fromkeys(PRIORITIES, 15)
 
     def start_all(self) -> None:
         self.echo = self._stack.enter_context(closing(Echo(self.lab, VIP)))
@@ -32,8 +34,11 @@ class ThreeDirectors(Pair):
             self.lab.until_master("d1")
         self.until_all_connected("d1")
 
+    def timers(self, name: str) -> str:
+        return f"down_timer_adverts {self.down_timers[name]}\ndrain_timeout 600\n"
+
     def conf(self, name: str) -> str:
-        more = f"{USUAL}keep_connections\n{self.more}\nvirtual_ipaddress_excluded {{\n{VIP6}/64\n}}"
+        more = f"{self.timers(name)}keep_connections\n{self.more}\nvirtual_ipaddress_excluded {{\n{VIP6}/64\n}}"
         return instance("web", priority=PRIORITIES[name], interval=0.2, more=more)
 
     def until_all_connected(self, name: str) -> None:
@@ -65,6 +70,8 @@ def site(lab: Lab) -> Iterator[ThreeDirectors]:
 @pytest.mark.release
 def test_a_stop_and_a_command_wait_for_a_director_that_restarts(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
+    lab.make_late("d3", after="d1")
+    lab.make_late("d3", after="d2")
     connections = site.connect("d1")
     lab.stop("d2")
     lab.until(lambda: len(read_status(site.socket("d1")).connections.directors) == 1, what="d1 has noticed that")
@@ -95,6 +102,7 @@ def test_a_successor_that_has_just_lost_its_cable_does_not_prevent_the_drain(sit
 @pytest.mark.release
 def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
+    lab.make_late("d3", after="d1")
     connections = site.connect("d1")
     successor = lab.hosts["d2"]
     successor.run("sysctl", "-w", "net.ipv4.conf.eth0.promote_secondaries=1")
@@ -105,8 +113,21 @@ def test_a_successor_that_has_just_got_a_new_address_keeps_the_connections(site:
     site.finish(connections)
 
 
+def test_the_drain_continues_if_the_expected_successor_loses_the_election(site: ThreeDirectors, lab: Lab) -> None:
+    site.start_all()
+    lab.make_late("d2", after="d1")
+    connections = site.connect("d1")
+    lab.daemons["d1"].process.terminate()
+    site.until_serving("d3")
+    lab.until(lambda: site.drains("d2")[-1].result, within=60, what="d2 has ended the drain that it has prepared")
+    assert site.drains("d1")[-1].peer == "192.0.2.3"
+    site.finish(connections)
+    site.until_stopped("d1")
+
+
 def test_a_new_master_stops_after_the_drain_of_the_former_one(site: ThreeDirectors, lab: Lab) -> None:
     site.start_all()
+    lab.make_late("d3", after="d1")
     first = site.connect("d1")
     lab.daemons["d1"].process.terminate()
     site.until_forwarding("d2")
@@ -122,11 +143,12 @@ def test_a_new_master_stops_after_the_drain_of_the_former_one(site: ThreeDirecto
 
 def test_a_lost_priority_zero_and_a_stop_just_before_a_preemption(site: ThreeDirectors, lab: Lab) -> None:
     site.more = "preempt_delay 0"
+    site.down_timers["d3"] = 30  # so d2 wins the election, also without the priority 0
     site.start_all()
+    lab.make_late("d3", after="d2")
     connections = site.connect("d1")
-    chain = "chain in { type filter hook input priority 0; ip saddr 192.0.2.1 ip protocol 112 @nh,176,8 0 drop; }"
     for name in ("d2", "d3"):
-        lab.hosts[name].run("nft", f"table ip gap {{ {chain}; }}")
+        lab.drop_adverts(name, f"ip saddr {lab.address('d1')} {PRIORITY_ZERO}")
     lab.daemons["d1"].process.terminate()
     site.until_serving("d2")
     assert "received priority 0" not in lab.daemons["d2"].log()
@@ -145,7 +167,8 @@ def test_a_lost_priority_zero_and_a_stop_just_before_a_preemption(site: ThreeDir
 def test_crossed_vips_are_refused_with_the_true_reason(site: ThreeDirectors, lab: Lab) -> None:
     def conf(name: str) -> str:
         priority = {"d1": 50, "d2": 150, "d3": 100}[name]
-        mail = instance("mail", vrid=52, priority=priority, interval=0.2, vips=(f"{CROSSED}/24",), more=USUAL)
+        vips = (f"{CROSSED}/24",)
+        mail = instance("mail", vrid=52, priority=priority, interval=0.2, vips=vips, more=site.timers(name))
         return ThreeDirectors.conf(site, name) + mail
 
     site.conf = conf
@@ -155,6 +178,7 @@ def test_crossed_vips_are_refused_with_the_true_reason(site: ThreeDirectors, lab
         lab.start(name, OURS, conf(name))
     lab.until(lambda: lab.holders(CROSSED) == ["d2"], within=60, what="d2 has the second VIP")
     site.until_all_connected("d2")
+    lab.make_late("d1", after="d2")
     reason = "this director has no connection to 192.0.2.3, because keep_connections connects both only to 192.0.2.1"
     status, output = ended(site.command("failover", "mail", "--drain", "5m", on="d2"))
     assert (status, reason in " ".join(output.split())) == (1, True), output

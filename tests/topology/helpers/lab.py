@@ -31,6 +31,8 @@ CALM = 1
 """Seconds between two advertisements if no backup may ever take over. A busy machine can then pause for three."""
 URGENT = "global_defs {\n vrrp_rt_priority 50\n vrrp_rlimit_rttime 1000000\n}\n"
 """For tests of packet times to which the fixture gives no real-time priority, such as those with keepalived."""
+PRIORITY_ZERO = "@nh,176,8 0"
+"""The nftables expression for an IPv4 advertisement with priority 0."""
 
 
 def instance(
@@ -179,6 +181,18 @@ class Lab:
             for segment in range(len(self.taps)):
                 self.net.set_isolated(host, f"eth{segment}", isolated=isolated)
         return at
+
+    def drop_adverts(self, name: str, match: str = "") -> None:
+        """Drop the advertisements that arrive at a director, and match this nftables expression."""
+        chain = f"chain i {{ type filter hook input priority 0; ip protocol vrrp {match} drop; }}"
+        self.hosts[name].run("nft", f"table ip loss {{ {chain}; }}")
+
+    def make_late(self, name: str, *, after: str) -> None:
+        """Let a backup lose the election when the master `after` resigns: it does not receive the priority 0.
+
+        Otherwise, the skew times decide. They differ by milliseconds, so on a busy machine any backup can win.
+        """
+        self.drop_adverts(name, f"ip saddr {self.address(after)} {PRIORITY_ZERO}")
 
     def _act(self, what: str) -> float:
         at = time.time()

@@ -19,6 +19,10 @@ from tests.topology.helpers.routed_network import VIP_6, RoutedNetwork
 PORT = 7000
 KEYWORD = "reset_broken_connections"
 LINK = f"keep_connections\nauth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n}}\n"
+PRIORITIES = {"d1": 150, "d2": 140, "d3": 10}
+"""If d1 fails, the timer of d2 ends half a second before that of d3. So d2 also wins on a busy machine."""
+CROSSED_PRIORITIES = {"d1": 10, "d2": 150, "d3": 140}
+"""For a second instance, which moves from d2 to d3."""
 _ESTABLISHED = b"\x01"
 _DIRECTOR_RULES = f"""table inet strict {{
     chain input {{
@@ -82,7 +86,7 @@ class WaitingSite:
 
     def conf(self, name: str, more: str = "", blocks: str = "") -> str:
         lines = f"nopreempt\n{LINK}{self.keyword}\n{more}\nvirtual_ipaddress_excluded {{\n{VIP_6}/64\n}}"
-        return blocks + instance("web", priority=160 - 10 * int(name[1:]), interval=CALM, more=lines)
+        return blocks + instance("web", priority=PRIORITIES[name], interval=CALM, more=lines)
 
     def start(self, more: str = "", blocks: str = "") -> None:
         """d1 becomes master. NAME in `blocks` stands for the name of each director."""

@@ -263,6 +263,7 @@ def test_renumber_add_retire_and_replace_a_director_with_unicast(site: ChangingS
     site.start_backup("d3")
 
     # Retire d1.
+    lab.make_late("d3", after="d1")
     site.retire_master("d2")
     site.reload(swap(r"192\.0\.2\.1\n", ""), "d2", "d3", warning="first stop the daemon there")
 

@@ -132,6 +132,7 @@ def test_three_directors_share_an_uplink(lab: Lab, tmp_path: Path) -> None:
             provider.until_online("d1")
         lab.until(lambda: all(provider.state(name).get("address") for name in files), what="all know the lease")
         provider.silence()
+        lab.make_late("d3", after="d1")
         for master, successor in (("d1", "d2"), ("d2", "d3")):
             lab.stop(master)
             provider.until_online(successor)

@@ -11,7 +11,7 @@ import pytest
 from tests.faults.cable import Cable, Quality
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.findings import doctor, of
-from tests.topology.helpers.lab import Lab, instance
+from tests.topology.helpers.lab import PRIORITY_ZERO, Lab, instance
 
 pytestmark = pytest.mark.root
 PYVRRP = str(BIN / "pyvrrp")
@@ -25,12 +25,6 @@ def start_pair(lab: Lab, more: str = "", backup: str = "") -> None:
     lab.until(lambda: lab.daemons["d2"].instance("VI_1")["master_address"] == "192.0.2.1", what="d2 follows d1")
 
 
-def drop(lab: Lab, name: str, match: str = "") -> None:
-    """Drop the advertisements that arrive at a director."""
-    chain = f"chain i {{ type filter hook input priority 0; ip protocol vrrp {match} drop; }}"
-    lab.hosts[name].run("nft", f"table ip loss {{ {chain}; }}")
-
-
 @pytest.mark.parametrize(
     ("limit", "adverts", "options"),
     [("quota until 40 bytes", 100, ()), ("", 12, ("--force",))],
@@ -38,7 +32,7 @@ def drop(lab: Lab, name: str, match: str = "") -> None:
 )
 def test_a_failover_that_loses_priority_zero(lab: Lab, limit: str, adverts: int, options: tuple[str, ...]) -> None:
     start_pair(lab, "down_timer_adverts 15", f"down_timer_adverts {adverts}")
-    drop(lab, "d2", f"@nh,176,8 0 {limit}")
+    lab.drop_adverts("d2", f"{PRIORITY_ZERO} {limit}")
     assert "192.0.2.2 is master of VI_1" in lab.hosts["d1"].run(PYVRRP, "failover", *options)
     lab.until_master("d2")
     assert lab.daemons["d2"].instance("VI_1")["stats"]["pri_zero_rcvd"] == (1 if limit else 0)
@@ -50,8 +44,8 @@ def test_a_master_that_never_heard_its_rival_announces_the_vip_when_that_one_con
     for host in lab.hosts.values():
         sizes = re.findall(r"\bmss:(\d+)", host.run("ss", "-tin", "state", "established"))
         assert max(map(int, sizes)) <= 1200, "the link must work on a path that loses large frames"
-    drop(lab, "d1")
-    drop(lab, "d2")
+    lab.drop_adverts("d1")
+    lab.drop_adverts("d2")
     lab.until(lambda: lab.daemons["d2"].part("connections")["sent"], what="d2 is master too")
     healed = time.time()
     lab.hosts["d2"].run("nft", "delete table ip loss")
@@ -68,8 +62,8 @@ def test_a_third_director_moves_no_clients_during_a_split_brain(lab: Lab) -> Non
     start_pair(lab, more, "down_timer_adverts 15")
     lab.until(lambda: presence().get("192.0.2.2"), within=40, what="d2 connects")
     for name in ("d1", "d3"):
-        drop(lab, name, f"ip saddr {lab.address('d2')}")
-    drop(lab, "d2")
+        lab.drop_adverts(name, f"ip saddr {lab.address('d2')}")
+    lab.drop_adverts("d2")
     lab.until(lambda: lab.daemons["d2"].part("connections")["sent"], what="d2 is master too")
     lab.until(lambda: presence() == {"192.0.2.2": False}, within=40, what="d1 misses d2")
     began = time.time()
