@@ -206,7 +206,7 @@ def test_nobody_takes_over(lab: Lab, run: Run) -> None:
 
 def test_no_split_brain_if_the_advertisements_of_the_other_director_are_dropped(lab: Lab, run: Run) -> None:
     start(lab, calm(90, "nopreempt"), calm(100, "nopreempt"))
-    block(lab, "d1", "ip protocol 112 drop")
+    lab.drop_adverts("d1")
     status, output = run()
     assert (status, "no other director took over" in output) == (1, True)
     assert lab.adverts("d2")

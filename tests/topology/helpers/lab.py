@@ -187,6 +187,10 @@ class Lab:
         chain = f"chain i {{ type filter hook input priority 0; ip protocol vrrp {match} drop; }}"
         self.hosts[name].run("nft", f"table ip loss {{ {chain}; }}")
 
+    def accept_adverts(self, name: str) -> None:
+        """Undo each `drop_adverts` of a director."""
+        self.hosts[name].run("nft", "delete table ip loss")
+
     def make_late(self, name: str, *, after: str) -> None:
         """Let a backup lose the election when the master `after` resigns: it does not receive the priority 0.
 

@@ -48,7 +48,7 @@ def test_a_master_that_never_heard_its_rival_announces_the_vip_when_that_one_con
     lab.drop_adverts("d2")
     lab.until(lambda: lab.daemons["d2"].part("connections")["sent"], what="d2 is master too")
     healed = time.time()
-    lab.hosts["d2"].run("nft", "delete table ip loss")
+    lab.accept_adverts("d2")
     lab.until_master("d1")
     lab.until(lambda: lab.garps("d1", since=healed), what="d1 announces the VIP")
 
@@ -73,7 +73,7 @@ def test_a_third_director_moves_no_clients_during_a_split_brain(lab: Lab) -> Non
 
     lab.stop("d3")
     lab.until(lambda: not lab.daemons["d1"].part("connections")["directors"], what="d3 is missing")
-    lab.hosts["d2"].run("nft", "delete table ip loss")
+    lab.accept_adverts("d2")
     lab.until(lambda: lab.garps("d1", since=began), what="d1 announces the VIP for the former master")
 
 
