@@ -273,7 +273,7 @@ def test_directors_with_a_fault_stay_connected(lab: Lab, gateways: Gateways) -> 
     why = "its interface eth1, which carries a virtual address, is down"
     text = f"{lab.address('d2')} would not take over: {why}"
     lab.until(lambda: f"(VI_1) {text}" in lab.daemons["d1"].log(), what="d1 says so")
-    assert seen("d2") == "MASTER"
+    lab.until(lambda: seen("d2") == "MASTER", lasting=1, what="d2 knows the master, despite its own fault")
     lab.set_cable("d1", 1, up=False)
     lab.until(lambda: seen("d1") is seen("d2") is None, what="nobody is master")
     problem = "no other director is master"
