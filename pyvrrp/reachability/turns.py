@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections import defaultdict
 from typing import Final
 
@@ -44,6 +45,7 @@ class Turns:
                 is_announced = unless_announced and self.pace.announcer(device, address) is not None
                 if self._waited[key] >= (_PREFER_ANSWER_SECONDS if is_announced else self._seconds):
                     return False
-                self._waited[key] += delay
+                began = time.monotonic()
                 await asyncio.sleep(delay)
+                self._waited[key] += time.monotonic() - began  # on a busy machine, several times `delay`
         return True

@@ -10,7 +10,8 @@ import pytest
 
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.reachability import pacing
-from pyvrrp.reachability.pacing import ArpPace
+from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
+from pyvrrp.reachability.turns import Turns
 from pyvrrp.units import SECOND
 from pyvrrp.wire import neighbors
 
@@ -26,6 +27,7 @@ def clock(monkeypatch: pytest.MonkeyPatch) -> Mock:
     made = Mock(now=0.0)
     made.monotonic = lambda: made.now
     monkeypatch.setattr(pacing, "time", made)
+    monkeypatch.setattr("pyvrrp.reachability.turns.time", made)
     monkeypatch.setattr(pacing, "_listen", lambda: None)
     return made
 
@@ -97,3 +99,19 @@ def test_an_announcement_names_the_owner_of_the_whole_instance() -> None:
     assert pace.announcer("eth0", IPv4Address("192.0.2.11")) == MAC
     assert pace.announcer("eth0", IPv4Address("192.0.2.12")) is None
     assert pace.announcer("eth1", IPv4Address("192.0.2.11")) is None
+
+
+@pytest.mark.parametrize("lateness", [0, 0.02, 0.5])
+async def test_a_busy_machine_does_not_wait_longer_for_a_turn(
+    clock: Mock, monkeypatch: pytest.MonkeyPatch, lateness: float
+) -> None:
+    """Meanwhile, a failover test keeps the VIPs on the other director."""
+    waiting = Turns(LIMITS)
+
+    async def sleep_during_announcements(seconds: float) -> None:
+        clock.now += seconds + lateness
+        waiting.pace.note("eth0", ANNOUNCEMENT, is_own=False)
+
+    monkeypatch.setattr("asyncio.sleep", sleep_during_announcements)
+    assert not await waiting.wait("eth0", VIP)
+    assert clock.now == pytest.approx(ASKING_SECONDS, abs=lateness + 0.02)
