@@ -149,7 +149,7 @@ def test_the_last_server_that_works_is_named(lab: Lab, run: Run, capsys: pytest.
     with inside(lab.hosts["d1"].namespace):
         listener = socket.create_server(("127.0.0.2", 8080))
     with listener:
-        conf = f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_kind NAT\n{server % 2}{server % 3}}}\n"
+        conf = f"virtual_server 192.0.2.10 80 {{\nprotocol TCP\nlb_kind NAT\ndelay_loop 1\n{server % 2}{server % 3}}}\n"
         lab.start("d1", OURS, conf)
         log = lab.daemons["d1"].log
         lab.until(lambda: "Removing service [127.0.0.3]" in log(), what="127.0.0.3 is down")
