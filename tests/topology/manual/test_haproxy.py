@@ -191,6 +191,7 @@ def test_the_vip_follows_the_service(machines: Machines, service: str) -> None:
             assert re.search(r"\d\d requests in", report), report
             assert not re.search("errors|Non-2xx", report), report
     until(lambda: "FAULT" in show(FIRST), f"{service} has ended")
+    until_standby(SECOND, ready=False)  # otherwise, the next wait could see the state from before the fault
     machines.play([FIRST], back)
     until_standby(SECOND)
     machines.play([SECOND], f"{drain}{resume}")
