@@ -290,4 +290,6 @@ def test_a_unit_that_fails_on_the_new_master_fails_the_test(lab: Lab, run: Run, 
     finally:
         systemd.stop()
     assert status == 1
-    assert "The test failed: 192.0.2.2 took over, but its unit broken.service should run, but is failed." in output
+    verdict = "The test failed: 192.0.2.2 took over, but its unit broken.service"
+    between_attempts, during_an_attempt = "should run, but is failed.", "has failed, and starts again."
+    assert f"{verdict} {between_attempts}" in output or f"{verdict} {during_an_attempt}" in output

@@ -25,6 +25,17 @@ def path_of(unit):
     return f"{ROOT}/unit/{unit.replace('.', '_2e')}"
 
 
+def state_after_start(unit):
+    return "failed" if unit.startswith("broken") else "active"
+
+
+def job_of(unit, state, next_state):
+    """A start that is going to fail has a start job, too."""
+    if state == next_state:
+        return ""
+    return "start" if next_state == state_after_start(unit) else "stop"
+
+
 async def main(file):
     bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
     known = states(file)
@@ -46,7 +57,7 @@ async def main(file):
         if message.member == "ListUnitsByNames":
             (unit,) = message.body[0]
             state, wanted = (some.get(unit, "inactive") for some in (known, states(file)))
-            job = "" if state == wanted else "start" if wanted == "active" else "stop"
+            job = job_of(unit, state, wanted)
             with Path(f"{file}.questions").open("a") as questions:
                 questions.write(f"{unit}\n")
             asyncio.get_running_loop().call_soon(report, "other.slice", "active")
@@ -58,7 +69,7 @@ async def main(file):
                 calls.write(f"{message.member} {unit}\n")
             before = states(file).get(unit, "inactive")
             after = {
-                "StartUnit": "failed" if unit.startswith("broken") else "active",
+                "StartUnit": state_after_start(unit),
                 "StopUnit": "inactive",
                 "ResetFailedUnit": "inactive" if before == "failed" else before,
             }
