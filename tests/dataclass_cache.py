@@ -64,7 +64,7 @@ def write(folder):
 
     dataclasses.exec = run_and_keep
     for module in pkgutil.walk_packages(pyvrrp.__path__, "pyvrrp."):
-        if not module.name.startswith("pyvrrp.released") and not module.name.endswith(".__main__"):
+        if not module.name.endswith(".__main__"):
             importlib.import_module(module.name)
     Path(folder).mkdir(exist_ok=True)
     for module, methods in modules.items():

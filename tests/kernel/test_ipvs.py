@@ -389,7 +389,7 @@ def test_a_synchronisation_daemon_with_the_right_settings_is_not_restarted(
 
 
 def test_the_dump_and_the_decoder_of_early_releases(director: IpvsHost) -> None:
-    from pyvrrp.kernel.ipvs_decoder import Decoder
+    from pyvrrp.kernel.ipvs import Decoder
 
     service, server, ipvs = Service(key=VIP, scheduler="rr"), destination("10.71.12.69", 80), director.ipvs
     assert ipvs.apply([AddService(service), AddDestination(VIP, server)]) == []

@@ -31,6 +31,6 @@ machines. All live by one rule:
 | who removes what dead ones have left | `orphaned_addresses`, `kernel_cleanup`, `release` |
 | who renews announced addresses until the checkers worker is ready | `announced_addresses` |
 | who ends those that a killed supervisor has left under systemd | `remaining_processes` |
-| how another program or daemon continues | `restart`, `former_workers`, `former_supervisor`, `kept_state` |
+| how another program or daemon continues | `restart`, `former_workers`, `kept_state` |
 | who ends the FIFO readers of earlier versions | `_former_readers` |
 """

@@ -16,7 +16,6 @@ from contextlib import asynccontextmanager, suppress
 from itertools import chain, repeat
 from typing import Any, Final, TypeVar
 
-from pyvrrp import old_names
 from pyvrrp.core.notes import Level
 from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.daemon.log import ErrorLog, report_bug
@@ -76,9 +75,6 @@ async def run_program(program: Sequence[str]) -> AsyncIterator[Program]:
             stdin.close()
     finally:
         give_up(pid)
-
-
-__getattr__ = old_names(__name__)
 
 
 # ---- The helper's side. It has no log, so it writes to that of the supervisor.

@@ -89,7 +89,7 @@ def use(number: int) -> None:
     if number:
         kept.add(number)
         os.set_inheritable(number, False)
-        sys.meta_path.insert(1, _Copy)  # after the hook of the package, which asks it
+        sys.meta_path.insert(0, _Copy)
 
 
 def is_being_saved() -> bool:

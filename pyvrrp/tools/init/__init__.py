@@ -9,7 +9,3 @@
 | --service: the tracker for a service that runs on each director; where Patroni's API listens | `service`, `patroni` |
 | the notes and the next steps that it prints | `steps` |
 """
-
-from pyvrrp import old_names
-
-__getattr__ = old_names(__name__)

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from pyvrrp.cli.main import main
+from pyvrrp.cli.parser import main
 
 
 @pytest.mark.parametrize(

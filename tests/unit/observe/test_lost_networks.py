@@ -9,13 +9,12 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause, GatewaySnapshot, InstanceSnapshot, InstanceTracker
 from pyvrrp.observe.others import OtherDirector, obstacle
-from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import NOW, OTHER, READY
-from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, of
+from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, metrics_text, of
 
 FAILURE = NOW - 10 * MINUTE
 ANSWERS = GatewaySnapshot(interface="bond1", router="192.0.2.254", router_answers=True)

@@ -12,13 +12,12 @@ from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherDirector, obstacle, successors
 from pyvrrp.observe.page.page import status_page
-from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.summary import summarize
 from pyvrrp.tools.diagnosis.doctor import render
 from pyvrrp.units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import NOW, READY
 from tests.unit.observe.helpers.example_status import OTHER as OTHER_DIRECTOR
-from tests.unit.observe.helpers.samples import ALONE, of
+from tests.unit.observe.helpers.samples import ALONE, metrics_text, of
 
 HAS = "This machine has 192.0.2.10"
 DAY = 24 * 60 * MINUTE

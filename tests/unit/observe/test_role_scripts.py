@@ -7,12 +7,11 @@ from dataclasses import replace
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
-from pyvrrp.observe.prometheus import metrics_text
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
 from pyvrrp.units import SECOND
 from tests.unit.observe.helpers.example_status import NOW, OTHER, READY
-from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of
+from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, metrics_text, of
 
 READER_VIP = replace(ADDRESS, address="192.0.2.11/24")
 TEMPLATE = {"primary": 5, "replica": 10, "alive": 0}

@@ -14,7 +14,7 @@ from pyvrrp import __version__
 from pyvrrp.core.vrrp.rules import ElectionRules
 from pyvrrp.record.object_json import recorded_class
 from pyvrrp.record.release_rules import rules_of
-from pyvrrp.released import ATTRIBUTES, class_rows, present_name
+from pyvrrp.record.stored_names import CLASSES, FIELDS
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
 from tests.unit.released.helpers.attributes import attributes, classes
@@ -26,8 +26,7 @@ PRESENT = classes()
 
 def present(name):
     """The present name of a class."""
-    module, _, cls = name.rpartition(".")
-    return ".".join(present_name(module, cls))
+    return CLASSES.get(name, name)
 
 
 RELEASED = sorted(
@@ -105,7 +104,7 @@ def test_this_release_and_later_ones_have_the_default_rules(release):
 
 @pytest.mark.parametrize(("name", "old"), RELEASED, ids=[name for name, _ in RELEASED])
 def test_each_attribute_of_a_recording_has_a_place(name, old):
-    """If this fails, add a row to `pyvrrp/released/names.txt`."""
+    """If this fails, add a row to `pyvrrp/record/stored_names.py`."""
     cls = recorded_class(name)
     now = attributes(cls)
     if issubclass(cls, tuple):
@@ -113,7 +112,7 @@ def test_each_attribute_of_a_recording_has_a_place(name, old):
             "add fields at the end, with defaults"
         )
         return
-    renamed = class_rows(ATTRIBUTES, cls)
+    renamed = FIELDS.get(present(name), {})
     here = [renamed.get(item, item) for item in old]
     lost = [item for item in here if item is not None and item not in now]
     assert lost == [], f"add {lost} to the attributes of {cls}: the new name, or nothing"

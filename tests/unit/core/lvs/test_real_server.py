@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.core.lvs.check_schedule import CheckSchedule
 from pyvrrp.core.lvs.ipvs_table import Destination
-from pyvrrp.core.lvs.real_server import Server, display_name
+from pyvrrp.core.lvs.real_server import RealServerState, display_name
 from pyvrrp.model.checkers import Checker, CheckTiming, HttpCheck, MiscCheck, Url
 from pyvrrp.model.lvs import ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
@@ -16,18 +16,18 @@ from pyvrrp.model.scripts import Command
 from tests.unit.core.lvs.helpers.samples import RS1, VIP, endpoint, real_server, tcp_check
 
 
-def new(at: Server, checker: Checker, up: bool) -> CheckSchedule:
+def new(at: RealServerState, checker: Checker, up: bool) -> CheckSchedule:
     return CheckSchedule(0, checker, up, endpoint=at.checked_endpoint(checker))
 
 
-def server(config: RealServer) -> Server:
-    made = Server(config.endpoint, config, VirtualServer(key=VIP, scheduler="wlc"), 0)
+def server(config: RealServer) -> RealServerState:
+    made = RealServerState(config.endpoint, config, VirtualServer(key=VIP, scheduler="wlc"), 0)
     made.begin(0)
     made.begin_checks(new)
     return made
 
 
-def reconfigure(machine: Server, config: RealServer) -> list[CheckSchedule]:
+def reconfigure(machine: RealServerState, config: RealServer) -> list[CheckSchedule]:
     gone = machine.reconfigure(config, 5, new, lambda longest: 0)
     machine.judge(5)
     return gone

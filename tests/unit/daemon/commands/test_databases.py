@@ -14,7 +14,7 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 from typer.testing import CliRunner
 
-from pyvrrp.cli.main import app
+from pyvrrp.cli.parser import app
 from pyvrrp.config import load
 from pyvrrp.daemon.commands import databases
 from pyvrrp.daemon.commands.databases import DRAIN, DatabaseQuestions, check_other_directors, check_this_director

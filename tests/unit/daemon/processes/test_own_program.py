@@ -46,8 +46,8 @@ assert b"pyvrrp.kernel" in imports and b"released" not in imports, "it is only f
 from pyvrrp.kernel.child import wait_for
 assert wait_for(lambda: __import__("pyvrrp.units").units.SECOND, 60) == 1000000, "a child process has no copy"
 from pyvrrp.wire import neighbors
-import pyvrrp.record.object_json, pyvrrp.released
-assert pyvrrp.released.MODULES
+import pyvrrp.record.object_json
+assert pyvrrp.record.stored_names.CLASSES
 from pkgutil import get_data
 assert get_data("pyvrrp.observe.page", "style.css")
 """

@@ -12,8 +12,9 @@ from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.daemon.vrrp import lifetimes
 from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
 from pyvrrp.kernel.rtnetlink import FOREVER
+from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
-from pyvrrp.model.vrrp import State, SyncGroup, VirtualAddress
+from pyvrrp.model.vrrp import State, SyncGroup
 from pyvrrp.units import MILLISECOND, SECOND
 from tests.conformance.helpers.play import vip
 from tests.fakes.kernel import FakeKernel, Segment, Verb

@@ -8,10 +8,14 @@ from typing import Any
 from pyvrrp.core.notes import Histogram
 from pyvrrp.core.vrrp.snapshot import GatewaySnapshot, InstanceSnapshot, InstanceTracker, VrrpSnapshot
 from pyvrrp.observe.events import Event
-from pyvrrp.observe.prometheus import metrics_text
+from pyvrrp.observe.prometheus import all_families, render
 from pyvrrp.observe.status import ConflictSnapshot, Status
 from pyvrrp.units import SECOND
 from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, EPOCH, EXAMPLE_STATUS, MASTER, NOW, WORST
+
+
+def metrics_text(status: Status | None, *, openmetrics: bool) -> bytes:
+    return render(all_families(status), openmetrics=openmetrics)
 
 
 def complete_text() -> str:

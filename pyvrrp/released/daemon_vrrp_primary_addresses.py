@@ -1,3 +1,0 @@
-from pyvrrp.kernel.addresses import promoting
-
-__all__ = ["promoting"]
