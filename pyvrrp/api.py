@@ -33,12 +33,9 @@ from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.arguments import check_arguments
-from pyvrrp.daemon.commands.failover import Outcome
-from pyvrrp.daemon.commands.names import ALLOW_DATABASE, name_problem
 from pyvrrp.daemon.commands.table import COMMANDS
-from pyvrrp.daemon.configuration import format_problem
-from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.extensions.failover.command import Outcome
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import VirtualServer
@@ -63,8 +60,12 @@ from pyvrrp.observe.failover_report import CheckRun, Ending, PortRow, Report, St
 from pyvrrp.observe.selection import AmbiguousError, FoundDaemon, find_daemon
 from pyvrrp.observe.server_report import Confirmation
 from pyvrrp.observe.status import DrainSnapshot, Status
-from pyvrrp.reloads.plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
-from pyvrrp.reloads.repairs import wait_for_restored
+from pyvrrp.reload_plan.plan import Change, Forecast, Kept, ReloadReport, Setting, with_effects
+from pyvrrp.reload_plan.repairs import wait_for_restored
+from pyvrrp.runtime.options import DEFAULT_CONFIG
+from pyvrrp.supervision.command_names import ALLOW_DATABASE, name_problem
+from pyvrrp.supervision.configuration import format_problem
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.drain_wait import follow_drain
@@ -73,7 +74,6 @@ from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
 from pyvrrp.tools.replay.replay import Decision
 from pyvrrp.tools.replay.replay import replay as replay_recording
-from pyvrrp.units import SECOND, Micros
 
 __all__ = [
     "SECOND",

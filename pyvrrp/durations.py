@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from pyvrrp.units import MINUTE, SECOND, Micros
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 _UNITS: Final = {"us": 1, "ms": 1_000, "s": SECOND, "m": MINUTE, "h": 60 * MINUTE, "d": 24 * 60 * MINUTE}
 _MAX_DURATION: Final = 36_525 * 24 * 60 * MINUTE

@@ -11,7 +11,7 @@ from pyvrrp.observe.events import Event
 from pyvrrp.observe.failover_report import Report
 from pyvrrp.observe.json_times import SUFFIX, dataclass_in, is_instant
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.plan import ReloadReport
+from pyvrrp.reload_plan.plan import ReloadReport
 from pyvrrp.tools.field_docs import docstrings
 
 INTRODUCTION = """\

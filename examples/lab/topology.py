@@ -25,7 +25,7 @@ from typing import Any, TypeVar
 
 from pyroute2 import AsyncIPRoute, NetlinkError, netns
 
-from pyvrrp.daemon.files import state_directory
+from pyvrrp.runtime.files import state_directory
 
 PREFIX = "pyvrrp-lab-"
 NETNS = "/run/netns"

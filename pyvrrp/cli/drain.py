@@ -31,8 +31,8 @@ from pyvrrp.observe.selection import as_shown, find_daemon
 from pyvrrp.observe.server_report import Confirmation, Reading
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import Micros, format_age, seconds
 from pyvrrp.tools.packet_silence import MIN_SILENCE_SECONDS, wait_for_silence
-from pyvrrp.units import Micros, format_age, seconds
 
 if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON

@@ -13,7 +13,6 @@ from pyvrrp.cli.failover_report import print_answers, print_json_report, print_r
 from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
-from pyvrrp.daemon.commands.names import ALLOW_DATABASE, describe_known
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, DAEMON, OVERVIEW, RefusedError, SilentError
@@ -21,8 +20,9 @@ from pyvrrp.observe.failover_report import MAX_TIMEOUT, Ending, PortRow, parse_n
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
+from pyvrrp.supervision.command_names import ALLOW_DATABASE, describe_known
+from pyvrrp.time_units import Micros, seconds
 from pyvrrp.tools.failover_client import end_test, run_test, send_to_any_release
-from pyvrrp.units import Micros, seconds
 
 
 def _status(socket: str | None, netns: str | None) -> Status:

@@ -11,8 +11,8 @@ from typing import Final
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.cli.server_waits import bar
 from pyvrrp.core.drain.messages import Result, describe_count, describe_totals
+from pyvrrp.time_units import format_age
 from pyvrrp.tools.drain_wait import follow_drain
-from pyvrrp.units import format_age
 
 _LINE_SECONDS: Final = 10.0
 """Without a terminal, a changed number is printed this often at most."""

@@ -15,7 +15,7 @@ from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdi
 from pyvrrp.reachability.answers import Result
 from pyvrrp.reachability.deliveries import MANUAL
 from pyvrrp.sentences import listing
-from pyvrrp.units import seconds
+from pyvrrp.time_units import seconds
 
 _CLIENT_CHECK: Final = "--check 'ssh CLIENT COMMAND'"
 

@@ -12,7 +12,7 @@ from pyvrrp.errors import UnreadableError, reason_of
 from pyvrrp.kernel.config_files import PipesToo
 from pyvrrp.observe.codec import JSON
 from pyvrrp.observe.control import NotAllowedError, RefusedError, run_command
-from pyvrrp.reloads.plan import ReloadReport
+from pyvrrp.reload_plan.plan import ReloadReport
 
 
 def ask_for_file_plan(socket: str, file: str, timeout: float) -> JSON:

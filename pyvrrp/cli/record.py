@@ -15,7 +15,7 @@ from pyvrrp.observe.control import (
     request_recording,
 )
 from pyvrrp.observe.selection import find_daemon
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 
 def start(

@@ -18,8 +18,8 @@ from pyvrrp.cli.server_reader import pause_before
 from pyvrrp.core.lvs.snapshot import CheckerSnapshot
 from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, read_status
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
-from pyvrrp.units import Instant, Micros, format_age, seconds
+from pyvrrp.reload_plan.plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
+from pyvrrp.time_units import Instant, Micros, format_age, seconds
 
 _MAX_LINES: Final = 20
 _ADVICE: Final = "To undo the reload: pyvrrp reload --previous"

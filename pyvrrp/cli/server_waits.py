@@ -14,8 +14,8 @@ from pyvrrp.cli.server_reader import ServerReader, pause_before
 from pyvrrp.observe.control import RefusedError
 from pyvrrp.observe.server_report import Reading, ServerReport
 from pyvrrp.terminal import unprotect
+from pyvrrp.time_units import Micros, format_age, seconds
 from pyvrrp.tools.packet_silence import MIN_SILENCE_SECONDS, wait_for_silence
-from pyvrrp.units import Micros, format_age, seconds
 
 _MAX_SILENCE_SECONDS: Final = 30.0
 """Idle VPN clients and senders of metrics usually send more often than this."""

@@ -9,7 +9,7 @@ from typing import Final
 from pyvrrp.cli.daemon_commands import INTERRUPTED
 from pyvrrp.cli.output import REFUSED, print_error, say
 from pyvrrp.cli.server_reader import ServerReader, pause_before
-from pyvrrp.units import Micros, format_age, seconds
+from pyvrrp.time_units import Micros, format_age, seconds
 
 _SEE_EVENTS: Final = "pyvrrp events says what has happened, and pyvrrp show has the state of the server"
 

@@ -7,7 +7,7 @@ from typing import Final
 from pyvrrp.cli.new_program import check_version
 from pyvrrp.observe.control import RefusedError
 from pyvrrp.observe.status import Status
-from pyvrrp.units import Micros, format_age
+from pyvrrp.time_units import Micros, format_age
 
 UNLESS_LAST: Final = "unless-last"
 """The argument of the command `drain`. Send it only if it is true: earlier releases refuse it."""

@@ -17,7 +17,7 @@ from pyvrrp.config.language.schema import Keyword, schema
 from pyvrrp.config.normal_form import quoted
 from pyvrrp.model.config import FlushOnStop
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.units import format_seconds
+from pyvrrp.time_units import format_seconds
 
 FIELDS: Final[Mapping[str, str]] = {
     "vrrp_garp_interval": "garp_interval",

@@ -16,7 +16,7 @@ from pyvrrp.model.config import FlushOnStop, GlobalDefs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import ScriptRules
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 if TYPE_CHECKING:
     from pyvrrp.model.globals import IpvsGlobals

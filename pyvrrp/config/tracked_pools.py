@@ -17,7 +17,7 @@ from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, TrackedPo
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 Members: TypeAlias = tuple[VrrpInstance, ...]
 """The instances of a sync group, or a single instance."""

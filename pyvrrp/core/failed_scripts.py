@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from pyvrrp.units import Instant
+from pyvrrp.time_units import Instant
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

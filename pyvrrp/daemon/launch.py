@@ -15,7 +15,7 @@ import signal
 from contextlib import suppress
 from typing import Final
 
-from pyvrrp.daemon.exit_status import ExitStatus
+from pyvrrp.runtime.exit_status import ExitStatus
 from pyvrrp.terminal import printable_lines, without_colors
 
 

@@ -16,12 +16,12 @@ from enum import Enum, auto
 from typing import TYPE_CHECKING, Final, Protocol
 
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.daemon.processes.messages import Stop
-from pyvrrp.daemon.signals import STOP_ANNOUNCED
+from pyvrrp.runtime.exit_status import ExitStatus
+from pyvrrp.runtime.messages import Stop
+from pyvrrp.runtime.signals import STOP_ANNOUNCED
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.commands.table import Daemon
+    from pyvrrp.extensions.running_daemon import Daemon
 
     class _Supervisor(Daemon, Protocol):
         @property
@@ -138,7 +138,7 @@ class Shutdown:
             self.finish()
 
     async def _drain(self) -> None:
-        from pyvrrp.daemon.drain_timeout.stop import StopDrain
+        from pyvrrp.extensions.failover.drain_timeout.stop import StopDrain
 
         self._enter(Phase.PREPARING)
         if self.cancel_at_stop is not None:
@@ -151,7 +151,7 @@ class Shutdown:
 
     async def _can_keep_state(self) -> bool:
         """Whether the stop can leave everything in place, because systemd starts the daemon again."""
-        from pyvrrp.daemon.drain_timeout.restart import wait_for_drains
+        from pyvrrp.extensions.failover.drain_timeout.restart import wait_for_drains
 
         daemon, running = self._daemon, self._daemon.running
         reason = await self._reason_to_release()
@@ -167,7 +167,7 @@ class Shutdown:
         return reason is None
 
     async def _reason_to_release(self) -> str | None:
-        from pyvrrp.daemon.processes.kept_state import reason_to_release
+        from pyvrrp.supervision.processes.kept_state import reason_to_release
 
         daemon, running = self._daemon, self._daemon.running
         daemon.service_manager.extend_timeout(0)

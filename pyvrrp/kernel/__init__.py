@@ -20,7 +20,7 @@
 | lists of them; networks that come and go | `route_listing`, `networks` |
 | their comparison with the kernel; the requests that correct it | `route_comparison`, `route_changes` |
 | the device of a repaired route; routes that scripts have changed | `gateway_devices`, `tuned_routes` |
-| the interface of `dhcp_address`; blocking it on a backup | `uplink`, `silence` |
+| the routes and rules of a director's drain | `drain_changes` |
 | **Packets** | |
 | advertisements and gratuitous ARP; their sockets | `packets`, `raw_sockets` |
 | BFD sockets | `bfd_sockets` |
@@ -32,7 +32,6 @@
 | the IPVS table; its messages | `ipvs`, `ipvs_messages` |
 | listing IPVS connections within limits; clients that wait for an answer | `ipvs_listing`, `ipvs_clients` |
 | copying IPVS connections; protecting the copies from local users | `ipvs_connections`, `loopback_filter` |
-| changes of IPVS connections, from the kernel's sync daemon | `ipvs_stream` |
 | **Processes** | |
 | running the user's scripts; the small process that starts them | `processes`, `starter`, `_launcher` |
 | running our own functions and programs in a child, with a timeout | `child` |

@@ -13,7 +13,7 @@ from typing import Final
 from pyvrrp.kernel import bpf, timestamps
 from pyvrrp.kernel.errors import kernel_error, sending_error, translated
 from pyvrrp.net import Address, family
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 SINGLE_HOP: Final = 3784
 MULTIHOP: Final = 4784

@@ -32,7 +32,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.socket_buffers import set_receive_buffer
 from pyvrrp.kernel.timer import monotonic
-from pyvrrp.units import MILLISECOND
+from pyvrrp.time_units import MILLISECOND
 
 NETLINK_ROUTE: Final = 0
 NETLINK_GENERIC: Final = 16

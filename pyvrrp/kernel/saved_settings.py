@@ -4,7 +4,7 @@ If a daemon is killed together with its workers, it restores nothing. The next d
 finds the file, which is not locked any more, and takes over its entries. A reboot empties the directory and resets
 the settings.
 
-Addresses, routes and rules are in such files, too (`daemon.vrrp.resource_record`).
+Addresses, routes and rules are in such files, too (`workers.vrrp.resource_record`).
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ from struct import Struct
 from typing import Final
 
 from pyvrrp.kernel.errors import kernel_error, translated
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 _TFD_NONBLOCK_CLOEXEC: Final = os.O_NONBLOCK | os.O_CLOEXEC
 _TFD_TIMER_ABSTIME: Final = 1

@@ -9,7 +9,7 @@ from struct import Struct
 from typing import Final
 
 from pyvrrp.kernel.timer import monotonic
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 _SO_TIMESTAMPNS: Final = 35
 _TIMESPEC = Struct("@2L")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final, TypeAlias
 
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.model.config import Config

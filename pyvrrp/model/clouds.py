@@ -27,7 +27,7 @@ class CloudProvider:
     title: str
     """Its name for people."""
     program: str
-    """Module and class in `pyvrrp.daemon.cloud` that move the addresses."""
+    """Module and class in `pyvrrp.extensions.cloud` that move the addresses."""
     needs_token: bool = False
     """The keyword names a file with a token."""
     public_only: bool = False

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 
 from pyvrrp.model.scripts import Command
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

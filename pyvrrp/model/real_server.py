@@ -9,7 +9,7 @@ from typing import Final
 from pyvrrp.model.checkers import Checker, TrackedCheckConfig
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 WEIGHT_MAX: Final = 2147483647
 

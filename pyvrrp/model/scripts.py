@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.url_passwords import hide_url_passwords
 
 PROCESS_SEARCHES: Final = "killall|pidof|pgrep|pkill|ps"

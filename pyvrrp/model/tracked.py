@@ -9,7 +9,7 @@ from enum import StrEnum
 from typing import Final
 
 from pyvrrp.net import Address
-from pyvrrp.units import MILLISECOND, Micros
+from pyvrrp.time_units import MILLISECOND, Micros
 
 
 class Tracker(StrEnum):
@@ -36,7 +36,7 @@ class TrackerKind:
     detail: str = ""
     """The label of the details in `pyvrrp show`."""
     follower: str = ""
-    """Module and class in `pyvrrp.trackers` that follow the objects. Empty: `daemon/vrrp/trackers.py` has a method for
+    """Module and class in `pyvrrp.trackers` that follow the objects. Empty: `workers/vrrp/trackers.py` has a method for
     this kind, because the class needs more than a `Follower` gets."""
     weight_max: int = 253
 

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Place
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 KEYWORD: Final = "track_gateway"
 _MAX_OTHER_INTERFACES: Final = 3

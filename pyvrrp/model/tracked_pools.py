@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 KEYWORD: Final = "track_virtual_servers"
 CANNOT_SERVE_PRIORITY: Final = 3

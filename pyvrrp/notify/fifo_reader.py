@@ -22,7 +22,7 @@ from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify import left_programs
 from pyvrrp.notify.open_fifo import DISK_TIMEOUT_SECONDS, OpenFifo
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.kernel.processes import Process

@@ -15,8 +15,8 @@
 | the tables of BFD sessions and of announced addresses | `view_bfd`, `view_announcements` |
 | the state of `track_virtual_servers` in words | `pool_tracker` |
 | **Other formats** | |
-| metrics; the status page; SNMP objects; keepalived's dump files | `prometheus`, `page`, `snmp`, `dumps` |
-| the names of an instance's counters in these formats | `counter_names` |
+| keepalived's dump files | `dumps` |
+| the names of an instance's counters there, in metrics and in SNMP | `counter_names` |
 | **History** | |
 | reading stored events; the last state changes of other directors | `events`, `known_directors` |
 | the causes of an event as sentences | `causes` |

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from pyvrrp.core.notes import HistogramSnapshot
-from pyvrrp.units import Instant
+from pyvrrp.time_units import Instant
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

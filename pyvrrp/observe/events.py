@@ -1,6 +1,6 @@
 """The events that daemons keep on disk, and their reader, which needs no daemon.
 
-`daemon.events` writes them: one JSON object a line, in segments ``events-N.jsonl`` with ascending numbers in the
+`supervision.events` writes them: one JSON object a line, in segments ``events-N.jsonl`` with ascending numbers in the
 daemon's state directory. The first line of a segment has the number of the format. That number goes up only with
 changes that `Event` with defaults and ignored members does not cover.
 
@@ -24,7 +24,7 @@ from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import SOCKET_DIRECTORY, NoDaemonError, NotAllowedError, VersionError, socket_path
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.selection import NAMESPACES, AmbiguousError, describe_daemon, namespace_inode, own_namespace
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 FORMAT: Final = 1
 PREFIX: Final = "events-"
@@ -246,7 +246,7 @@ def _in_order(events: Iterable[Event]) -> list[Event]:
     return found
 
 
-# ---- The directory for files that must survive a restart. Each daemon has a subdirectory (`daemon.files`).
+# ---- The directory for files that must survive a restart. Each daemon has a subdirectory (`runtime.files`).
 
 STATE_DIRECTORY: Final = "/var/lib/pyvrrp"
 """systemd can name another directory in the environment variable STATE_DIRECTORY (StateDirectory= in the unit)."""

@@ -12,7 +12,7 @@ from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
 from pyvrrp.reachability.answers import Port, describe_result
 from pyvrrp.sentences import listing
-from pyvrrp.units import SECOND, Micros, seconds
+from pyvrrp.time_units import SECOND, Micros, seconds
 
 COMMAND: Final = "failover-test"
 """Its name on the control socket."""

@@ -9,7 +9,7 @@ from typing import Any, Final, get_args, get_type_hints
 
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.status import Status
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 SUFFIX: Final = "_time"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)

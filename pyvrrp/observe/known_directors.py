@@ -1,7 +1,7 @@
 """Stores the last state changes of other directors beside the events, so that they are known while those are down.
 
-`daemon.connections` writes the file ``other-directors.json``: the events as the other director has stored them, each
-with the difference of the clocks when it arrived.
+`extensions.keep_connections` writes the file ``other-directors.json``: the events as the other director has stored
+them, each with the difference of the clocks when it arrived.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import Event, last_lines, read_event
 from pyvrrp.terminal import printable
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 FILE: Final = "other-directors.json"
 FORMAT: Final = 1

@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
 from pyvrrp.observe.status import Status
 from pyvrrp.terminal import printable, text_width
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 class Style(StrEnum):

@@ -8,7 +8,7 @@ from typing import Final
 from pyvrrp.core.vrrp.snapshot import DEVICE_FAULTS, Cause, GatewaySnapshot, InstanceSnapshot
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.others import SERVICE_FAULTS, OtherDirector, may_be_cut_off, own_addresses
-from pyvrrp.units import SECOND, Instant, Micros
+from pyvrrp.time_units import SECOND, Instant, Micros
 
 _NOTICE_DELAY: Final[Micros] = 30 * SECOND
 """A master notices within this time that its connection to another director is dead."""

@@ -6,7 +6,7 @@ from shlex import quote
 
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, PoolTrackerSnapshot
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, Health
-from pyvrrp.units import SECOND, Instant, format_age
+from pyvrrp.time_units import SECOND, Instant, format_age
 
 
 def means_cannot_serve(priority: int | None) -> bool:

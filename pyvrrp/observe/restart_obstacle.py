@@ -6,7 +6,7 @@ from collections.abc import Iterable
 
 from pyvrrp.core.drain.messages import describe_count
 from pyvrrp.observe.status import DrainSnapshot
-from pyvrrp.units import SECOND, Instant, format_age
+from pyvrrp.time_units import SECOND, Instant, format_age
 
 
 def endangered_drains(drains: Iterable[DrainSnapshot]) -> list[DrainSnapshot]:

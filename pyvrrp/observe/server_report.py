@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.observe.selection import is_address_of
-from pyvrrp.units import Instant, Micros
+from pyvrrp.time_units import Instant, Micros
 
 _STATELESS: Final = ("UDP", "FWM")
 """Protocols of virtual servers for which IPVS may count no active connections."""

@@ -38,7 +38,7 @@ from pyvrrp.observe.status import CloudState, Status
 from pyvrrp.observe.summary_lvs import balancing_problem, disabled_forwarding
 from pyvrrp.observe.verdicts import MAX_SENTENCES, Sentence, caution, outage_style
 from pyvrrp.sentences import listing
-from pyvrrp.units import MINUTE, Micros
+from pyvrrp.time_units import MINUTE, Micros
 
 _ORDER: Final = (Style.BAD, Style.WARN, Style.GOOD, Style.CALM)
 _MAX_WARNINGS: Final = 2

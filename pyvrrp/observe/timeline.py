@@ -16,7 +16,7 @@ from pyvrrp.net import is_address
 from pyvrrp.observe.events import Event, read_event
 from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
 from pyvrrp.observe.others import own_addresses
-from pyvrrp.units import MINUTE, SECOND, Micros
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 HERE: Final = "this machine"
 MASTER: Final = "MASTER"
@@ -25,7 +25,7 @@ _DELETED: Final = "DELETED"
 _CLOCK_TOLERANCE: Final[Micros] = SECOND // 10
 """Shorter periods with no owner, or with two, may be caused by clock skew."""
 _PROPAGATION_DELAY: Final[Micros] = 15 * SECOND
-"""The time in which a change of state on another director becomes known here (`daemon.connections.pair`)."""
+"""The time in which a change of state on another director becomes known here (`extensions.peers.pair`)."""
 T = TypeVar("T", "StateSpan", "Ownership")
 _BEGIN: Final = attrgetter("begin")
 _DAY: Final[Micros] = 24 * 60 * MINUTE

@@ -13,7 +13,7 @@ from pyvrrp.observe.layout import (
     Table,
     words,
 )
-from pyvrrp.units import Micros, format_age
+from pyvrrp.time_units import Micros, format_age
 
 _COLUMNS: Final = (Column("ADDRESS"), Column("DEV"), Column("STATE"))
 

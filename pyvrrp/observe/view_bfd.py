@@ -19,7 +19,7 @@ from pyvrrp.observe.layout import (
     words,
 )
 from pyvrrp.observe.status import Status
-from pyvrrp.units import MILLISECOND, Micros, format_age
+from pyvrrp.time_units import MILLISECOND, Micros, format_age
 
 _STATE: Final = {"Up": Style.GOOD, "Init": Style.WARN, "Down": Style.BAD, "AdminDown": Style.FAINT}
 _SESSIONS: Final = (

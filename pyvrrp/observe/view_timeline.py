@@ -10,7 +10,7 @@ from pyvrrp.observe.layout import Line, Piece, Style, flow, words
 from pyvrrp.observe.timeline import MASTER, OFF, AddressHistory, Ownership, StateSpan, Timeline
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import text_width
-from pyvrrp.units import SECOND, Micros, format_age, rounded_seconds
+from pyvrrp.time_units import SECOND, Micros, format_age, rounded_seconds
 
 _SIGNS: Final = {
     MASTER: ("#", Style.GOOD),

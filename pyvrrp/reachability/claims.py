@@ -22,7 +22,7 @@ from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.pacing import ArpPace
 from pyvrrp.reachability.vips import Machine
-from pyvrrp.units import seconds
+from pyvrrp.time_units import seconds
 from pyvrrp.wire import neighbors
 
 _MAX_SECONDS: Final = 30.0

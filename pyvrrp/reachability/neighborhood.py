@@ -15,7 +15,7 @@ from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits, LimitKey
 from pyvrrp.net import Address, Place
 from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
 from pyvrrp.reachability.places import MAX_PROBES
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.frames import Advert, Carp, decode, is_virtual_mac
 

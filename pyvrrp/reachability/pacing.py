@@ -17,7 +17,7 @@ from pyvrrp.kernel import bpf
 from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.model.arp_limits import ArpLimits, LimitKey
 from pyvrrp.net import Address
-from pyvrrp.units import seconds
+from pyvrrp.time_units import seconds
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.frames import Announcement, decode
 

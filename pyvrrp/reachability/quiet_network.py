@@ -1,7 +1,8 @@
 """The first step of the search for a split brain: it finds out cheaply that no other machine has our VIPs.
 
 It sends the same probes as `neighborhood`, and waits behind a socket filter. It decodes no frame, so the supervisor can
-run it with its privileges. The filter must pass each frame that `daemon.neighborhood.look` takes for a conflict.
+run it with its privileges. The filter must pass each frame that `extensions.split_brain.neighborhood.look` takes for a
+conflict.
 """
 
 from __future__ import annotations

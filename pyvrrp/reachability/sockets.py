@@ -16,7 +16,7 @@ from pyvrrp.checkers.waiting import Socket
 from pyvrrp.model.checkers import ConnectOptions
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Port, PortAnswer, Reaction, Result
-from pyvrrp.units import seconds
+from pyvrrp.time_units import seconds
 from pyvrrp.wire import dns, sip
 
 NO_QUESTION: Final = "its protocol is unknown"

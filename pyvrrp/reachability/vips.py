@@ -22,7 +22,7 @@ from pyvrrp.reachability import sockets
 from pyvrrp.reachability.answers import ARP_LIMIT, PARTLY_TESTED, Port, PortAnswer, Result, Vip, VipAnswer
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import KERNEL_REQUESTS, Turns
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire.probes import Path
 
 TIMEOUT_SECONDS: Final = 1.2

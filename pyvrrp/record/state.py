@@ -16,7 +16,7 @@ from random import Random
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from pyvrrp.record.object_json import JSON, from_graph
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 Encode: TypeAlias = Callable[[object], JSON]
 """Converts a value to JSON, without secrets."""

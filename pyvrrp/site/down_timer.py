@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
-from pyvrrp.units import SECOND, Micros, format_seconds
+from pyvrrp.time_units import SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot

@@ -18,12 +18,12 @@ from dataclasses import replace
 from secrets import token_hex
 from typing import IO, Final
 
-from pyvrrp.daemon.commands.names import ALLOW_DATABASE
 from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import JSON, from_json
 from pyvrrp.observe.control import ControlError, RefusedError, run_command
 from pyvrrp.observe.failover_report import CHECK_COMMAND, COMMAND, CheckRun, Report, Stage, check_limit
-from pyvrrp.units import Micros
+from pyvrrp.supervision.command_names import ALLOW_DATABASE
+from pyvrrp.time_units import Micros
 
 _SILENCE_SECONDS: Final = 60.0
 """How long a busy daemon may be silent during a test. The end of the request would interrupt the test."""

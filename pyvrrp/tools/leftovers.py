@@ -8,14 +8,14 @@ from contextlib import closing
 from shlex import quote
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries, left_addresses, removal
-from pyvrrp.daemon.configuration import read
-from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.stray_addresses import added_before
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.kernel.netns import namespace_path, visit
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import OWNER_FILE, find_events
+from pyvrrp.runtime.options import Options
+from pyvrrp.supervision.configuration import read
+from pyvrrp.workers.vrrp.stray_addresses import added_before
 
 
 def describe_leftovers(socket: str | None, netns: str | None) -> list[str]:

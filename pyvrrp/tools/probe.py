@@ -16,14 +16,14 @@ from typing import Final
 
 from pyvrrp.checkers.outcome import CheckFailed, Passed
 from pyvrrp.checkers.runner import run_check
-from pyvrrp.daemon.configuration import check_machine, log_lines, read, start_status
-from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.daemon.options import Options
 from pyvrrp.kernel.processes import Programs, Starter
 from pyvrrp.model.checkers import BY_CLASS, Checker, CheckTiming, HttpCheck, MiscCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.observe.selection import as_shown, is_address_of
+from pyvrrp.runtime.exit_status import ExitStatus
+from pyvrrp.runtime.options import Options
+from pyvrrp.supervision.configuration import check_machine, log_lines, read, start_status
 
 AT_A_TIME: Final = 100
 """Maximum number of checks that run at the same time."""

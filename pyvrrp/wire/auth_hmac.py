@@ -22,7 +22,7 @@ from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.vrrp import TRAILER_LENGTH, without_checksum
 
 SCHEME_SHA256_128: Final = 1

@@ -11,7 +11,7 @@ from struct import Struct
 from typing import Final
 
 from pyvrrp.errors import WireError, WireReason
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 VERSION: Final = 1
 LENGTH: Final = 24

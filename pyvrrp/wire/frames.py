@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.errors import WireError
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire import neighbors
 from pyvrrp.wire.ip import decode_ipv4
 from pyvrrp.wire.vrrp import (

@@ -34,7 +34,7 @@ from typing import Final
 
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.messages import Started
-from pyvrrp.daemon.checkers.status import pieces
+from pyvrrp.workers.checkers.status import pieces
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Host
 from tests.unit.config.helpers.files import loaded

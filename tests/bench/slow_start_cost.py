@@ -12,7 +12,7 @@ import time
 from typing import Final
 
 from pyvrrp.core.lvs.messages import CheckFinished, StartCheck, TimePassed
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, Driver, target_of
 

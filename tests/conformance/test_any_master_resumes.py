@@ -8,9 +8,9 @@ import pytest
 
 from pyvrrp.core.vrrp.messages import AddressRemoved
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
-from pyvrrp.daemon.takeover_time import has_decided, read_snapshot, without_expired, without_masters
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.observe.codec import to_json_text
+from pyvrrp.runtime.takeover_time import has_decided, read_snapshot, without_expired, without_masters
 from tests.conformance.helpers.play import SimulatedDirector, director, hand_over, instance, master, us, vip
 
 EMPTY = instance(virtual_ipaddress=())

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.core.vrrp.messages import DatagramReceived, InterfaceFacts
 from pyvrrp.core.vrrp.senders import MAX_CLASSIFIED
 from pyvrrp.core.vrrp.snapshot import Membership
-from pyvrrp.daemon.connections.follower import other_master
+from pyvrrp.extensions.keep_connections.follower import other_master
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Authentication, AuthType

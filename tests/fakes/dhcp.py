@@ -5,7 +5,7 @@ from __future__ import annotations
 from ipaddress import IPv4Address
 from struct import pack
 
-from pyvrrp.wire.dhcp import Kind, Option
+from pyvrrp.extensions.dhcp.core.packets import Kind, Option
 
 MAC = bytes.fromhex("525400123456")
 ADDRESS, SERVER = IPv4Address("203.0.113.57"), IPv4Address("203.0.113.1")

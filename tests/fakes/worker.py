@@ -11,15 +11,15 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.notes import Level, Note
-from pyvrrp.daemon.options import Options
 from pyvrrp.kernel.processes import Process, start
 from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.notify.fifo import Fifos
-from pyvrrp.units import Micros
+from pyvrrp.runtime.options import Options
+from pyvrrp.time_units import Micros
 
 
 class FakeWorker:
-    """`daemon.role.Host`."""
+    """`runtime.role.Host`."""
 
     def __init__(self, options: Options | None = None) -> None:
         self.options = options or Options()

@@ -18,12 +18,12 @@ from dataclasses import dataclass
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracked
 from pyvrrp.model.vrrp import SyncGroup
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 from pyvrrp.tools.simulate.chaos import random_faults
 from pyvrrp.tools.simulate.steps import Step
 from pyvrrp.tools.simulate.summary import describe_violations, measure
 from pyvrrp.tools.simulate.topology import build_topology
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import MINUTE, SECOND, Micros
 from tests.conformance.helpers.play import vip
 from tests.unit.tools.simulate.helpers.stage import config, instance, pair
 

@@ -96,7 +96,10 @@ def _describe_device(device: Device) -> dict[str, Any]:
 
 
 def _describe_socket(listener: Listener) -> list[Any]:
-    names = ("pyvrrpd" if "pyvrrp.daemon" in owner.command else owner.name for owner in listener.owners)
+    names = (
+        "pyvrrpd" if re.search(r"pyvrrp\.(workers|exporters|extensions)", owner.command) else owner.name
+        for owner in listener.owners
+    )
     program = next(names, "")
     return [program, listener.protocol, str(listener.address), listener.port, listener.ipv6_only, listener.free_bind]
 

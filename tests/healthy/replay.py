@@ -17,13 +17,13 @@ from typing import Any
 from unittest.mock import Mock, patch
 
 from pyvrrp.config import load
-from pyvrrp.daemon.connections.pair import Pair
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.exporters.web.prometheus import all_families, render
+from pyvrrp.extensions.peers.pair import Pair
 from pyvrrp.kernel.listeners import Listener, Process, Sockets
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.net import Address
 from pyvrrp.observe.codec import from_json
-from pyvrrp.observe.prometheus import all_families, render
 from pyvrrp.observe.status import Status
 from pyvrrp.tools.diagnosis import doctor
 from pyvrrp.tools.diagnosis.case import Case, Programs
@@ -195,7 +195,7 @@ class _Link:
 @contextmanager
 def _replaced_in_all_modules(functions: Mapping[str, Callable[..., object]]) -> Iterator[None]:
     """A module that is imported meanwhile gets the original at the end, too."""
-    port_watch, pair = (sys.modules[f"pyvrrp.daemon.connections.{name}"] for name in ("port_watch", "pair"))
+    port_watch, pair = (sys.modules[f"pyvrrp.extensions.peers.{name}"] for name in ("port_watch", "pair"))
     originals = {name: (vars(pair) | vars(port_watch))[name] for name in functions}
     _rebind(originals, functions)
     try:

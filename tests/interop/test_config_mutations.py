@@ -21,8 +21,8 @@ import pytest
 
 from pyvrrp.config import exit_status
 from pyvrrp.config.language.schema import schema
-from pyvrrp.daemon.configuration import check_machine, read
-from pyvrrp.daemon.options import Options
+from pyvrrp.runtime.options import Options
+from pyvrrp.supervision.configuration import check_machine, read
 from pyvrrp.tools.diagnosis.check import examine
 from tests.interop.helpers.verdicts import theirs
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS

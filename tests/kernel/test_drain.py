@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 import pytest
 
 from pyvrrp.cli.drain import drain, undrain
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.kernel.helpers.traffic_bed import TrafficBed, pool, virtual
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -13,23 +13,24 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.vrrp.ipvs_sync import IpvsSync
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import ipvs_connections, ipvs_stream
+from pyvrrp.extensions.connection_copies import ipvs_stream
+from pyvrrp.extensions.connection_copies.ipvs_stream import ForgedReportError, Stream
+from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import Listing, read_connections
-from pyvrrp.kernel.ipvs_stream import ForgedReportError, Stream
 from pyvrrp.kernel.saved_settings import SYNC, SavedSettings, saved_files
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.wire import ipvs_connections as wire
+from pyvrrp.workers.vrrp.ipvs_sync import IpvsSync
 from tests.kernel.helpers.copying_pair import INSIDE, configuration, copied
 from tests.kernel.helpers.traffic_bed import CLIENT, IP_PKTINFO, VIP, VIP6, TrafficBed, pool, private, public, virtual
 from tests.releases import unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program
 from tests.topology.helpers.net import Host, inside
-from tests.unit.daemon.connections.helpers.simulated_ipvs import record
+from tests.unit.extensions.connection_copies.helpers.simulated_ipvs import record
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]
 COST = 45

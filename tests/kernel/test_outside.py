@@ -15,8 +15,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.checkers.role import EARLY
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers.checkers.role import EARLY
 from tests.outside import differences, kernel_state, probe_directory, scripts, until_same
 from tests.topology.helpers.daemons import KEEPALIVED, OURS, Daemon
 from tests.topology.helpers.net import Net, inside

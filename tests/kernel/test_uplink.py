@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from pyvrrp.extensions.dhcp.uplink import Uplink, restore
 from pyvrrp.kernel.saved_settings import SavedSettings
-from pyvrrp.kernel.uplink import Uplink, restore
 from tests.topology.helpers.net import Net, inside
 
 pytestmark = [pytest.mark.uml, pytest.mark.root]

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.exit_status import ExitStatus
+from pyvrrp.runtime.exit_status import ExitStatus
 from tests.packaging.helpers.checkout import CONF, ROOT, run
 from tests.topology.helpers.daemons import BIN
 from tests.topology.helpers.net import Host, Net, inside

@@ -96,7 +96,7 @@ virtual_server 192.0.2.50 80 {{
     def users() -> dict[str, int]:
         """Of the processes that talk to other machines."""
         found = {}
-        for name in ("daemon.web", "daemon.connections"):
+        for name in ("exporters.web", "extensions.keep_connections"):
             for pid in lab.hosts["d1"].processes(name):
                 with suppress(OSError):  # a child process has ended
                     found[name] = int(re.findall(r"Uid:\t(\d+)", Path(f"/proc/{pid}/status").read_text())[0])

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.commands.overrides import apply_drain
-from pyvrrp.observe.prometheus import lvs_families, render
+from pyvrrp.exporters.web.prometheus import lvs_families, render
+from pyvrrp.supervision.reload.overrides import apply_drain
 from tests.packaging.helpers.checkout import CONF, run
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.samples import Driver

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from pyvrrp.errors import WireError
-from pyvrrp.wire.agentx import Kind, Message, SearchRange, Type, Value, VarBind, decode, encode
+from pyvrrp.exporters.snmp.agentx import Kind, Message, SearchRange, Type, Value, VarBind, decode, encode
 from tests.profiles import examples
 
 u32 = st.integers(0, 2**32 - 1)

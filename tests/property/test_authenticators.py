@@ -19,7 +19,7 @@ from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Authentication, AuthType, VrrpInstance
 from pyvrrp.net import VRRP_GROUP4
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.ah import AuthenticationHeader, decode_ah, encode_ah
 from pyvrrp.wire.auth_hmac import Trailer, decode_trailer, encode_trailer, sequence_at
 from pyvrrp.wire.vrrp import AdvertV2, decode_v2, encode_v2

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from pyvrrp.core.bfd.messages import ReportSession, SendPacket
 from pyvrrp.errors import WireError
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
 from tests.profiles import examples
 from tests.unit.core.bfd.helpers.link import A, connected, pair, session

@@ -9,7 +9,7 @@ from random import Random
 
 import pytest
 
-from tests.unit.daemon.real_servers.helpers.simulated_site import VIP, A, B, C, SimulatedSite, pool
+from tests.unit.extensions.real_servers.helpers.simulated_site import VIP, A, B, C, SimulatedSite, pool
 
 GUIDE = (Path(__file__).parents[2] / "docs/balance-a-web-service.md").read_text()
 OPTIONS = re.findall(r'pyvrrp drain "\$server" (.*) \|\|', GUIDE)[0].split()

@@ -11,11 +11,11 @@ import pytest
 
 from pyvrrp.core.lvs.drain_orders import MAX_ORDERS, Pool, Subject, apply_pending, merge, rank, still_valid
 from pyvrrp.core.lvs.snapshot import DrainOrder
-from pyvrrp.daemon.commands.overrides import renamed_values
-from pyvrrp.daemon.real_servers.drains import saved
-from pyvrrp.daemon.real_servers.orders import decide
-from pyvrrp.daemon.real_servers.pools import Health
+from pyvrrp.extensions.real_servers.drains import saved
+from pyvrrp.extensions.real_servers.orders import decide
+from pyvrrp.extensions.real_servers.pools import Health
 from pyvrrp.model.config import Config
+from pyvrrp.supervision.reload.overrides import renamed_values
 from tests.unit.config.helpers.files import loaded
 
 

@@ -35,7 +35,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, SorryServer, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.fakes.ipvs import FakeIpvs
 
 ENDPOINTS = [Endpoint(IPv4Address(f"10.0.0.{n}"), 80) for n in range(1, 5)]

@@ -16,12 +16,12 @@ import pytest
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.model.config import Config
 from pyvrrp.observe.others import OtherDirector
-from pyvrrp.reloads.changes import compare
-from pyvrrp.reloads.plan import SAFE_ORDER, with_effects
+from pyvrrp.reload_plan.changes import compare
+from pyvrrp.reload_plan.plan import SAFE_ORDER, with_effects
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.simulate.steps import Reload
 from pyvrrp.tools.simulate.topology import Topology
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND
 from tests.unit.config.helpers import keyword_samples
 from tests.unit.config.helpers.files import loaded
 from tests.unit.config.helpers.keyword_table import known

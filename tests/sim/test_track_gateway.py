@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.sim.helpers.nat_histories import FAULTS, History, describe, generate, play, play_fault
 from tests.sim.helpers.nat_networks import NETWORKS, STANDBY_ROUTERS, USUAL, Surroundings
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pyvrrp.model.checkers import Checker, MiscCheck, UdpCheck
-from pyvrrp.units import Micros, format_seconds
+from pyvrrp.time_units import Micros, format_seconds
 
 
 def timeout_of(checker: Checker) -> Micros:

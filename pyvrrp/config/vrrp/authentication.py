@@ -16,7 +16,7 @@ from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 from pyvrrp.model.auth_hmac import Hmac, HmacKey, HmacMode
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Authentication, AuthType, VrrpInstance
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 PASSWORD_MAX: Final = 8
 """Maximum length of auth_pass, in bytes."""

@@ -12,7 +12,7 @@ from pyvrrp.config.language.values import fill
 from pyvrrp.config.vrrp.tracked_blocks import is_reversed
 from pyvrrp.model.tracked import BfdInstance
 from pyvrrp.net import Address
-from pyvrrp.units import MILLISECOND, Micros
+from pyvrrp.time_units import MILLISECOND, Micros
 
 _SESSION_NAME_MAX: Final = 31
 """Maximum length of a name, in characters."""

@@ -13,7 +13,7 @@ from pyvrrp.config.vrrp.garp import garp_extra
 from pyvrrp.config.vrrp.vmacs import DeviceNames
 from pyvrrp.model.vrrp import Garp, GarpExtra
 from pyvrrp.net import VRRP_GROUP4, VRRP_GROUP6, Address
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -10,7 +10,7 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import Values, fill
 from pyvrrp.model.tracked import GarpGroup
 from pyvrrp.model.vrrp import GarpExtra
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 def garp_extra(values: Values, *words: str) -> GarpExtra | None:

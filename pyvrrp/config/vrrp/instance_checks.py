@@ -13,7 +13,7 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.errors import Severity
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 TUTORIAL_VRID: Final = 51
 TUTORIAL_PASSWORD: Final = b"1111"

@@ -15,7 +15,7 @@ from pyvrrp.model.tracked import (
     LinkDelay,
 )
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.units import MILLISECOND, SECOND, format_seconds
+from pyvrrp.time_units import MILLISECOND, SECOND, format_seconds
 
 METHODS: Final = ("MII", "ETHTOOL", "IOCTL")
 DELAYS: Final = "interface_up_down_delays"

@@ -25,7 +25,7 @@ from pyvrrp.model.tracked import (
     TrackProcess,
     TrackUnit,
 )
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 DEFINED_BY: Final[Mapping[str, str]] = {kind.value: found.defined_by for kind, found in TRACKER_KINDS.items()}
 """The keyword of the blocks that define the names in each track block."""

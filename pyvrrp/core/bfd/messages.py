@@ -9,7 +9,7 @@ from pyvrrp.core.bfd.snapshot import BfdSnapshot, SessionTransition
 from pyvrrp.core.notes import Log
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 # Events that the BFD sessions handle. `at` is the time at which the event was noticed.
 

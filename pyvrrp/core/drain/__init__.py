@@ -1,4 +1,6 @@
-"""Decides how open connections survive a planned handover (`pyvrrp failover --drain`). `daemon.drain` does it.
+"""Decides how open connections survive a planned handover (`pyvrrp failover --drain`).
+
+`extensions.director_drain` does it.
 
 The old master keeps the VIPs on lo, and answers its clients directly. The new master serves new connections, and
 forwards the packets of all others to the old one.

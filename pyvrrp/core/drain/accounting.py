@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 Port: TypeAlias = tuple[Address, int]
 _TOGETHER: Final[Micros] = SECOND

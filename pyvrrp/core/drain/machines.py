@@ -42,7 +42,7 @@ from pyvrrp.core.drain.messages import (
 from pyvrrp.core.drain.successor import Backups, choose_successor, has_substitute
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.units import MINUTE, SECOND, Micros, format_age
+from pyvrrp.time_units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
 """How long a director waits for the answer to a request or an offer. An older version never answers."""

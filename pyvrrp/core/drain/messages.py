@@ -9,7 +9,7 @@ from ipaddress import ip_interface
 from typing import Final
 
 from pyvrrp.net import is_address
-from pyvrrp.units import MINUTE, Micros
+from pyvrrp.time_units import MINUTE, Micros
 
 MAX_DURATION: Final[Micros] = 24 * 60 * MINUTE
 DURATIONS: Final = "more than 0, and 24 hours at most"

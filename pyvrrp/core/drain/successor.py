@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from pyvrrp.core.drain.messages import Message, Phase
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 _BACKUP_TIMEOUT: Final[Micros] = 4 * SECOND
 """A backup that is silent for this long counts as dead, although it may still seem connected."""

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 from pyvrrp.core.lvs.serving import Members, ServerState
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.sentences import listing
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 MAX_ORDERS: Final = 10_000
 """A director forgets older orders. Their drains stay in effect."""

@@ -18,7 +18,7 @@ from pyvrrp.model.lvs import ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, Tunnel
 from pyvrrp.model.schedulers import FALLBACK, forced_flags
 from pyvrrp.net import AF_INET
-from pyvrrp.units import Instant
+from pyvrrp.time_units import Instant
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

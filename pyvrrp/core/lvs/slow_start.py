@@ -21,7 +21,7 @@ from pyvrrp.core.notes import Kind, Level, Log, Note
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import SLOW_START_STEPS, ServiceKey
 from pyvrrp.model.real_server import WEIGHT_MAX
-from pyvrrp.units import Micros, format_seconds
+from pyvrrp.time_units import Micros, format_seconds
 
 _PERCENT_PER_STEP: Final = 100 // SLOW_START_STEPS
 _TOO_FEW_WARM: Final = "the warm servers alone do not have the quorum"

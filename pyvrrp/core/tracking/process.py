@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from pyvrrp.model.tracked import TrackProcess
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 NAME_MAX: Final = 15
 """Length in bytes to which the kernel shortens the name of a process."""

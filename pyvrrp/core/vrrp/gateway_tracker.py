@@ -23,7 +23,7 @@ from typing import Final, NamedTuple
 from pyvrrp.core.vrrp.snapshot import GatewaySnapshot
 from pyvrrp.model.tracked_gateway import Sides
 from pyvrrp.net import Address, Place
-from pyvrrp.units import MILLISECOND, SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 
 CALM_INTERVAL: Final[Micros] = SECOND
 QUICK_INTERVAL: Final[Micros] = 300 * MILLISECOND

@@ -17,7 +17,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.tracked_gateway import KEYWORD, find_sides
 from pyvrrp.model.vrrp import State, VrrpInstance
 from pyvrrp.net import Address, Place
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 
 class Outcome(NamedTuple):

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterable
 from pyvrrp.core.vrrp.index import Index
 from pyvrrp.core.vrrp.machine import Machine
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 
 def lost_families(before: Iterable[Address], now: Iterable[Address], virtual: Collection[Address]) -> set[int]:

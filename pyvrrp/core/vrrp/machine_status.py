@@ -11,7 +11,7 @@ from pyvrrp.core.vrrp.snapshot import TIMEOUT_INTERVALS, AddressSnapshot, Cause,
 from pyvrrp.core.vrrp.unit_checks import describe_unnamed
 from pyvrrp.model.vrrp import State, describe_own_addresses, describe_unreachable
 from pyvrrp.sentences import listing
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.machine import Machine

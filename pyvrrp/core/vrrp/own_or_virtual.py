@@ -7,9 +7,9 @@ The decision is `VrrpInstance.own_addresses`. Such addresses are missing in `Vrr
 of the worker adds or removes them. These modules only provide facts, or remove what a worker is known to have added:
 
 - `core.vrrp.own_addresses` has the first step, which needs no running instance.
-- `daemon.vrrp.address_watch` reports the addresses in the kernel as events.
-- `daemon.vrrp.resource_record` saves what a worker adds, and `daemon.stray_addresses.added_before` reads it.
-- `daemon.processes.orphaned_addresses` removes the VIPs of a crashed worker.
+- `workers.vrrp.address_watch` reports the addresses in the kernel as events.
+- `workers.vrrp.resource_record` saves what a worker adds, and `workers.vrrp.stray_addresses.added_before` reads it.
+- `supervision.processes.orphaned_addresses` removes the VIPs of a crashed worker.
 - `tools.leftovers` and `tools.diagnosis` tell the operator.
 """
 
@@ -27,7 +27,7 @@ from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import State, describe_own_address
-from pyvrrp.units import MILLISECOND, SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.machine import Machine

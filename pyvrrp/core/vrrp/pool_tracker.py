@@ -37,7 +37,7 @@ from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
 from pyvrrp.model.tracked_pools import CANNOT_SERVE_PRIORITY, KEYWORD, Health, PoolResult
 from pyvrrp.model.vrrp import State
 from pyvrrp.net import OWNER_PRIORITY, Address
-from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
+from pyvrrp.time_units import MINUTE, SECOND, Micros, format_seconds
 
 BACKOFF: Final[Micros] = 2 * MINUTE
 """The least time between two takeovers of this director. A fault such as overload moves with the VIP."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import Final
 
-from pyvrrp.units import MILLISECOND, Micros
+from pyvrrp.time_units import MILLISECOND, Micros
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -14,7 +14,7 @@ from pyvrrp.core.vrrp.receiver import Reason, ReceivedAdvert, Rejected, list_vip
 from pyvrrp.core.vrrp.snapshot import Membership, Stranger
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 _SAME_SETTINGS: Final = frozenset((Reason.ADDRESSES, Reason.OWNER, Reason.AH_REPLAY, Reason.HMAC_REPLAY))
 """Refusals that show no difference in the password, the key or the version."""

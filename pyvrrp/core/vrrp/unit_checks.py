@@ -15,7 +15,7 @@ from typing import Final, TypeAlias
 from pyvrrp.core.vrrp.conditions import TrackerResult, TrackerResults, required_devices
 from pyvrrp.model.tracked import Tracker, program_name
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 START_TIME: Final[Micros] = 15 * SECOND
 """The start timeout of a unit, from the time when this director became MASTER. If it does not work on the other

@@ -16,8 +16,8 @@ from pyvrrp.kernel.config_files import Files
 from pyvrrp.observe.control import BadRequestError
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.reload.running_config import RunningConfig
     from pyvrrp.observe.codec import JSON
+    from pyvrrp.supervision.reload.running_config import RunningConfig
 
 
 class Substitute(Files):

@@ -10,18 +10,18 @@ from contextlib import suppress
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.daemon.configuration import lasting_problems
-from pyvrrp.daemon.reload.dry_run import forecast
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.control import BadRequestError, done_line
-from pyvrrp.reloads.changes import compare, find_untested
-from pyvrrp.reloads.plan import UNLISTED, ReloadReport
+from pyvrrp.reload_plan.changes import compare, find_untested
+from pyvrrp.reload_plan.plan import UNLISTED, ReloadReport
+from pyvrrp.supervision.configuration import lasting_problems
+from pyvrrp.supervision.reload.dry_run import forecast
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.reload.running_config import RunningConfig
     from pyvrrp.kernel.config_files import Files
     from pyvrrp.model.config import Config
+    from pyvrrp.supervision.reload.running_config import RunningConfig
 
 _MANY_CHANGES: Final = 1000
 

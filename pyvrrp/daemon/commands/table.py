@@ -6,36 +6,17 @@ mypy checks the call. Never remove an argument: released clients send all of the
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeAlias
+from collections.abc import Awaitable, Callable, Mapping
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.notes import Kind
-from pyvrrp.units import format_seconds
+from pyvrrp.time_units import format_seconds
 
 if TYPE_CHECKING:
-    from pyvrrp.daemon.events.history import History
-    from pyvrrp.daemon.log import Log
-    from pyvrrp.daemon.reload.running_config import RunningConfig
-    from pyvrrp.daemon.services import Services
-    from pyvrrp.daemon.systemd import ServiceManager
+    from pyvrrp.extensions.running_daemon import Daemon
     from pyvrrp.observe.codec import JSON
 
 Arguments: TypeAlias = "Mapping[str, JSON]"
-
-
-class Daemon(Protocol):
-    """What the commands need of the supervisor."""
-
-    running: RunningConfig
-    history: History
-    services: Services
-    service_manager: ServiceManager
-    log: Log
-    sockets: str
-    """The directory of the control sockets."""
-
-    def run_later(self, work: Coroutine[Any, Any, None]) -> object: ...
-    def replace_program(self, command: Sequence[str]) -> None: ...
 
 
 _Run: TypeAlias = "Callable[[Daemon, Arguments], Awaitable[JSON]]"
@@ -117,7 +98,7 @@ def _command(
     is_event=lambda given: not given.get("unless-last"),  # a client repeats it each second while it is refused
 )
 async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import drain
+    from pyvrrp.extensions.real_servers import drain_command as drain
 
     def note_event() -> None:
         daemon.history.note(Kind.COMMAND, "", command_line("drain", arguments))
@@ -127,14 +108,14 @@ async def _drain(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command("undrain", {"server": str, "from": str, "director": bool, "details": bool})
 async def _undrain(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import drain
+    from pyvrrp.extensions.real_servers import drain_command as drain
 
     return await drain.undrain(daemon.running, arguments, await daemon.services.shared_drains())
 
 
 @_command("server-report", {"server": str, "from": str}, is_event=_never)
 async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.real_servers import report
+    from pyvrrp.extensions.real_servers import report
 
     shared = await daemon.services.shared_drains()
     return await report.run(daemon.running, arguments, shared.queries.read if shared else None)
@@ -148,17 +129,17 @@ async def _server_report(daemon: Daemon, arguments: Arguments) -> JSON:
 )
 async def _failover(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
-        from pyvrrp.daemon.failover import drain as failover_drain
+        from pyvrrp.extensions.failover import drain_command as failover_drain
 
         return await failover_drain.run(daemon, arguments)
-    from pyvrrp.daemon.commands import failover
+    from pyvrrp.extensions.failover import command as failover
 
     return await failover.run(daemon.running, arguments)
 
 
 @_command("failover-warnings", {"name": str}, is_event=_never)
 async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.failover import drain as failover_drain
+    from pyvrrp.extensions.failover import drain_command as failover_drain
 
     return failover_drain.list_warnings(daemon.running, arguments)
 
@@ -171,10 +152,10 @@ async def _failover_warnings(daemon: Daemon, arguments: Arguments) -> JSON:
 )
 async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     if "drain" in arguments:
-        from pyvrrp.daemon.failover import drain as failover_drain
+        from pyvrrp.extensions.failover import drain_command as failover_drain
 
         return await failover_drain.resume(daemon, arguments)
-    from pyvrrp.daemon.commands import failover
+    from pyvrrp.extensions.failover import command as failover
 
     return await failover.resume(daemon.running, arguments)
 
@@ -197,8 +178,8 @@ async def _resume(daemon: Daemon, arguments: Arguments) -> JSON:
     describe=_test_line,
 )
 async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import databases
-    from pyvrrp.daemon.failover import testing
+    from pyvrrp.extensions.failover_test import testing
+    from pyvrrp.extensions.local_services import stored_data as databases
 
     if not arguments.get("end"):
         await databases.check_this_director(daemon.running.config, arguments, databases.TEST)
@@ -207,7 +188,7 @@ async def _failover_test(daemon: Daemon, arguments: Arguments) -> JSON:
 
 @_command("failover-check", {"token": str, "failure": str}, is_volatile=_always, is_event=_never)
 async def _failover_check(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.failover import testing
+    from pyvrrp.extensions.failover_test import testing
 
     return await testing.next_check(daemon.running, arguments)
 
@@ -244,6 +225,6 @@ async def _restart(daemon: Daemon, arguments: Arguments) -> JSON:
     is_volatile=lambda given: given.get("save") is not True,
 )
 async def _server(daemon: Daemon, arguments: Arguments) -> JSON:
-    from pyvrrp.daemon.commands import server
+    from pyvrrp.extensions.real_servers import server_command as server
 
     return await server.run(daemon.running, arguments)

@@ -22,7 +22,7 @@ from pyvrrp.model.globals import (
 )
 from pyvrrp.model.scripts import ScriptRules
 from pyvrrp.observe.dumps.text import enabled, indented, named_values, script, true, user, yes
-from pyvrrp.units import SECOND, seconds
+from pyvrrp.time_units import SECOND, seconds
 
 _FLUSH: Final = {FlushOnStop.NO: "disabled", FlushOnStop.SERVICES: "VS", FlushOnStop.ALL: "full"}
 _NAMES: Final = {"": "Parent", "vrrp_": "VRRP", "checker_": "LVS", "bfd_": "BFD"}

@@ -24,7 +24,7 @@ from pyvrrp.observe.dumps import text
 from pyvrrp.observe.dumps.definitions import definitions
 from pyvrrp.observe.dumps.text import enabled, indented, joined, yes
 from pyvrrp.observe.status import Status
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 _FAMILIES: Final = {AF_INET: "inet", AF_INET6: "inet6"}
 _FLAGS: Final = {"flag-1": ServiceFlag.SCHED_1, "flag-2": ServiceFlag.SCHED_2, "flag-3": ServiceFlag.SCHED_3}

@@ -16,7 +16,7 @@ from pyvrrp.model.scripts import Command, ScriptRules
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address, Interface
 from pyvrrp.terminal import printable_lines
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 _KEPT: Final = "[\\n\\t\\0]"
 """Characters that the dump files themselves have; the last one stands for a value (`vrrp_data`)."""

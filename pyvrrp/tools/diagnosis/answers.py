@@ -14,7 +14,6 @@ from typing import Final
 
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.ping import check
-from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
@@ -22,13 +21,14 @@ from pyvrrp.model.lvs import Protocol
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address, Interface, Network
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.frontends import network_of
 from pyvrrp.tools.diagnosis.pool_nat import uses_source_nat
 from pyvrrp.tools.diagnosis.pool_packets import blocked_servers, nat_paths
 from pyvrrp.tools.diagnosis.pool_traffic import client_table, served_by, unanswered_servers, waiting_servers
-from pyvrrp.units import SECOND
+from pyvrrp.workers.checkers.unanswered_clients import CONNECTIONS
 
 
 def judge_answers(

@@ -12,9 +12,9 @@ from pyvrrp.config import load
 from pyvrrp.config.exit_status import check_status
 from pyvrrp.config.expand import NOT_CHECKED
 from pyvrrp.config.language.causes import summarize
-from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern, split_director
+from pyvrrp.runtime.options import DEFAULT_CONFIG
 from pyvrrp.terminal import enable_colors
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.compiler_format import render_problems

@@ -7,8 +7,8 @@ import os
 from collections.abc import AsyncIterator, Iterator
 from shlex import quote
 
-from pyvrrp.daemon.cloud.provider import CloudError, provider
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.extensions.cloud.provider import CloudError, provider
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT

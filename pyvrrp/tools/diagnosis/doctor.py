@@ -20,9 +20,6 @@ from pyvrrp.config import load
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.config.lvs.blocks import service_name
-from pyvrrp.daemon.configuration import start_status
-from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.daemon.options import DEFAULT_CONFIG
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.netns import namespace_path, visit
@@ -36,8 +33,12 @@ from pyvrrp.observe.selection import find_daemon, namespace_name, own_namespace
 from pyvrrp.observe.status import Status
 from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.deliveries import GatewayAnswer
+from pyvrrp.runtime.exit_status import ExitStatus
+from pyvrrp.runtime.options import DEFAULT_CONFIG
 from pyvrrp.sentences import listing
+from pyvrrp.supervision.configuration import start_status
 from pyvrrp.terminal import enable_colors, protect, unprotect
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis import (
     gateway,
     ipvs_buckets,
@@ -96,7 +97,6 @@ from pyvrrp.tools.diagnosis.stop_order import stop_order
 from pyvrrp.tools.diagnosis.tracked_containers import tracked_containers
 from pyvrrp.tools.diagnosis.tracked_gateway import missing_keywords, missing_routers
 from pyvrrp.tools.diagnosis.vmac_rules import bypassed_forward_rules
-from pyvrrp.units import SECOND
 
 _LISTEN_MIN_SECONDS: Final = 0.2
 """Seconds to read what has arrived during the other examinations."""

@@ -13,9 +13,9 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.site.down_timer import USUAL_WAIT, DownTimer, format_time, master_interval
+from pyvrrp.time_units import MINUTE, SECOND, Micros, format_seconds
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding, with_command
-from pyvrrp.units import MINUTE, SECOND, Micros, format_seconds
 
 if TYPE_CHECKING:
     from pyvrrp.config.language.source import Line

@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from typing import Final
 
 from pyvrrp.config.language.source import Line
-from pyvrrp.daemon.drain_timeout.groups import Group, draining_groups, refusal
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.extensions.failover.drain_timeout.groups import Group, draining_groups, refusal
+from pyvrrp.time_units import MINUTE, Micros, format_seconds
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.units import MINUTE, Micros, format_seconds
 
 _LONGEST: Final[Micros] = 28 * MINUTE
 """reboot.target has JobTimeoutSec=30min. The rest is for the handover, and for the units that stop afterwards."""

@@ -17,10 +17,10 @@ from typing import Final, TypeAlias
 
 from pyvrrp.config.language.source import Source
 from pyvrrp.config.loaded import Loaded
-from pyvrrp.daemon.configuration import check_machine, read_key_files
-from pyvrrp.daemon.device_names import with_device_names
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.site.script_texts import read_script
+from pyvrrp.supervision.configuration import check_machine, read_key_files
+from pyvrrp.supervision.device_names import with_device_names
 from pyvrrp.tools.diagnosis import addresses, definitions, failover
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.down_timer import slow_takeovers

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
 from pyvrrp.errors import Span
 from pyvrrp.net import Address, Interface, Network
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import ReadKey

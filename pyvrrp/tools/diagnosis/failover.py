@@ -16,10 +16,10 @@ from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import OWNER_PRIORITY, Address, Network
 from pyvrrp.sentences import listing
 from pyvrrp.site.gateways import Gateway, find_gateways
+from pyvrrp.time_units import SECOND, format_seconds
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.units import SECOND, format_seconds
 
 GIVES_UP: Final = "if that director fails, this one changes to FAULT, and no director has the addresses"
 _FORWARDING: Final = {4: "net/ipv4/ip_forward", 6: "net/ipv6/conf/all/forwarding"}
@@ -224,8 +224,8 @@ def quick_takeovers(case: Case) -> Iterator[ConfigProblem]:
     """keep_state_on_restart, if a backup takes over before the daemon can be back."""
     if not case.config.global_defs.keep_state_on_restart:
         return
-    from pyvrrp.daemon.processes.kept_state import START  # with asyncio, which takes long to load
-    from pyvrrp.daemon.takeover_time import takeover_time
+    from pyvrrp.runtime.takeover_time import takeover_time
+    from pyvrrp.supervision.processes.kept_state import START  # with asyncio, which takes long to load
 
     quick = next((instance for instance in case.instances if takeover_time(instance, 0) < START), None)
     if quick is not None:

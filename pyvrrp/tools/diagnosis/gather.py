@@ -19,6 +19,7 @@ from socket import AF_INET, AF_INET6, if_nameindex
 from typing import Final, TypeVar
 
 from pyvrrp.errors import KernelError, reason_of
+from pyvrrp.extensions.dhcp.silence import TABLE_PREFIX
 from pyvrrp.kernel import nftables, selinux
 from pyvrrp.kernel.confinement import read_confinement
 from pyvrrp.kernel.ipvs_clients import read_client_table
@@ -27,7 +28,6 @@ from pyvrrp.kernel.obstacles import is_script
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.kernel.processlist import process_ids, read_stat
 from pyvrrp.kernel.route_lookups import summarize_routes
-from pyvrrp.kernel.silence import TABLE_PREFIX
 from pyvrrp.observe.control import (
     OVERVIEW,
     ControlError,

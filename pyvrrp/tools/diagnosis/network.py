@@ -23,6 +23,7 @@ from pyvrrp.observe.summary import refused_signature
 from pyvrrp.reachability.answers import ARP_LIMIT
 from pyvrrp.reachability.neighborhood import ANSWER_SECONDS, STEADY, Neighborhood
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.addresses import misplaced_addresses
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.down_timer import slower_masters
@@ -34,7 +35,6 @@ from pyvrrp.tools.diagnosis.other_clusters import is_stranger, other_clusters
 from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_instances
 from pyvrrp.tools.sniff.output import mac_text
 from pyvrrp.tools.sniff.validation import Validator, Verdict, describe_refusal
-from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert, is_virtual_mac
 
 if TYPE_CHECKING:

@@ -7,8 +7,8 @@ from dataclasses import replace
 from functools import cache
 from typing import Final
 
-from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import AuthType, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address, Interface, Network

@@ -196,7 +196,7 @@ def _sysctl(path: str) -> int:
 
 def _added_addresses(devices: dict[str, Device]) -> frozenset[tuple[str, Address]]:
     """The addresses that daemons have added to devices. Without root, all could be."""
-    from pyvrrp.daemon.stray_addresses import added_before
+    from pyvrrp.workers.vrrp.stray_addresses import added_before
 
     try:
         return frozenset(added_before())

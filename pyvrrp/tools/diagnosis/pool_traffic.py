@@ -10,7 +10,6 @@ from contextlib import closing, suppress
 from typing import Final, TypeVar
 
 from pyvrrp.core.lvs.ipvs_table import Dump
-from pyvrrp.daemon.checkers.unanswered_clients import CONNECTIONS
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_clients import ClientTable, read_client_table
@@ -18,6 +17,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
+from pyvrrp.workers.checkers.unanswered_clients import CONNECTIONS
 
 K = TypeVar("K")
 UPDATE_SECONDS: Final = 2.2

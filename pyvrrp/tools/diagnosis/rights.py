@@ -8,12 +8,16 @@ from dataclasses import replace
 from typing import Final
 
 from pyvrrp.core.drain.rules import sample_table
-from pyvrrp.daemon.drain.requirements import NO_PACKET_CHANGES, PRIVILEGED_CONTAINER, is_due_to_user_namespace
-from pyvrrp.daemon.missing_rights import ACCEPT_RA, MissingRight, missing_rights
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
+from pyvrrp.extensions.director_drain.requirements import (
+    NO_PACKET_CHANGES,
+    PRIVILEGED_CONTAINER,
+    is_due_to_user_namespace,
+)
 from pyvrrp.kernel.confinement import Confinement
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.observe.summary import balancing_problem
+from pyvrrp.supervision.missing_rights import ACCEPT_RA, MissingRight, missing_rights
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 

@@ -13,6 +13,7 @@ from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import SEE_DOCTOR, summarize
 from pyvrrp.observe.verdicts import Verdict
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.database_logins import checks_without_replica
 from pyvrrp.tools.diagnosis.down_timer import short_gaps
@@ -21,7 +22,6 @@ from pyvrrp.tools.diagnosis.network import differing_settings, role_checks
 from pyvrrp.tools.diagnosis.scripts import shell_errors
 from pyvrrp.tools.diagnosis.tracked_gateway import cut_off_interfaces, silent_routers, unanswered_probes
 from pyvrrp.tools.diagnosis.weights import small_weights
-from pyvrrp.units import SECOND
 
 if TYPE_CHECKING:
     from pyvrrp.tools.diagnosis.examinations import Examination

@@ -19,12 +19,12 @@ from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.site.script_texts import SHELLS, command_text, texts_of, without_comments
 from pyvrrp.terminal import printable
+from pyvrrp.time_units import format_seconds, seconds
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import Finding, Observation, trackers_succeed
 from pyvrrp.tools.diagnosis.finding import finding
 from pyvrrp.tools.diagnosis.ipvsadm_commands import may_change
 from pyvrrp.tools.diagnosis.statuses import never_ends, sends_a_request, sleep_before_giving_up, why_it_says_nothing
-from pyvrrp.units import format_seconds, seconds
 
 _NAME: Final = r"(?<![\w/.-])(?:/\S*/)?keepalived(?:\.service)?(?![\w/.-])"
 _BY_NAME: Final = {

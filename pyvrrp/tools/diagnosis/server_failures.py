@@ -12,8 +12,8 @@ from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.schedulers import WITH_FALLBACK, forced_flags, refuses_at_weight_zero
 from pyvrrp.model.tracked_pools import KEYWORD
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 from pyvrrp.tools.diagnosis.case import Case
-from pyvrrp.units import MINUTE, SECOND, Micros
 
 
 def refused_clients(case: Case) -> Iterator[ConfigProblem]:

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator
 from typing import TYPE_CHECKING, Final
 
-from pyvrrp.daemon.drain_timeout.groups import draining_groups
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.extensions.failover.drain_timeout.groups import draining_groups
 from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.site.ports import services
 from pyvrrp.tools.diagnosis.case import Case

@@ -14,9 +14,9 @@ from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.tracked_gateway import KEYWORD, Sides, find_sides
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import format_seconds
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
-from pyvrrp.units import format_seconds
 
 CHECK: Final = "track-gateway"
 _NO_EFFECT: Final = f"{KEYWORD} has no effect"

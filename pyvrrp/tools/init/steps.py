@@ -9,11 +9,11 @@ from textwrap import fill
 from typing import Final
 
 from pyvrrp.core.lvs.failed_servers import GONE
-from pyvrrp.daemon.connections.director_link import PORT
-from pyvrrp.daemon.options import Options as DaemonOptions
+from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.kernel.process_namespaces import runs_in_image
 from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
+from pyvrrp.runtime.options import Options as DaemonOptions
 from pyvrrp.sentences import listing
 from pyvrrp.site.stores import MANUAL, Kind, kind_of_service
 from pyvrrp.tools.diagnosis.finding import set_sysctls

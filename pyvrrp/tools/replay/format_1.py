@@ -22,7 +22,7 @@ from pyvrrp.core.vrrp.router import Router
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import from_graph
 from pyvrrp.record.recorder import Machine
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 JSON: TypeAlias = Any
 Members: TypeAlias = dict[str, Any]

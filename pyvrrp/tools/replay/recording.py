@@ -11,8 +11,8 @@ from pyvrrp.observe.codec import parse_json
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import JSON, GraphError, from_graph
 from pyvrrp.record.recorder import FORMAT, Machine
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.replay.format_1 import read_machine
-from pyvrrp.units import SECOND, Micros
 
 LONGEST: Final = 256 << 20
 """Size limit of a line, in bytes. The first line holds the whole configuration."""

@@ -18,11 +18,11 @@ from pyvrrp.core.vrrp.instance import Context, Trigger
 from pyvrrp.core.vrrp.messages import DatagramReceived, ReportTransition, SendAdvert
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD
+from pyvrrp.time_units import Micros
 from pyvrrp.tools.replay.compare import find_difference
 from pyvrrp.tools.replay.descriptions import bfd_action, bfd_event, lvs_action, lvs_event, vrrp_action, vrrp_event
 from pyvrrp.tools.replay.format_1 import handle
 from pyvrrp.tools.replay.recording import Entry, Recording, RecordingError
-from pyvrrp.units import Micros
 
 DESCRIPTIONS: Final[dict[type, tuple[Callable[[Any], str], Callable[[Any], str]]]] = {
     Router: (vrrp_event, vrrp_action),

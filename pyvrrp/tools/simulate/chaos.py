@@ -9,6 +9,7 @@ from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 from pyvrrp.tools.simulate.steps import (
     Crash,
     Cut,
@@ -29,7 +30,6 @@ from pyvrrp.tools.simulate.steps import (
     Track,
 )
 from pyvrrp.tools.simulate.topology import Port, Topology
-from pyvrrp.units import MILLISECOND, SECOND, Micros
 
 Fault = list[tuple[float, Step]]
 """Steps, with their times as fractions of the fault's length."""

@@ -13,7 +13,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 MILLION = 1_000_000
 

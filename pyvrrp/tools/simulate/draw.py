@@ -8,9 +8,9 @@ from html import escape
 from textwrap import wrap
 from typing import Final
 
+from pyvrrp.time_units import Micros
 from pyvrrp.tools.simulate.results import Change, ExecutedStep, Results
 from pyvrrp.tools.simulate.summary import clock_text, describe_violations, label, length_text, measure
-from pyvrrp.units import Micros
 
 _WIDTH: Final = 1120
 _LEFT: Final = 190

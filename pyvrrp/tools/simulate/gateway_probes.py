@@ -16,11 +16,11 @@ from pyvrrp.core.vrrp.gateways import Gateways
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event, NeighborsProbed
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address, Place
+from pyvrrp.time_units import Micros
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.network import Path
 from pyvrrp.tools.simulate.simulation import CHECK, Simulation
 from pyvrrp.tools.simulate.topology import Port
-from pyvrrp.units import Micros
 
 _ROUTER_MAC: Final = "02:00:00:01:00:00"
 

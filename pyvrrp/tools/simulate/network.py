@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 from random import Random
 
 from pyvrrp.net import Address
+from pyvrrp.time_units import MILLISECOND, Micros
 from pyvrrp.tools.simulate.steps import Cut, Partition, Quality
 from pyvrrp.tools.simulate.topology import Port
-from pyvrrp.units import MILLISECOND, Micros
 
 CERTAIN = 1_000_000
 REORDER_DELAY_MAX: Micros = 50 * MILLISECOND

@@ -12,10 +12,10 @@ from pyvrrp.core.lvs import messages as lvs
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.vrrp.messages import PoolsChanged
 from pyvrrp.model.checkers import BfdCheck, MiscCheck
+from pyvrrp.time_units import Micros
 from pyvrrp.tools.simulate.chaos import check_time
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.simulation import CHECK, Simulation
-from pyvrrp.units import Micros
 
 
 class HealthChecks:

@@ -8,10 +8,10 @@ from random import Random
 from typing import Any, Final
 
 from pyvrrp.model.config import Config
+from pyvrrp.time_units import Micros
 from pyvrrp.tools.simulate.director import Clock, Director
 from pyvrrp.tools.simulate.network import Network, Path
 from pyvrrp.tools.simulate.topology import Topology
-from pyvrrp.units import Micros
 
 CHECK: Final = 3
 """The order of events at the same instant: packets, steps, timers, checks."""

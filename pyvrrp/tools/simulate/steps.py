@@ -7,7 +7,7 @@ from typing import ClassVar, TypeAlias
 
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 
 @dataclass(frozen=True, slots=True)

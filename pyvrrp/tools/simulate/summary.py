@@ -7,8 +7,8 @@ from dataclasses import asdict, dataclass
 from typing import Any
 
 from pyvrrp.sentences import listing
+from pyvrrp.time_units import MILLISECOND, Micros
 from pyvrrp.tools.simulate.results import FinalState, Results, Service
-from pyvrrp.units import MILLISECOND, Micros
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -20,6 +20,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.vrrp import State
 from pyvrrp.net import Address
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 from pyvrrp.tools.simulate import steps as do
 from pyvrrp.tools.simulate.address_monitor import OFF, AddressMonitor
 from pyvrrp.tools.simulate.bfd_sessions import BfdSessions
@@ -31,7 +32,6 @@ from pyvrrp.tools.simulate.results import ExecutedStep, Results
 from pyvrrp.tools.simulate.simulation import Simulation
 from pyvrrp.tools.simulate.steps import Step, TimedStep
 from pyvrrp.tools.simulate.topology import Topology, build_topology
-from pyvrrp.units import MINUTE, SECOND, Micros
 
 _PACKET: Final = 0
 _STEP: Final = 1

@@ -7,8 +7,8 @@ from textwrap import wrap
 from typing import Final
 
 from pyvrrp.net import Address
+from pyvrrp.time_units import SECOND, Micros, format_seconds
 from pyvrrp.tools.sniff.summary import Router, RouterTable
-from pyvrrp.units import SECOND, Micros, format_seconds
 from pyvrrp.wire.frames import Advert, Announcement, Carp, Packet, TruncatedPacket, is_virtual_mac
 
 WIDTH: Final = 80

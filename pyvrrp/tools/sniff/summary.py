@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 from pyvrrp.wire.frames import Advert, Carp
 
 Key = tuple[int, int, int]

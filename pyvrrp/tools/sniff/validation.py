@@ -13,7 +13,7 @@ from pyvrrp.core.vrrp.snapshot import Membership
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 from pyvrrp.wire.frames import Advert
 
 

@@ -17,8 +17,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import IO
 
-from pyvrrp.daemon.files import kept_file, state_directory
 from pyvrrp.observe.control import SOCKET_DIRECTORY
+from pyvrrp.runtime.files import kept_file, state_directory
 from tests.chaos.maintenance import proxy
 from tests.chaos.maintenance.outages import Condition
 from tests.chaos.maintenance.settings import Settings

@@ -15,7 +15,7 @@ from random import Random
 
 from examples.lab.tracebacks import find_tracebacks
 from pyvrrp.observe.control import DAEMON, ControlError, read_status, run_command
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.chaos.helpers.director import LIMIT
 from tests.chaos.helpers.sequences import System
 from tests.chaos.maintenance.client import Client

@@ -17,19 +17,23 @@ from pyvrrp.cli import compat
 from pyvrrp.kernel import child
 from tests.topology.helpers.net import Host
 
-_MODULES = ("start", "main_process", "supervisor", "worker", "checkers.role", "vrrp.role", "vrrp.trackers")
-_MODULES += ("commands.reload", "reload.dry_run", "processes.kernel_cleanup", "checkers.ip_forwarding")
+_MODULES = (
+    *("daemon.start", "daemon.main_process", "daemon.supervisor", "daemon.commands.reload"),
+    *("workers.worker", "workers.vrrp.role", "workers.vrrp.trackers"),
+    *("workers.checkers.role", "workers.checkers.ip_forwarding"),
+    *("supervision.reload.dry_run", "supervision.processes.kernel_cleanup"),
+)
 _SKIPPED = (
-    ("pyvrrp.daemon.processes.own_program", "prepare"),
-    ("pyvrrp.daemon.events.history:History", "_write"),
-    ("pyvrrp.daemon.conflicts:Conflicts", "_schedule_scan"),
+    ("pyvrrp.runtime.own_program", "prepare"),
+    ("pyvrrp.supervision.events.history:History", "_write"),
+    ("pyvrrp.extensions.split_brain.conflicts:Conflicts", "_schedule_scan"),
     ("gc", "unfreeze"),
 )
 """Work that has no part in load balancing, and takes half of the CPU time in the guest: the copy of the program, the
 file of events, the search for a split brain, and the garbage collection of inherited objects."""
 
 for _module in _MODULES:
-    import_module(f"pyvrrp.daemon.{_module}")
+    import_module(f"pyvrrp.{_module}")
 
 
 class _DirectCall(child.Call):

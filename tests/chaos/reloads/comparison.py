@@ -26,7 +26,7 @@ from pyvrrp.cli.reload import ask_for_reload
 from pyvrrp.config import load
 from pyvrrp.observe.control import NoDaemonError, read_status, socket_path
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.plan import ReloadReport
+from pyvrrp.reload_plan.plan import ReloadReport
 from tests.chaos.reloads.edits import STOP, Settings
 from tests.topology.helpers.daemons import OURS, Daemon
 from tests.topology.helpers.net import Host, Net

@@ -14,7 +14,7 @@ from typing import Any
 
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.plan import Change, How
+from pyvrrp.reload_plan.plan import Change, How
 from pyvrrp.wire.checksum import checksum
 from pyvrrp.wire.vrrp import AdvertV2, AdvertV3, encode_v2, encode_v3
 from tests.chaos.reloads.comparison import Comparison, Outcome, Reload

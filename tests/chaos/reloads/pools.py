@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from ipaddress import ip_address
 
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.plan import How, service_name
+from pyvrrp.reload_plan.plan import How, service_name
 from tests.chaos.reloads.comparison import Comparison, Outcome, Reload
 from tests.chaos.reloads.edits import defaults
 from tests.chaos.reloads.pool_files import CHOICES, HEALTHY, OPEN, SERVERS, SORRY, PoolFile, server_address

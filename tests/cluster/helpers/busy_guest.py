@@ -20,7 +20,7 @@ from tests.topology.helpers.daemons import OURS
 ENDED = 120_000
 """Linux 6.1 needs so long to list these that the supervisor would kill a process that tries it."""
 OPEN, REAL = 2 * BATCH, 5
-COPIER = "pyvrrp.daemon.connections.program"
+COPIER = "pyvrrp.extensions.keep_connections.program"
 RATE = 300
 INTERVAL = 3
 """Seconds between two advertisements, so that a stall of the guest causes no failover."""

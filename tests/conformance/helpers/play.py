@@ -36,7 +36,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import IPPROTO_AH, VRRP_GROUP4, VRRP_GROUP6, Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.vrrp import AdvertV2, AdvertV3, decode_v2, decode_v3, encode_v2, encode_v3, split
 
 _Reported = ReportGroup | ReportLowerPriority | ReportReplaced

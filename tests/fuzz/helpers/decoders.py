@@ -16,29 +16,16 @@ from types import SimpleNamespace
 
 from pyvrrp.checkers import smtp
 from pyvrrp.checkers.outcome import CheckFailed
-from pyvrrp.core.dhcp import read_grant
-from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.errors import WireError
+from pyvrrp.exporters.snmp import agentx
+from pyvrrp.extensions.dhcp.core import packets as dhcp
+from pyvrrp.extensions.dhcp.core.client import read_grant
 from pyvrrp.kernel import conntrack, netlink
 from pyvrrp.observe.control import BadRequestError, read_request
+from pyvrrp.supervision.reload.overrides_file import Overrides
 from pyvrrp.tools.replay.recording import Recording, RecordingError
 from pyvrrp.tools.sniff import captures
-from pyvrrp.wire import (
-    agentx,
-    ah,
-    auth_hmac,
-    bfd,
-    connections,
-    dhcp,
-    dns,
-    frames,
-    http,
-    icmp,
-    ip,
-    ipvs_connections,
-    neighbors,
-    vrrp,
-)
+from pyvrrp.wire import ah, auth_hmac, bfd, connections, dns, frames, http, icmp, ip, ipvs_connections, neighbors, vrrp
 from tests.fakes.dhcp import answer, packed
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -10,12 +10,12 @@ import pytest
 from pyvrrp.core.lvs import messages as lvs
 from pyvrrp.core.vrrp.messages import Reconfigured
 from pyvrrp.core.vrrp.snapshot import Cause
-from pyvrrp.daemon.failover.drain import find_obstacle
+from pyvrrp.exporters.web.prometheus import render, vrrp_families
+from pyvrrp.extensions.failover.drain_command import find_obstacle
 from pyvrrp.observe.pool_tracker import describe_pools
-from pyvrrp.observe.prometheus import render, vrrp_families
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
-from pyvrrp.units import MINUTE
+from pyvrrp.time_units import MINUTE
 from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Server, Settings
 from tests.property.pools.helpers.overload import overload
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS

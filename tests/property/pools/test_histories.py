@@ -15,7 +15,7 @@ from random import Random
 import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
-from pyvrrp.units import MILLISECOND, MINUTE, SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND, Micros
 from tests.property.pools.helpers.cluster import TIMERS_OF_INIT, Cluster, ClusterMember, Server, Settings
 
 FAILURES = (Server.REFUSES, Server.SILENT, Server.BAD_PAGE)

@@ -10,7 +10,7 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause
 from pyvrrp.observe.pool_tracker import describe_pools
-from pyvrrp.units import MINUTE
+from pyvrrp.time_units import MINUTE
 from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Fault, Server
 from tests.property.pools.helpers.gaps import PLAIN, cut_off, is_lost, reconnect_before_advert, run_until
 from tests.property.pools.helpers.overload import overload

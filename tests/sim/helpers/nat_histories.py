@@ -14,11 +14,11 @@ from random import Random
 from pyvrrp.core.vrrp.messages import Action, SendGratuitousArps
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.scenario import read_step
 from pyvrrp.tools.simulate.steps import SetRouter, Start, TimedStep
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND, Micros
 from tests.sim.helpers.nat_networks import NETWORKS, ROUTERS, USUAL, SurroundedProbes, Surroundings
 from tests.unit.config.helpers.files import loaded
 

@@ -11,11 +11,11 @@ from ipaddress import ip_address
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.gateway_probes import GatewayProbes
 from pyvrrp.tools.simulate.topology import Port
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND, Micros
 
 ROUTERS = {4: ip_address("192.0.2.253"), 6: ip_address("2001:db8:1::253")}
 """For a default route that comes with the VIP."""

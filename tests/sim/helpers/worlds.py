@@ -17,6 +17,7 @@ from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.tracked import Tracked, Tracker
 from pyvrrp.model.vrrp import Authentication, AuthType, SyncGroup, VrrpInstance
 from pyvrrp.net import VRRP_GROUP4, VRRP_GROUP6, Address
+from pyvrrp.time_units import CENTISECOND, MILLISECOND, MINUTE, SECOND, Micros
 from pyvrrp.tools.simulate.chaos import settle_time
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.network import Path, Route
@@ -39,7 +40,6 @@ from pyvrrp.tools.simulate.steps import (
 )
 from pyvrrp.tools.simulate.summary import clock_text
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import CENTISECOND, MILLISECOND, MINUTE, SECOND, Micros
 
 NAMES = ("a", "b", "c", "d")
 SEGMENTS = ("eth0", "eth1")

@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from pyvrrp.daemon.cloud.aws import POLICY
-from pyvrrp.daemon.cloud.google import UPDATE
 from pyvrrp.errors import ConfigProblem
+from pyvrrp.extensions.cloud.aws import POLICY
+from pyvrrp.extensions.cloud.google import UPDATE
 from pyvrrp.tools.diagnosis.clouds import clouds
 from tests.topology.helpers.clouds import ENDPOINTS, HetznerCloud
 from tests.topology.helpers.daemons import BIN, OURS
@@ -257,7 +257,7 @@ def test_hetzner(lab: Lab, hetzner: HetznerCloud) -> None:
 
 def helpers(lab: Lab, name: str) -> list[int]:
     """The processes that talk to the cloud."""
-    return lab.hosts[name].processes("daemon.cloud")
+    return lab.hosts[name].processes("extensions.cloud")
 
 
 def test_the_process_exists_only_with_the_keyword_and_is_replaced(lab: Lab, aws: AwsCloud) -> None:

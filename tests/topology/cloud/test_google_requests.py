@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 from werkzeug.test import Client
 
-from pyvrrp.daemon.cloud import google
-from pyvrrp.daemon.cloud.provider import CloudError
+from pyvrrp.extensions.cloud import google
+from pyvrrp.extensions.cloud.provider import CloudError
 from pyvrrp.net import Address
 from tests.topology.helpers.google_cloud import BASE, ZONE, GoogleCloud
 

@@ -421,7 +421,7 @@ def test_the_other_director_takes_over_if_the_process_crashes_again_and_again(la
     lab.until(lambda: provider.state("d2").get("address"), what="d2 knows the address")
 
     def kill_until_moved() -> bool:
-        for pid in lab.hosts["d1"].processes("pyvrrp.daemon.connections.program"):
+        for pid in lab.hosts["d1"].processes("pyvrrp.extensions.keep_connections.program"):
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         return provider.holder() == ["d2"] and not provider.state("d1")["is_here"]

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.connections import director_link
+from pyvrrp.extensions.link import director_link
 from tests.topology.helpers.daemons import OURS, crash, pyvrrp, show
 from tests.topology.helpers.gateways import CLIENT, GATEWAY, OUTSIDE, PORT, SERVER, Gateways, Talk, helper
 from tests.topology.helpers.lab import Lab, instance

@@ -1,6 +1,6 @@
 """The table of what `reset_broken_connections` must not harm. Each row also runs without the keyword, as a control.
 
-`tests/kernel/test_resets.py` has the rows for IPVS, and `tests/unit/daemon/connections/test_resets.py` that for
+`tests/kernel/test_resets.py` has the rows for IPVS, and `tests/unit/extensions/resets/test_resets.py` that for
 strangers.
 """
 
@@ -14,9 +14,9 @@ from contextlib import ExitStack
 
 import pytest
 
-from pyvrrp.core.resets.machine import SETTLE_TIME
-from pyvrrp.core.resets.own import GRACE_TIME
-from pyvrrp.units import seconds
+from pyvrrp.extensions.resets.core.machine import SETTLE_TIME
+from pyvrrp.extensions.resets.core.own import GRACE_TIME
+from pyvrrp.time_units import seconds
 from tests.topology.helpers.commands import add_release, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.gateways import helper

@@ -60,11 +60,11 @@ def test_only_modules_that_vrrp_needs_are_imported(lab: Lab, monkeypatch: pytest
     monkeypatch.setenv("PYTHONPROFILEIMPORTTIME", "1")
     lab.start("d1", OURS, instance())
     loaded = set(re.findall(r"^import time: +\d+ \| +\d+ \| +(\S+)$", lab.daemons["d1"].log(), re.MULTILINE))
-    assert {"asyncio", "pyvrrp.daemon.vrrp.performer", "pyvrrp.daemon.supervisor"} <= loaded
+    assert {"asyncio", "pyvrrp.workers.vrrp.performer", "pyvrrp.daemon.supervisor"} <= loaded
     roots = {module.partition(".")[0] for module in loaded}
     # asyncio tries to import ssl, which fails. A successful import would load _ssl.
     assert not roots & {"typer", "click", "rich", "scapy", "pyroute2", "_ssl", "asyncio_dgram"}
-    assert not [module for module in loaded if module.startswith("pyvrrp.daemon.checkers.")]
+    assert not [module for module in loaded if module.startswith("pyvrrp.workers.checkers.")]
 
 
 def test_a_reload_refuses_a_damaged_file(lab: Lab) -> None:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.signals import DUMPS, Request
+from pyvrrp.runtime.signals import DUMPS, Request
 from tests.topology.helpers.daemons import OURS, PROGRAMS
 from tests.topology.helpers.lab import Lab, instance
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.exit_status import ExitStatus
+from pyvrrp.runtime.exit_status import ExitStatus
 from tests.topology.helpers.daemons import OURS, crash
 from tests.topology.helpers.lab import VIP, Lab, instance, sync_group
 

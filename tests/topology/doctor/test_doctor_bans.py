@@ -8,7 +8,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from pyvrrp.daemon.connections.director_link import PORT
+from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.tools.diagnosis import gather, openings
 from tests.topology.helpers.lab import VIP, Lab
 from tests.topology.helpers.net import inside

@@ -6,7 +6,7 @@ from contextlib import closing
 
 import pytest
 
-from pyvrrp.kernel.silence import silence
+from pyvrrp.extensions.dhcp.silence import silence
 from tests.topology.helpers.findings import NFT, conf, doctor, of
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.net import inside

@@ -15,7 +15,7 @@ from pyvrrp import api
 from pyvrrp.cli.failover import failover, resume
 from pyvrrp.observe.control import RefusedError, read_status, run_command
 from pyvrrp.reachability.neighborhood import Neighborhood
-from pyvrrp.units import MINUTE, SECOND
+from pyvrrp.time_units import MINUTE, SECOND
 from tests.topology.helpers.commands import add_release, events, restart, until_reloaded
 from tests.topology.helpers.daemons import BIN, OURS, show
 from tests.topology.helpers.drains import Pair, ended, is_reset, traces

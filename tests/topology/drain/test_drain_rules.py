@@ -10,9 +10,9 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.core.drain.rules import ForwardingTable, Path, VmacAddress, VmacFilter
-from pyvrrp.daemon.drain.clients import read_flows
-from pyvrrp.daemon.drain.network import Device, Link, Network
-from pyvrrp.daemon.drain.survey import read_offer
+from pyvrrp.extensions.director_drain.clients import read_flows
+from pyvrrp.extensions.director_drain.network import Device, Link, Network
+from pyvrrp.extensions.director_drain.survey import read_offer
 from pyvrrp.kernel.nftables import LinuxFirewall
 from tests.topology.helpers.echo import PORT, TIMEOUT, Echo, works
 from tests.topology.helpers.lab import VIP, Lab

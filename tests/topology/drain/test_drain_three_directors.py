@@ -9,7 +9,7 @@ from contextlib import ExitStack, closing
 import pytest
 
 from pyvrrp.observe.control import read_status, run_command
-from pyvrrp.units import MINUTE
+from pyvrrp.time_units import MINUTE
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.drains import Pair, ended
 from tests.topology.helpers.echo import Echo, works

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp import api
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import CALM, Lab, instance

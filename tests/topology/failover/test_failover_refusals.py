@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.observe.control import read_status
-from pyvrrp.units import MINUTE
+from pyvrrp.time_units import MINUTE
 from tests.topology.helpers.drains import Pair, ended
 from tests.topology.helpers.lab import VIP, Lab
 

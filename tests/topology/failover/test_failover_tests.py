@@ -17,7 +17,7 @@ import pytest
 
 from pyvrrp.cli.failover import failover, resume, try_failover
 from pyvrrp.observe.control import read_status
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS, crash, pyvrrp
 from tests.topology.helpers.lab import CALM, VIP, VIP_2, Lab, instance, master_down, sync_group

@@ -15,7 +15,7 @@ from pyvrrp.cli.failover import failover, try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.others import Outlook
 from pyvrrp.observe.summary import summarize
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers import ufw
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import OURS

@@ -22,8 +22,8 @@ import pytest
 from pyvrrp.cli.failover import try_failover
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.failover_report import Ending
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.failover_client import end_test, run_test
-from pyvrrp.units import SECOND
 from tests.topology.helpers.commands import add_release
 from tests.topology.helpers.daemons import BIN, KEEPALIVED, OURS
 from tests.topology.helpers.findings import conf, doctor, of, repair, report

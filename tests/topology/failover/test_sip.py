@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.failover import try_failover
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.findings import doctor, of
 from tests.topology.helpers.lab import CALM, VIP, Lab, instance

@@ -20,7 +20,7 @@ from moto.moto_server.werkzeug_app import create_backend_app
 from moto.sts.models import sts_backends
 from werkzeug.wrappers import Request, Response
 
-from pyvrrp.daemon.cloud.aws import POLICY
+from pyvrrp.extensions.cloud.aws import POLICY
 from tests.topology.helpers.clouds import API, METADATA, App, Cloud
 from tests.topology.helpers.lab import VIP, Lab
 

@@ -189,5 +189,5 @@ class Gateways:
 
 def helper(lab: Lab, name: str) -> int:
     """The process that copies the connections."""
-    pid, *_ = lab.hosts[name].processes("pyvrrp.daemon.connections.program")  # the next one may load already
+    pid, *_ = lab.hosts[name].processes("pyvrrp.extensions.keep_connections.program")  # the next one may load already
     return pid

@@ -21,7 +21,7 @@ from urllib.parse import parse_qsl
 
 from werkzeug.wrappers import Request, Response
 
-from pyvrrp.daemon.cloud.google import RIGHTS
+from pyvrrp.extensions.cloud.google import RIGHTS
 from tests.topology.helpers.clouds import API, METADATA, App, Cloud
 from tests.topology.helpers.lab import VIP, Lab
 

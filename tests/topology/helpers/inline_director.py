@@ -25,15 +25,15 @@ from pyvrrp.core.vrrp.messages import (
 )
 from pyvrrp.core.vrrp.resources import STATIC
 from pyvrrp.core.vrrp.router import Router
-from pyvrrp.daemon.vrrp import resource_record
-from pyvrrp.daemon.vrrp.lifetimes import Lifetimes
-from pyvrrp.daemon.vrrp.performer import Performer
 from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.kernel.saved_settings import SavedSettings, read_saved
 from pyvrrp.model.config import Config
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers.vrrp import resource_record
+from pyvrrp.workers.vrrp.lifetimes import Lifetimes
+from pyvrrp.workers.vrrp.performer import Performer
 from tests.fakes.worker import FakeWorker
 from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import until

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pyvrrp.core.vrrp.messages import InterfaceChanged, TimePassed
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.inline_director import InlineDirector
 from tests.waiting import eventually
 

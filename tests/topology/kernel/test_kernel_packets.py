@@ -18,7 +18,7 @@ from pyvrrp.kernel.bpf import Part
 from pyvrrp.kernel.packets import LinuxPackets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6, Address
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 from pyvrrp.wire.ip import encode_ipv4_header
 from pyvrrp.wire.vrrp import AdvertV2, encode_v2
 from tests.golden.helpers.pcap import gratuitous_arps

@@ -10,8 +10,8 @@ import pytest
 from dbus_fast import BusType
 
 from pyvrrp.config.load import load
-from pyvrrp.daemon.dbus import Exports, History
-from pyvrrp.daemon.log import ErrorLog
+from pyvrrp.exporters.dbus import Exports, History
+from pyvrrp.runtime.log import ErrorLog
 from pyvrrp.trackers.bus import MessageBus
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.lab import Lab, instance

@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.signals import signal_number
+from pyvrrp.runtime.signals import signal_number
 from tests.markers import leaks, secret_line, url
 from tests.topology.helpers.daemons import BIN, OURS
 from tests.topology.helpers.lab import Lab, instance

@@ -17,7 +17,7 @@ from typer.main import get_command
 
 from pyvrrp.cli.parser import app
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.log import Log, LogFile
+from pyvrrp.runtime.log import Log, LogFile
 from tests.topology.helpers.commands import events
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab, instance

@@ -14,11 +14,11 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.core.lvs.messages import AnnounceAddresses
-from pyvrrp.daemon.checkers.announcer import METRIC, Announcer, LocalPackets
-from pyvrrp.daemon.processes import announced_addresses
 from pyvrrp.kernel.expiring_addresses import LIFETIME, ExpiringAddresses
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AnnouncedAddress
+from pyvrrp.supervision.processes import announced_addresses
+from pyvrrp.workers.checkers.announcer import METRIC, Announcer, LocalPackets
 from tests.fakes.worker import FakeWorker
 from tests.topology.helpers.net import Host, Net, inside
 from tests.waiting import eventually
@@ -134,7 +134,7 @@ def test_packets_stay_local_while_the_address_lingers(host: Host) -> None:
 
 
 def test_routes_of_killed_processes_are_removed(host: Host, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pyvrrp.daemon.checkers.announcer._STALE_ROUTE_SECONDS", 0.1)
+    monkeypatch.setattr("pyvrrp.workers.checkers.announcer._STALE_ROUTE_SECONDS", 0.1)
     worker = FakeWorker()
 
     async def run() -> None:

@@ -38,7 +38,7 @@ from pyvrrp.model.checkers import (
 )
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from tests.topology.helpers.net import Host, Net, inside
 from tests.topology.helpers.servers import BODY, Server, Servers, reserve_port
 from tests.waiting import eventually

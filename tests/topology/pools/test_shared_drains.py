@@ -16,7 +16,7 @@ from pyvrrp import api
 from pyvrrp.cli.drain import drain, undrain
 from pyvrrp.observe.control import read_status
 from pyvrrp.observe.views import notes
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.commands import add_release, restart
 from tests.topology.helpers.daemons import OURS
 from tests.topology.helpers.lab import VIP, Lab

@@ -29,7 +29,7 @@ from pyvrrp.model.checkers import (
 )
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.topology.helpers.net import Host, Net, inside
 
 pytestmark = pytest.mark.root

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.cli.reload import reload
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.releases import unpack
 from tests.topology.helpers import daemons
 from tests.topology.helpers.commands import install_program

@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 import pyvrrp
-from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.observe.control import (
     RecordOptions,
     RecordRequest,
@@ -21,6 +20,7 @@ from pyvrrp.observe.control import (
     request_recording,
     run_command,
 )
+from pyvrrp.runtime.exit_status import ExitStatus
 from tests.releases import ROOT
 from tests.topology.helpers.bfd_blocks import bfd, track
 from tests.topology.helpers.commands import insert, install_program, program, replace_files, restart, watched_address
@@ -174,7 +174,8 @@ def jobs(program: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path
     systemctl.chmod(0o755)
     insert(
         program,
-        "import pyvrrp.daemon.processes.kept_state as r; r.unit_name = lambda: 'pyvrrp.service'; r.is_watched = bool",
+        "import pyvrrp.supervision.processes.kept_state as r; "
+        "r.unit_name = lambda: 'pyvrrp.service'; r.is_watched = bool",
     )
     monkeypatch.setenv("PATH", f"{systemctl.parent}:{os.environ['PATH']}")
     monkeypatch.setenv("NOTIFY_SOCKET", str(tmp_path / "notify"))
@@ -225,7 +226,7 @@ def test_a_kept_address_is_removed_if_no_worker_starts(lab: Lab, program: Path, 
     jobs.write_text(" 42 pyvrrp.service restart running\n")
     assert lab.daemons["d1"].stop(within=60) == 0
     assert lab.hosts["d1"].holds(VIP)
-    insert(program, "import time, pyvrrp.daemon.worker as w; w.run_worker = lambda *words: time.sleep(1000)")
+    insert(program, "import time, pyvrrp.workers.worker as w; w.run_worker = lambda *words: time.sleep(1000)")
     lab.start("d1", OURS, conf, wait=False)  # the start ends only when the worker is killed, after 30 s
     lab.until(lambda: lab.adverts("d2"), what="the other director takes over")
     lab.until(lambda: lab.holders() == ["d2"], what="only one director has the address")

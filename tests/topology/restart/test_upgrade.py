@@ -253,7 +253,7 @@ def test_return_to_a_released_version(commit: str, lab: Lab, tmp_path: Path, sit
             assert "0.1.0, which cannot take over metrics_address. Stop the daemon and start it again" in refusal
             lab.reload("d1", CONF)
             lab.until_logged("d1", "Reload complete")
-            lab.until(lambda: "pyvrrp.daemon.web" not in children(lab), what="the helper has ended")
+            lab.until(lambda: "pyvrrp.exporters.web" not in children(lab), what="the helper has ended")
             assert "pyvrrpd 0.1.0 runs instead of" in run_commands(old, ["restart"], socket)
     assert not is_present(lab)
     assert lab.holders() == ["d1"]

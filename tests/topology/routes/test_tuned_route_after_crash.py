@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pyvrrp.daemon.vrrp.resource_record import SUFFIX
 from pyvrrp.kernel.saved_settings import read_saved
+from pyvrrp.workers.vrrp.resource_record import SUFFIX
 from tests.topology.helpers.daemons import OURS, crash
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.net import inside

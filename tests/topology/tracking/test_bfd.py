@@ -9,7 +9,7 @@ import socket
 
 import pytest
 
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire.bfd import ControlPacket, SessionState, encode
 from tests.topology.helpers.bfd_blocks import bfd, track
 from tests.topology.helpers.daemons import OURS, PROGRAMS, Daemon

@@ -15,7 +15,7 @@ import pytest
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.reachability.answers import ARP_LIMIT
 from pyvrrp.reachability.neighborhood import Neighborhood
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.findings import doctor, of, report
 from tests.topology.helpers.lab import CALM, Lab, instance

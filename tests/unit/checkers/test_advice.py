@@ -12,7 +12,7 @@ from pyvrrp.checkers import advice
 from pyvrrp.checkers.outcome import CheckFailed, Unavailable, WrongAnswer
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, HttpCheck, HttpVersion, SslCheck, Url
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.wire.http import Response
 from tests.unit.checkers.helpers.single_check import listening, run_check
 

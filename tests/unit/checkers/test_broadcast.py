@@ -21,7 +21,7 @@ from pyvrrp.model.checkers import (
     Url,
 )
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.checkers.helpers.single_check import run_check
 
 PAGES = {"urls": (Url(path="/"),)}

@@ -15,7 +15,7 @@ from pyvrrp.checkers import dns
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, WrongAnswer
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, DnsCheck
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.helpers.ports import closed_udp_port
 
 Answer = Callable[[bytes], list[bytes]]

@@ -14,7 +14,7 @@ from pyvrrp.checkers.runner import Runner
 from pyvrrp.kernel import processes
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.checkers.helpers.single_check import run_check, spawn
 from tests.waiting import eventually, lives
 

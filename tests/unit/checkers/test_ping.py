@@ -12,7 +12,7 @@ from pyvrrp.checkers.connection import open_socket
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import MILLISECOND
+from pyvrrp.time_units import MILLISECOND
 from pyvrrp.wire.icmp import echo_request
 
 pytestmark = pytest.mark.root

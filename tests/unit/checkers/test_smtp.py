@@ -14,7 +14,7 @@ from pyvrrp.checkers import smtp
 from pyvrrp.checkers.outcome import CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, SmtpCheck
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.checkers.helpers.single_check import listening
 
 GOOD = (b"220 mx.example ESMTP\r\n", b"250 mx.example\r\n", b"221 bye\r\n")

@@ -19,7 +19,7 @@ from pyvrrp.checkers import udp
 from pyvrrp.checkers.outcome import CheckFailed
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.helpers.ports import closed_udp_port
 
 

@@ -17,8 +17,8 @@ from pyvrrp.observe import control
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.server_report import Reading
-from pyvrrp.reloads.plan import ReloadReport
-from pyvrrp.units import SECOND
+from pyvrrp.reload_plan.plan import ReloadReport
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, serving
 
 SOCKET = "/nonexistent/1.sock"

@@ -11,7 +11,7 @@ import pytest
 
 from pyvrrp import __version__
 from pyvrrp.cli.compat import FLAGS, Argument, Task, UsageError, parse, run, usage
-from pyvrrp.daemon.options import Options
+from pyvrrp.runtime.options import Options
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.cli.events import events, parse_since
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.events import OWNER_FILE
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import DAEMON, EPOCH
 
 NODE = {"at": EPOCH, "kind": "server", "subject": "192.0.2.7:80", "text": "DOWN", "names": ["192.0.2.10:80"]}

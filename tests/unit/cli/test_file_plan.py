@@ -11,12 +11,12 @@ import pytest
 
 from pyvrrp.cli import file_plan
 from pyvrrp.cli.reload import reload
-from pyvrrp.daemon import configuration
 from pyvrrp.daemon.commands import reload as reload_command
 from pyvrrp.daemon.commands import run_command
-from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.reload.running_config import RunningConfig
 from pyvrrp.observe.control import BadRequestError, CommandRequest, done_line, error_line, read_request, status_line
+from pyvrrp.runtime.options import Options
+from pyvrrp.supervision import configuration
+from pyvrrp.supervision.reload.running_config import RunningConfig
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, FakeDaemon
 
 

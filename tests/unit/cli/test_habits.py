@@ -18,9 +18,9 @@ from pyvrrp.observe.codec import from_json, to_json
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.failover_report import Ending, Report
 from pyvrrp.observe.selection import namespace_name, own_namespace
-from pyvrrp.reloads.plan import ReloadReport
+from pyvrrp.reload_plan.plan import ReloadReport
+from pyvrrp.time_units import MINUTE
 from pyvrrp.tools import genhash
-from pyvrrp.units import MINUTE
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, serving
 
 WITHOUT_DAEMON = {"init", "check", "simulate", "explain", "config", "install", "probe", "sniff", "replay", "genhash"}

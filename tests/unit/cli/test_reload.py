@@ -20,9 +20,9 @@ from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import done_line, error_line, status_line
 from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.status import Status
-from pyvrrp.reloads.changes import compare
-from pyvrrp.reloads.plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
-from pyvrrp.units import SECOND
+from pyvrrp.reload_plan.changes import compare
+from pyvrrp.reload_plan.plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
+from pyvrrp.time_units import SECOND
 from tests.topology.helpers import lab
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS, MASTER, WORST, FakeDaemon

@@ -10,9 +10,9 @@ from pyvrrp.core.tracking.script import ScriptMachine
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, TrackerSnapshot, VrrpSnapshot
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.observe.control import SilentError
-from pyvrrp.reloads.changes import compare, find_untested
-from pyvrrp.reloads.plan import UNLISTED, ReloadReport, check_name, service_name
-from pyvrrp.units import SECOND
+from pyvrrp.reload_plan.changes import compare, find_untested
+from pyvrrp.reload_plan.plan import UNLISTED, ReloadReport, check_name, service_name
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS
 

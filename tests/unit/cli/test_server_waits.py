@@ -12,11 +12,11 @@ from pyvrrp.cli import drain, server_reader
 from pyvrrp.cli.server_reader import ServerReader
 from pyvrrp.cli.server_waits import wait_for_clients
 from pyvrrp.core.lvs.messages import CheckFinished, StartCheck
-from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import SilentError
 from pyvrrp.observe.server_report import Reading, ServerReport, UdpCounter, report_on
-from pyvrrp.units import SECOND
+from pyvrrp.supervision.reload.overrides import apply_drain
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.samples import Driver
 

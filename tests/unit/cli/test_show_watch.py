@@ -21,7 +21,7 @@ from pyvrrp.cli.show import statuses
 from pyvrrp.observe.control import ControlError, NoDaemonError, SilentError
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
 from pyvrrp.observe.selection import FoundDaemon, find_daemon
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.cli.helpers.commands import PYVRRP
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, MASTER, NOW, serving
 

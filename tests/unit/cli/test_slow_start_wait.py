@@ -8,11 +8,11 @@ from types import SimpleNamespace
 import pytest
 
 from pyvrrp.cli import drain, server_reader
-from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.server_report import Reading, report_on
-from pyvrrp.units import SECOND
+from pyvrrp.supervision.reload.overrides import apply_drain
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS3
 from tests.unit.core.lvs.helpers.slow_pools import DURATION, A, B, BalancerWithKernel, C, pool
 

@@ -11,7 +11,7 @@ from pyvrrp.config.vrrp.defaults import Defaults, read_defaults
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.config import FlushOnStop, GlobalDefs
 from pyvrrp.model.vrrp import Garp
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import only, source
 
 

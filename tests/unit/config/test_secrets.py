@@ -17,11 +17,11 @@ from pyvrrp.config.keywords import virtual_servers
 from pyvrrp.config.language import schema, secret_lines
 from pyvrrp.config.language.source import snippet
 from pyvrrp.config.render import render
-from pyvrrp.daemon.configuration import dump_values
 from pyvrrp.model.config import Config
 from pyvrrp.record.object_json import to_graph
 from pyvrrp.record.secrets import SecretMask
-from pyvrrp.reloads.changes import compare
+from pyvrrp.reload_plan.changes import compare
+from pyvrrp.supervision.configuration import dump_values
 from pyvrrp.url_passwords import hide_url_passwords
 from tests.markers import MARKER, leaks, secret, secret_line, url
 from tests.unit.config.helpers.files import loaded, source

@@ -6,7 +6,7 @@ import pytest
 
 from pyvrrp.config.exit_status import exit_status
 from pyvrrp.model.tracked_pools import TrackedPools
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded, only
 
 GROUP = "vrrp_sync_group G {\ngroup {\nV1\nV2\n}\n}\n"

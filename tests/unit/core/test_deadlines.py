@@ -3,7 +3,7 @@ from __future__ import annotations
 from random import Random
 
 from pyvrrp.core.deadlines import Deadlines
-from pyvrrp.units import Micros
+from pyvrrp.time_units import Micros
 
 
 class Timed:

@@ -17,7 +17,6 @@ import pytest
 
 from pyvrrp.daemon import control
 from pyvrrp.daemon.control import Control
-from pyvrrp.daemon.status import SharedReadings
 from pyvrrp.observe.control import (
     REQUEST,
     CommandRequest,
@@ -27,6 +26,7 @@ from pyvrrp.observe.control import (
     socket_path,
     status_line,
 )
+from pyvrrp.supervision.status import SharedReadings
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 from tests.waiting import eventually
 
@@ -190,7 +190,7 @@ async def test_a_stall_of_the_daemon_does_not_count_against_the_client(
         time.sleep(0.6)
 
     monkeypatch.setattr(control, "_TIMEOUT_SECONDS", 0.5)
-    monkeypatch.setattr("pyvrrp.daemon.waiting._STEP_SECONDS", 0.005)
+    monkeypatch.setattr("pyvrrp.runtime.waiting._STEP_SECONDS", 0.005)
     monkeypatch.setattr(control, "_MIN_BYTES_PER_SECOND", 1e9)
     server = Control(str(tmp_path), picture, record)
     await server.open()

@@ -10,13 +10,13 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.core.lvs.messages import ReportRealServer, ReportVirtualServer
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
-from pyvrrp.daemon.checkers.notifications import LvsNotifications
-from pyvrrp.daemon.vrrp.notifier import VrrpNotifier
 from pyvrrp.model.config import Config
 from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.observe.summary import summarize
+from pyvrrp.workers.checkers.notifications import LvsNotifications
+from pyvrrp.workers.vrrp.notifier import VrrpNotifier
 from tests.fakes.worker import FakeWorker
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS

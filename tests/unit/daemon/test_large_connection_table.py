@@ -14,18 +14,18 @@ import pytest
 
 from pyvrrp.core.lvs.ipvs_table import Destination, DestinationState, Dump, Service, ServiceState
 from pyvrrp.core.lvs.snapshot import Traffic
-from pyvrrp.daemon.checkers import unanswered_clients
-from pyvrrp.daemon.checkers.unanswered_clients import UnansweredClients
-from pyvrrp.daemon.drain import clients
 from pyvrrp.errors import Severity
+from pyvrrp.extensions.director_drain import clients
 from pyvrrp.kernel import ipvs_clients
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
 from pyvrrp.reachability import local
+from pyvrrp.time_units import MINUTE
 from pyvrrp.tools.diagnosis import ipvs_buckets, pool_traffic
 from pyvrrp.tools.diagnosis.answers import judge_answers
-from pyvrrp.units import MINUTE
+from pyvrrp.workers.checkers import unanswered_clients
+from pyvrrp.workers.checkers.unanswered_clients import UnansweredClients
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST

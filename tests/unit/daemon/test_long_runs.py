@@ -17,18 +17,18 @@ from unittest.mock import Mock
 import pytest
 
 from pyvrrp.config.gc_pause import pause_gc
-from pyvrrp.daemon.cloud.hetzner import Hetzner
-from pyvrrp.daemon.cloud.provider import CloudError
-from pyvrrp.daemon.connections import pair
-from pyvrrp.daemon.connections.this_director import ThisDirector
-from pyvrrp.daemon.events.history import EventWriter, History
-from pyvrrp.daemon.processes.former_workers import FormerWorkers
+from pyvrrp.extensions.cloud.hetzner import Hetzner
+from pyvrrp.extensions.cloud.provider import CloudError
+from pyvrrp.extensions.peers import pair
+from pyvrrp.extensions.peers.this_director import ThisDirector
 from pyvrrp.kernel import child
 from pyvrrp.observe.codec import to_json_text
 from pyvrrp.observe.known_directors import FILE, KnownDirector, read_known_directors
 from pyvrrp.observe.timeline import read_timeline
-from pyvrrp.units import SECOND
-from tests.unit.daemon.connections.helpers.directors import B
+from pyvrrp.supervision.events.history import EventWriter, History
+from pyvrrp.supervision.processes.former_workers import FormerWorkers
+from pyvrrp.time_units import SECOND
+from tests.unit.extensions.peers.helpers.directors import B
 from tests.unit.observe.helpers.example_status import DAEMON
 from tests.unit.observe.helpers.samples import change
 

@@ -11,28 +11,28 @@ import pytest
 
 PLAIN = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nvirtual_ipaddress {\n192.0.2.10/24\n}\n}\n"
 SUPERVISOR = """
-import pyvrrp.daemon.start, pyvrrp.daemon.main_process, pyvrrp.daemon.conflicts
-from pyvrrp.daemon.configuration import read
-from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes.messages import Start, order_frame
+import pyvrrp.daemon.start, pyvrrp.daemon.main_process, pyvrrp.extensions.split_brain.conflicts
+from pyvrrp.supervision.configuration import read
+from pyvrrp.runtime.options import Options
+from pyvrrp.runtime.messages import Start, order_frame
 options = Options(config_file=sys.argv[1])
 config = read(options).config
 assert config.vrrp_instances
 order_frame(Start(options, None, config, None))
 """
-WORKER = "from pyvrrp.daemon.worker import load; load('{}')"
+WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
     "supervisor": (SUPERVISOR, 188, 166),
     "vrrp": (WORKER.format("vrrp"), 120, 152),
     "checkers": (WORKER.format("checkers"), 102, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
-    "connections": ("import pyvrrp.daemon.connections.program", 113, 159),
-    "neighborhood": ("import pyvrrp.daemon.neighborhood", 38, 85),
-    "cloud": ("import pyvrrp.daemon.cloud.program", 99, 161),
-    "units": ("import pyvrrp.daemon.units.program", 63, 194),
-    "snmp": ("import pyvrrp.daemon.snmp.agent", 87, 151),
-    "web": ("import pyvrrp.daemon.web.program", 90, 158),
+    "connections": ("import pyvrrp.extensions.keep_connections.program", 113, 159),
+    "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 38, 85),
+    "cloud": ("import pyvrrp.extensions.cloud.program", 99, 161),
+    "units": ("import pyvrrp.extensions.run_unit.program", 63, 194),
+    "snmp": ("import pyvrrp.exporters.snmp.agent", 87, 151),
+    "web": ("import pyvrrp.exporters.web.program", 90, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
@@ -44,8 +44,8 @@ NOT_FOR_A_PLAIN_FILE = (
     "pyvrrp.core.lvs",
     "pyvrrp.core.vrrp.gateway_tracker",
     "pyvrrp.core.vrrp.pool_tracker",
-    "pyvrrp.daemon.connections",
-    "pyvrrp.daemon.real_servers",
+    "pyvrrp.extensions.keep_connections",
+    "pyvrrp.extensions.real_servers",
     "pyvrrp.model.lvs",
     "pyvrrp.observe.others",
     "pyvrrp.observe.pool_tracker",
@@ -75,7 +75,7 @@ def test_a_process_imports_no_more_modules_than_its_limit(process, tmp_path) -> 
 
 @pytest.mark.slow
 def test_a_reload_that_adds_track_gateway_needs_no_module_from_the_disk(tmp_path) -> None:
-    late = "import pyvrrp.core.vrrp.gateways, pyvrrp.daemon.vrrp.gateway_probes"
+    late = "import pyvrrp.core.vrrp.gateways, pyvrrp.workers.vrrp.gateway_probes"
     code = f"{WORKER.format('vrrp')}\nbefore = set(sys.modules)\n{late}"
     assert {name for name in imported_by(code, tmp_path) if not name.startswith("pyvrrp")} == set()
 

@@ -10,12 +10,12 @@ from unittest.mock import AsyncMock, MagicMock, Mock
 import pytest
 
 from pyvrrp.daemon.commands import check_stop
-from pyvrrp.daemon.drain_timeout import restart, stop
-from pyvrrp.daemon.exit_status import ExitStatus
-from pyvrrp.daemon.processes import kept_state
-from pyvrrp.daemon.processes.messages import Stop
 from pyvrrp.daemon.shutdown import Phase, Shutdown
+from pyvrrp.extensions.failover.drain_timeout import restart, stop
 from pyvrrp.observe.control import BadRequestError, CommandRequest
+from pyvrrp.runtime.exit_status import ExitStatus
+from pyvrrp.runtime.messages import Stop
+from pyvrrp.supervision.processes import kept_state
 
 
 class Daemon:

@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from pyvrrp.daemon.processes.own_program import memory_file
+from pyvrrp.runtime.own_program import memory_file
 from tests.bench import traffic
 from tests.bench.page import BEGIN, END, HEAD, PAGE, SHOWN, line, modules, rewritten
 from tests.bench.results import Result, Row, measured, result

@@ -45,7 +45,7 @@ for _ in range(2):
 def test_a_process_of_nobody_never_gets_more_rights(kept: str) -> None:
     code = f"""
 import ctypes
-from pyvrrp.daemon.processes.helper_process import become_nobody
+from pyvrrp.runtime.helper_process import become_nobody
 become_nobody({kept})
 print(open('/proc/self/status').read())
 print('Dumpable:', ctypes.CDLL(None).prctl(3))

@@ -11,10 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.signals import DUMPS, Request
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import child
 from pyvrrp.kernel.child import Descriptor, NoProcessError, in_child, wait_for
+from pyvrrp.runtime.signals import DUMPS, Request
 from tests.waiting import lives, until
 
 

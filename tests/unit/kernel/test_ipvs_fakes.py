@@ -17,10 +17,10 @@ from pyvrrp.core.lvs.ipvs_table import (
     RemoveDestination,
     Service,
 )
+from pyvrrp.extensions.connection_copies.ipvs_stream import Stream
 from pyvrrp.kernel import ipvs_connections
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import read_connections
-from pyvrrp.kernel.ipvs_stream import Stream
 from pyvrrp.kernel.saved_settings import SavedSettings
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import IpvsTimeouts
@@ -30,7 +30,13 @@ from tests.fakes.ipvs import FakeIpvs
 from tests.fakes.ipvs_cases import BINDINGS, COPIES, KEY, LISTINGS, OPERATIONS, TRAFFIC, Case
 from tests.kernel.helpers.packet_host import CLIENT, SERVER, VIP, PacketHost
 from tests.topology.helpers.net import inside
-from tests.unit.daemon.connections.helpers.simulated_ipvs import BackupTable, Kernel, mark_template, record, row
+from tests.unit.extensions.connection_copies.helpers.simulated_ipvs import (
+    BackupTable,
+    Kernel,
+    mark_template,
+    record,
+    row,
+)
 from tests.unit.kernel.helpers.connection_table import fake_connections
 from tests.waiting import until
 

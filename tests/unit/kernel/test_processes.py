@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.processes.own_program import memory_file
 from pyvrrp.kernel.processes import Identity, spawn, start
 from pyvrrp.model.scripts import Command
+from pyvrrp.runtime.own_program import memory_file
 from tests.topology.helpers.process_limit import USER
 
 

@@ -31,8 +31,8 @@ from pyvrrp.kernel.starter import PING
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.notify import scripts
+from pyvrrp.time_units import SECOND
 from pyvrrp.trackers.scripts import ScriptTracker
-from pyvrrp.units import SECOND
 from tests.topology.helpers.silent_disk import EXECUTION, silent
 from tests.waiting import WITHIN, eventually, lives, stretched
 

@@ -11,9 +11,9 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from pyvrrp.daemon.connections.pair import Pair
-from pyvrrp.daemon.snmp import agent
-from pyvrrp.daemon.web.program import Service
+from pyvrrp.exporters.snmp import agent
+from pyvrrp.exporters.web.program import Service
+from pyvrrp.extensions.peers.pair import Pair
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.control import METRICS, ControlError, status_line
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS

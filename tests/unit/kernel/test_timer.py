@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from pyvrrp.kernel.timer import Timer, monotonic
-from pyvrrp.units import MILLISECOND, MINUTE
+from pyvrrp.time_units import MILLISECOND, MINUTE
 
 
 @pytest.fixture

@@ -9,7 +9,8 @@ from unittest.mock import MagicMock, Mock
 import pytest
 
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel import ipvs_stream, sysctl
+from pyvrrp.extensions.connection_copies import ipvs_stream
+from pyvrrp.kernel import sysctl
 from pyvrrp.kernel.ipvs_connections import ConnectionTable
 
 

@@ -21,8 +21,8 @@ from pyvrrp.kernel import starter
 from pyvrrp.kernel.processes import Process, Programs, Starter
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.scripts import Command, VrrpScript
+from pyvrrp.time_units import MILLISECOND
 from pyvrrp.trackers.scripts import ScriptTracker
-from pyvrrp.units import MILLISECOND
 from tests.waiting import eventually, lives
 
 pytestmark = pytest.mark.root

@@ -11,7 +11,7 @@ import pytest
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify import fifo_reader
 from pyvrrp.notify.open_fifo import OpenFifo
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.fakes.log import LogLines
 
 

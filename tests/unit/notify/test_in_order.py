@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.model.scripts import Command
 from pyvrrp.notify.in_order import ScriptQueues
-from pyvrrp.units import MINUTE, SECOND
+from pyvrrp.time_units import MINUTE, SECOND
 from tests.unit.notify.helpers.script_log import ScriptLog
 from tests.waiting import eventually
 

@@ -14,18 +14,18 @@ from pyvrrp.config.load import load
 from pyvrrp.core.vrrp.conditions import TrackerResult, tracker_snapshots
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority, TrackerSnapshot
 from pyvrrp.errors import Severity
+from pyvrrp.exporters.web.page.page import status_page
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import infer_failures
-from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Host
 from pyvrrp.tools.diagnosis.finding import finding, merged
 from pyvrrp.tools.diagnosis.network import missing_primaries
 from pyvrrp.tools.diagnosis.running import shown
-from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.helpers.files import source
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, NOW, OTHER, READY
 from tests.unit.observe.helpers.samples import ALONE, HEARD, of

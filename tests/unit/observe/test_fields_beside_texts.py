@@ -7,12 +7,12 @@ import pytest
 from pyvrrp.core.vrrp.messages import InterfaceChanged
 from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import Cause, GatewaySnapshot
-from pyvrrp.daemon.connections.this_director import ThisDirector
+from pyvrrp.extensions.peers.this_director import ThisDirector
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.lost_networks import find_faults_without_master
 from pyvrrp.observe.others import OtherUnit, UnitPhase, may_be_cut_off
-from pyvrrp.units import MINUTE
+from pyvrrp.time_units import MINUTE
 from tests.conformance.helpers.play import SimulatedDirector, instance, us, vip
 from tests.unit.observe.helpers.samples import ALONE
 

@@ -12,7 +12,7 @@ from pyvrrp.observe.others import OtherDirector, obstacle
 from pyvrrp.observe.status import Status
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
-from pyvrrp.units import MINUTE, SECOND
+from pyvrrp.time_units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import NOW, OTHER, READY
 from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, metrics_text, of
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from pyvrrp.core.lvs.snapshot import Traffic
 from pyvrrp.observe.layout import Rates, short_number
 from pyvrrp.observe.status import Status
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS, NOW
 
 

@@ -9,12 +9,12 @@ import pytest
 
 from pyvrrp.cli.state_status import exit_status_of, takeover_status_of
 from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
+from pyvrrp.exporters.web.page.page import status_page
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherDirector, obstacle, successors
-from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.summary import summarize
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.doctor import render
-from pyvrrp.units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import NOW, READY
 from tests.unit.observe.helpers.example_status import OTHER as OTHER_DIRECTOR
 from tests.unit.observe.helpers.samples import ALONE, metrics_text, of

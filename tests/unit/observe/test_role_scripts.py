@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, InstanceTracker
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import NOW, OTHER, READY
 from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, metrics_text, of
 

@@ -13,7 +13,7 @@ from pyvrrp.observe.others import OtherServer
 from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, ConnectionsSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.sentences import listing
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import DEAD, EXAMPLE_STATUS, FAULT, NOW, OTHER, SERVER, SERVICE
 from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of
 

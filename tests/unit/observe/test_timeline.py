@@ -14,7 +14,7 @@ from pyvrrp.observe.known_directors import FILE, HeardEvent, KnownDirector, Know
 from pyvrrp.observe.layout import plain
 from pyvrrp.observe.timeline import HERE, Timeline, make_timeline, read_timeline, with_present_names
 from pyvrrp.observe.view_timeline import view
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import EPOCH
 from tests.unit.observe.helpers.samples import ALONE, change
 

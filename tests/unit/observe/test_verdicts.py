@@ -16,13 +16,13 @@ from pyvrrp.core.vrrp.snapshot import (
     Transition,
     VrrpSnapshot,
 )
+from pyvrrp.exporters.web.page.page import status_page
 from pyvrrp.observe.others import obstacle
-from pyvrrp.observe.page.page import status_page
 from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, Status, UnitSnapshot
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.running import unexplained
-from pyvrrp.units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, DEAD, NOW, OTHER, READY, SERVER, SERVICE
 from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of
 

@@ -12,7 +12,7 @@ from pyvrrp.kernel.route_lookups import Gateway
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.reachability import claims
 from pyvrrp.reachability.answers import Vip
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire import neighbors
 from tests.fakes.packet_socket import FakeNetwork
 

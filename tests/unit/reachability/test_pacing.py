@@ -12,7 +12,7 @@ from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.reachability import pacing
 from pyvrrp.reachability.pacing import ASKING_SECONDS, ArpPace
 from pyvrrp.reachability.turns import Turns
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire import neighbors
 
 MAC = bytes.fromhex("020000000002")

@@ -11,12 +11,12 @@ from scapy.layers.inet6 import ICMPv6ND_NA, IPv6
 from scapy.layers.l2 import ARP, Ether
 from scapy.layers.vrrp import VRRP, VRRPv3
 
-from pyvrrp.daemon import conflicts, neighborhood
+from pyvrrp.extensions.split_brain import conflicts, neighborhood
 from pyvrrp.kernel import capture
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.reachability import pacing, places, quiet_network
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.fakes.packet_socket import FakeNetwork
 
 OWN, OTHER = "02:00:00:00:00:01", "02:00:00:00:00:02"

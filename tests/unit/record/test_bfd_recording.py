@@ -6,9 +6,9 @@ import asyncio
 
 from pyvrrp.observe.control import RecordOptions
 from pyvrrp.record.recorder import SIZE, Recorder
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.replay.replay import replay
-from pyvrrp.units import SECOND
 from tests.unit.core.bfd.helpers.link import connected, pair
 
 

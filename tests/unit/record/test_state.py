@@ -14,10 +14,10 @@ from pyvrrp.core.lvs.script_schedule import ScriptSchedule
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.record import bfd, checkers, vrrp
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.replay.format_1 import handle
 from pyvrrp.tools.replay.recording import Recording
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND
 from tests.conformance.helpers.play import vip
 from tests.property.pools.helpers.cluster import Cluster, Server, Settings
 from tests.unit.core.bfd.helpers.link import connected

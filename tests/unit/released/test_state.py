@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.commands.overrides import with_overrides
-from pyvrrp.daemon.reload.overrides_file import Overrides
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.events import find_events, last_events, merged_events
 from pyvrrp.observe.known_directors import read_known_directors
+from pyvrrp.supervision.reload.overrides import with_overrides
+from pyvrrp.supervision.reload.overrides_file import Overrides
 from tests.unit.released.helpers.documents import contains
 
 DIRECTORIES = sorted(Path(__file__).parent.glob("*/state/*"))

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.daemon.connections.other_directors import read_served_ports
-from pyvrrp.daemon.connections.this_director import describe_ports
+from pyvrrp.extensions.peers.other_directors import read_served_ports
+from pyvrrp.extensions.peers.this_director import describe_ports
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.observe.others import closed_port_failures, describe_failures
 from pyvrrp.site.port_comparison import Comparison, LocalFacts, ServedPort, served_ports

@@ -55,7 +55,7 @@ def test_a_check_of_one_port_tracks_its_program_but_not_systemd() -> None:
         (["haproxy 0.0.0.0:80", "haproxy 0.0.0.0:7311/udp"], ["80"]),  # for its log, with a wide ip_local_port_range
         ([f"ntpd {VIP}:123/udp", "ntpd 127.0.0.1:123/udp"], []),
         ([f"named {VIP}:53/udp", "named 127.0.0.1:53/udp"], ["53"]),
-        ([listener(f"python3 {VIP}:9165", owners=(program("python3", "-m", "pyvrrp.daemon.web.program"),))], []),
+        ([listener(f"python3 {VIP}:9165", owners=(program("python3", "-m", "pyvrrp.exporters.web.program"),))], []),
     ],
 )
 def test_sockets_that_are_not_for_clients(sockets: list[str | Listener], expected: list[str]) -> None:

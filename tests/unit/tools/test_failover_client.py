@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.daemon.failover import checks as failover_checks
+from pyvrrp.extensions.failover_test import checks as failover_checks
 from pyvrrp.observe.failover_report import CheckRun, Stage
 from pyvrrp.tools.failover_client import CheckRunner, run_test
 from tests.waiting import lives, until

@@ -12,7 +12,7 @@ from typing import NoReturn
 
 import pytest
 
-from pyvrrp.daemon.options import Options
+from pyvrrp.runtime.options import Options
 from pyvrrp.tools.probe import probe as run_probe
 from tests.topology.helpers.daemons import BIN
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 from pyvrrp.kernel.processes import Process, spawn
 from pyvrrp.model.scripts import Command, VrrpScript
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.trackers.scripts import ScriptTracker
-from pyvrrp.units import MILLISECOND, SECOND
 from tests.fakes.log import LogLines
 from tests.waiting import eventually
 

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.wire.frames import Advert, Announcement, Carp, TruncatedPacket, decode, is_virtual_mac
 from tests.golden.helpers.pcap import CAPTURES, frames, gratuitous_arps, vrrp4, vrrp6
 from tests.unit.wire.helpers.samples import carp

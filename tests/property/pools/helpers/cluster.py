@@ -27,7 +27,7 @@ from pyvrrp.model.tracked import Tracker
 from pyvrrp.model.tracked_pools import Health, PoolResult
 from pyvrrp.model.vrrp import Failover, State
 from pyvrrp.net import VRRP_GROUP4
-from pyvrrp.units import MILLISECOND, SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 from tests.unit.config.helpers.files import loaded
 
 TIMERS_OF_INIT = "version 3\nadvert_int 0.2\ndown_timer_adverts 15"

@@ -9,7 +9,7 @@ from functools import partial
 from math import inf
 
 from pyvrrp.core.vrrp.rules import DEFAULT_RULES, ElectionRules
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.property.pools.helpers.cluster import Cluster, ClusterMember, Fault
 from tests.property.pools.helpers.fault_histories import ALL, OF_SERVERS, ONE_WAY, SITES, History, Step
 

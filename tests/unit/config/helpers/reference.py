@@ -11,7 +11,7 @@ from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.model.vrrp import Authentication, AuthType, State, SyncGroup, VrrpInstance
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 TEXT = """\
 vrrp_sync_group NC-MAIN-API {

@@ -24,8 +24,8 @@ from pyvrrp.model.scripts import ScriptRules, VrrpScript
 from pyvrrp.model.tracked import TRACKER_KINDS, BfdInstance, GarpGroup, TrackFile, TrackProcess
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.regex import OPTIONS
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.explain import Block, argument, block_names, entries, opened, usage
-from pyvrrp.units import SECOND
 from tests.unit.config.helpers.files import MAIN as FILE
 from tests.unit.config.helpers.files import MemoryFiles, reported
 from tests.unit.config.helpers.trackers import DEFINED, SIMPLE, with_room, without_needed

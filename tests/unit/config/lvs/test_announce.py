@@ -9,7 +9,7 @@ import pytest
 from pyvrrp.config.load import ReloadCache, load
 from pyvrrp.errors import Severity
 from pyvrrp.model.lvs import AnnouncedAddress, VirtualServer
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded, source
 from tests.unit.tools.diagnosis.helpers.examined import examine
 

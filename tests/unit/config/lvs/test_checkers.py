@@ -24,7 +24,7 @@ from pyvrrp.model.checkers import (
     Url,
 )
 from pyvrrp.model.endpoint import Endpoint
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded, only
 
 SERVER = Endpoint(IPv4Address("10.0.0.2"), 80)

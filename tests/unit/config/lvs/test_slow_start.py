@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.config.agreement import settings_of_server
 from pyvrrp.config.lvs.virtual_servers import SCHEDULERS
 from pyvrrp.errors import Severity
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded
 
 SLOW = "slow_start 30\nlb_algo wrr"

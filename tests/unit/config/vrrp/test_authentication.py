@@ -5,12 +5,12 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.config.vrrp.authentication import with_keys
-from pyvrrp.daemon.configuration import read_key_files, reload_refusal, start_status
-from pyvrrp.daemon.exit_status import ExitStatus
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity
 from pyvrrp.kernel.config_files import Files
 from pyvrrp.model.auth_hmac import Hmac, HmacMode
 from pyvrrp.model.vrrp import AuthType, State, VrrpInstance
+from pyvrrp.runtime.exit_status import ExitStatus
+from pyvrrp.supervision.configuration import read_key_files, reload_refusal, start_status
 from tests.unit.config.helpers.files import loaded
 
 KEY = "0123456789abcdef0123456789abcdef"

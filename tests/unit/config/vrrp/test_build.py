@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.errors import ProblemClass, Severity
 from pyvrrp.model.tracked import BfdInstance, Tracked
 from pyvrrp.model.vrrp import SyncGroup
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.config.helpers.files import loaded, only, reported
 
 

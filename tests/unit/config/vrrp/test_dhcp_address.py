@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.errors import Severity
 from pyvrrp.model.dhcp import DhcpAddress
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import source
 
 MAC = "52:54:00:12:34:56"

@@ -11,7 +11,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.clouds import usages
 from pyvrrp.model.tracked import Tracked
 from pyvrrp.model.vrrp import Authentication, AuthType, Cloud, Garp, PeerTtl, State, VrrpInstance
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.config.helpers.files import loaded, only, reported
 
 VIP = "virtual_ipaddress {\n10.0.0.1/24\n}\n"

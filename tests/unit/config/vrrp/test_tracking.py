@@ -19,7 +19,7 @@ from pyvrrp.kernel.config_files import Files
 from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command, VrrpScript
 from pyvrrp.model.tracked import InitFile, LinkBeat, LinkDelay, Tracked, TrackFile, TrackProcess
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.config.helpers.files import loaded, only, source
 
 

@@ -6,7 +6,7 @@ import itertools
 from dataclasses import replace
 
 from pyvrrp.core.bfd.messages import StopRequested
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import Diagnostic, SessionState
 from tests.unit.core.bfd.helpers.link import A, B, connected, packet, pair, session
 

@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.core.bfd.messages import SendFailed, TimePassed
 from pyvrrp.core.bfd.sessions import minimum_ttl
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.wire.bfd import SessionState
 from tests.unit.core.bfd.helpers.link import A, B, Link, connected, packet, pair, session
 

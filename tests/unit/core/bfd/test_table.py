@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.core.bfd.transitions import STATE_NAMES, TABLE, TRIGGERS, Trigger, describe_diagnostic
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire.bfd import SessionState
 from tests.unit.core.bfd.helpers.link import packet, pair
 

@@ -21,7 +21,7 @@ from pyvrrp.core.drain.machines import (
 from pyvrrp.core.drain.messages import MAX_DURATION, Message, Phase, Result, Role, Segment, Service
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.units import MINUTE, SECOND, Micros
+from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 OLD, NEW, STRANGER, VIP = "192.0.2.1", "192.0.2.2", "192.0.2.66", "192.0.2.10"
 ID = "0123456789abcdef"

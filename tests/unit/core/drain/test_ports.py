@@ -11,8 +11,8 @@ from pyvrrp.api import read_config
 from pyvrrp.core.drain.messages import Service
 from pyvrrp.core.drain.ports import balanced_ports, local_ports, required_ports
 from pyvrrp.core.drain.routes import MasterRouting, RouteEntry
-from pyvrrp.daemon.drain import clients, survey
-from pyvrrp.daemon.drain.survey import check_instances, drained_addresses
+from pyvrrp.extensions.director_drain import clients, survey
+from pyvrrp.extensions.director_drain.survey import check_instances, drained_addresses
 from pyvrrp.kernel.conntrack import Conntrack
 from pyvrrp.kernel.listeners import Listener, Sockets
 from pyvrrp.model.config import Config

@@ -6,7 +6,7 @@ import pytest
 
 from pyvrrp.core.drain.messages import Message, Phase, Role
 from pyvrrp.core.drain.successor import Backups, choose_successor
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 NOW = 60 * SECOND
 STATES = {

@@ -21,10 +21,10 @@ from pyvrrp.core.lvs.messages import (
     WithdrawalRequested,
 )
 from pyvrrp.core.notes import Log
-from pyvrrp.daemon.commands.overrides import apply_drain
 from pyvrrp.model.lvs import GroupMark, ServiceKey, VirtualServerGroup
 from pyvrrp.net import AF_INET, AF_INET6
-from pyvrrp.units import SECOND
+from pyvrrp.supervision.reload.overrides import apply_drain
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.announcing import ADDRESS, OTHER_PORT, Announcing, announced
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, VIP, config, real_server, target_of, virtual_server
 

@@ -49,7 +49,7 @@ from pyvrrp.model.lvs import Protocol, ServiceFlag, ServiceKey
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.net import AF_INET, AF_INET6
 from pyvrrp.observe.codec import from_json, to_json
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.linear import Life, assert_linear
 from tests.unit.core.lvs.helpers.samples import (
     NAME,

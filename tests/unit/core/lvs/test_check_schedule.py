@@ -9,7 +9,7 @@ import pytest
 
 from pyvrrp.core.lvs.check_schedule import CheckSchedule, identity
 from pyvrrp.model.checkers import Checker, ConnectOptions, DnsCheck, PingCheck, SmtpCheck, TcpCheck, UdpCheck
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, TIMING, VIP, tcp_check
 
 NAME = "[10.0.0.1]:tcp:80"

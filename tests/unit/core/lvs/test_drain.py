@@ -9,11 +9,11 @@ import pytest
 
 from pyvrrp.core.lvs.ipvs_table import SetDestination, SetService
 from pyvrrp.core.lvs.messages import IpvsRefused, Refusal, TableRead
-from pyvrrp.daemon.commands.overrides import apply_drain, renamed_drains
-from pyvrrp.daemon.real_servers.lookup import server_name
+from pyvrrp.extensions.real_servers.lookup import server_name
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.supervision.reload.overrides import apply_drain, renamed_drains
 from tests.unit.core.lvs.helpers.samples import (
     NAME,
     RS1,

@@ -9,16 +9,16 @@ from unittest.mock import AsyncMock
 import pytest
 
 from pyvrrp.core.lvs.messages import Action, CheckFinished, ReportVirtualServer, StartCheck, TimePassed
-from pyvrrp.daemon.checkers.status import pieces
-from pyvrrp.daemon.commands.overrides import apply_drain
-from pyvrrp.daemon.real_servers.pools import without_server
+from pyvrrp.extensions.real_servers.pools import without_server
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.view_lvs import servers as table
-from pyvrrp.units import SECOND
+from pyvrrp.supervision.reload.overrides import apply_drain
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers.checkers.status import pieces
 from tests.unit.core.lvs.helpers.samples import (
     NAME,
     RS1,

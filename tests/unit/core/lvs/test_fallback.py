@@ -11,14 +11,14 @@ from pyvrrp.config.agreement import settings_of_server
 from pyvrrp.config.lvs.server_changes import apply_changes
 from pyvrrp.core.lvs.ipvs_table import SetDestination, SetService
 from pyvrrp.core.lvs.messages import TableRead
-from pyvrrp.daemon.commands.overrides import apply_drain
-from pyvrrp.daemon.real_servers.pools import scheduler_warnings
+from pyvrrp.extensions.real_servers.pools import scheduler_warnings
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServerChange, ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.schedulers import FALLBACK
 from pyvrrp.net import AF_INET
-from pyvrrp.reloads.changes import compare
+from pyvrrp.reload_plan.changes import compare
+from pyvrrp.supervision.reload.overrides import apply_drain
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.groups import addresses, group, served
 from tests.unit.core.lvs.helpers.samples import NAME, RS1, RS2, RS3, VIP, Driver, config, real_server, virtual_server

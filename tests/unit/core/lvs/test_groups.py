@@ -12,7 +12,7 @@ from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding, RealServer
 from pyvrrp.model.tracked import TrackFile
 from pyvrrp.net import AF_INET
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.fakes.ipvs import FakeIpvs
 from tests.unit.core.lvs.helpers.groups import addresses, group, served
 from tests.unit.core.lvs.helpers.samples import (

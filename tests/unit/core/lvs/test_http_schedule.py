@@ -6,7 +6,7 @@ from typing import Any
 
 from pyvrrp.core.lvs.http_schedule import HttpSchedule
 from pyvrrp.model.checkers import ConnectOptions, HttpCheck, Url
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, TIMING
 
 NAME = "[10.0.0.1]:tcp:80"

@@ -25,7 +25,7 @@ from pyvrrp.model.lvs import AddressRange, AnnouncedAddress, Protocol, ServiceKe
 from pyvrrp.model.packed_servers import RealServers
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.observe.codec import to_json_text
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.linear import FEW, Life, assert_linear
 from tests.unit.core.lvs.helpers.samples import SORRY, Driver, config, endpoint, real_server, target_of, virtual_server
 

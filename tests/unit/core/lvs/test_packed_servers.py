@@ -10,11 +10,11 @@ import pytest
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.lvs.ipvs_table import AddDestination
 from pyvrrp.core.lvs.messages import Action, Started, TableRead
-from pyvrrp.daemon.processes.compact_pickle import compact_pickle
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.units import SECOND
+from pyvrrp.runtime.compact_pickle import compact_pickle
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, Driver, config, endpoint, tcp_check, virtual_server
 
 IPV4 = (RS1, RS2, RS3)

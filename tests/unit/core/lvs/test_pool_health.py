@@ -11,7 +11,7 @@ from pyvrrp.model.checkers import BfdCheck, FileCheck, TrackedCheckConfig
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.tracked import TrackFile
 from pyvrrp.model.tracked_pools import Health, TrackedPools
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import NAME, RS1, Driver, config, real_server, virtual_server
 
 FILE = TrackFile(name="load", file="/run/load")

@@ -23,12 +23,12 @@ from pyvrrp.core.lvs.messages import (
     TimePassed,
 )
 from pyvrrp.core.lvs.reconciler import PERIOD, RATE, SLICE, AuditSchedule
-from pyvrrp.daemon.commands.overrides import has_name
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.globals import IpvsGlobals, IpvsTimeouts, SyncDaemon
 from pyvrrp.model.lvs import ServiceKey
-from pyvrrp.units import SECOND
+from pyvrrp.supervision.reload.overrides import has_name
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, RS3, VIP, Driver, config, real_server, virtual_server
 from tests.unit.docs.helpers.pages import wrong
 

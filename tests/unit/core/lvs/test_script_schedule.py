@@ -10,7 +10,7 @@ from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.model.checkers import CheckTiming, MiscCheck
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, Driver, config, real_server, virtual_server
 
 NAME = "[10.0.0.1]:tcp:80 VS [192.0.2.10]:tcp:80"

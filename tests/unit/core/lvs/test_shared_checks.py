@@ -12,7 +12,7 @@ from pyvrrp.core.lvs.shared_checks import Spread
 from pyvrrp.core.notes import BOUNDS
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import Protocol, ServiceKey
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import RS1, RS2, Driver, config, endpoint, real_server, virtual_server
 
 

@@ -17,7 +17,6 @@ from pyvrrp.core.lvs.messages import (
     TimePassed,
     TrackedValueChanged,
 )
-from pyvrrp.daemon.checkers.status import pieces
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
@@ -25,7 +24,8 @@ from pyvrrp.model.real_server import WEIGHT_MAX, Forwarding, RealServer
 from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.view_lvs import servers as table
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers.checkers.status import pieces
 from tests.unit.config.helpers.files import loaded
 from tests.unit.core.lvs.helpers.announcing import announced
 from tests.unit.core.lvs.helpers.groups import addresses, group, served

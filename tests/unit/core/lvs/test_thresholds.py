@@ -9,7 +9,6 @@ import pytest
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump, ServiceState, Table, plan
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
-from pyvrrp.daemon.checkers.status import ReadCounters, pieces
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey, SorryServer
@@ -18,8 +17,9 @@ from pyvrrp.observe.control import OVERVIEW
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.summary import Sentence, summarize
 from pyvrrp.observe.view_lvs import servers as table
-from pyvrrp.reloads.changes import compare
-from pyvrrp.reloads.plan import with_effects
+from pyvrrp.reload_plan.changes import compare
+from pyvrrp.reload_plan.plan import with_effects
+from pyvrrp.workers.checkers.status import ReadCounters, pieces
 from tests.unit.core.lvs.helpers.groups import addresses, group, served
 from tests.unit.core.lvs.helpers.samples import (
     RS1,

@@ -8,7 +8,7 @@ import pytest
 
 from pyvrrp.core.tracking.process import ProcessMachine
 from pyvrrp.model.tracked import TrackProcess
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 def machine(*words: str, **changes: Any) -> ProcessMachine:

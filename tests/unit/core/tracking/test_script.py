@@ -7,7 +7,7 @@ import pytest
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.core.tracking.script import KILL_DELAY, EndScript, RunScript, ScriptMachine
 from pyvrrp.model.scripts import Command, VrrpScript
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 def machine(**changes: object) -> ScriptMachine:

@@ -19,7 +19,7 @@ from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.auth_hmac import Hmac, HmacKey, HmacMode
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import VRRP_GROUP4, VRRP_GROUP6, Address
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.vrrp import AdvertV2, AdvertV3, decode_v3, encode_v2, encode_v3
 from tests.unit.core.vrrp.helpers.independent import trailer
 

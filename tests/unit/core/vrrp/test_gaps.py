@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.vrrp.messages import DatagramReceived, Reconfigured, SendAdvert, TimePassed
+from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.vrrp import Authentication, AuthType, Failover, SyncGroup, VrrpInstance
-from pyvrrp.observe.prometheus import all_families, render
 from pyvrrp.observe.summary import summarize
 from pyvrrp.record import vrrp as recording
 from pyvrrp.record.object_json import to_graph

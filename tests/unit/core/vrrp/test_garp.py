@@ -8,7 +8,7 @@ from pyvrrp.core.vrrp.timing import GarpSchedule, addresses_elsewhere
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vmac import Vmac
 from pyvrrp.model.vrrp import Garp, GarpExtra, VrrpInstance
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 
 
 def address(text: str, dev: str) -> VirtualAddress:

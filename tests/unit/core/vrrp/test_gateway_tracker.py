@@ -7,7 +7,7 @@ import pytest
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import Failover, Garp, SyncGroup
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.conformance.helpers.play import vip
 from tests.unit.core.vrrp.helpers.nat_site import INSIDE, ROUTER, NatSite, nat_config, nat_instance
 from tests.unit.record.helpers.restored import check

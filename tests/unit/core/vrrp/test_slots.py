@@ -14,7 +14,7 @@ from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.timing import Slot, slots
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import SyncGroup
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 from tests.conformance.helpers.play import instance, us
 
 INTERVAL = SECOND // 10

@@ -12,9 +12,9 @@ from pyvrrp.core.vrrp.messages import InterfaceChanged, InterfaceFacts, TrackerC
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracked, Tracker
 from pyvrrp.model.vrrp import Failover, InstanceOptions, State
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.tools.simulate.steps import Reload, Track
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import MILLISECOND, SECOND
 from tests.conformance.helpers.play import SimulatedDirector, instance, us
 from tests.unit.config.helpers.files import source
 from tests.unit.tools.simulate.helpers.stage import steps

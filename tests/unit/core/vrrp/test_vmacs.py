@@ -21,11 +21,11 @@ from pyvrrp.core.vrrp.vmacs import (
     saved_purposes,
     vmac_settings,
 )
-from pyvrrp.daemon.commands.overrides import renamed_failovers
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind, Vmac, virtual_mac
 from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.supervision.reload.overrides import renamed_failovers
 from tests.linear import Life, assert_linear
 from tests.unit.config.helpers.files import source
 

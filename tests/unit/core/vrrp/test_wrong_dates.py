@@ -11,13 +11,13 @@ from typing import Any
 import pytest
 
 from pyvrrp.core.vrrp.messages import Reconfigured
-from pyvrrp.daemon.takeover_time import without_expired
 from pyvrrp.model.auth_hmac import HmacKey
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import SyncGroup
 from pyvrrp.record import vrrp as recording
 from pyvrrp.record.object_json import to_graph
-from pyvrrp.units import SECOND
+from pyvrrp.runtime.takeover_time import without_expired
+from pyvrrp.time_units import SECOND
 from tests.conformance.helpers.play import SIX, vip
 from tests.unit.core.vrrp.helpers.dated_site import MONOTONIC, TIME, TODAY, DatedSite, signed
 from tests.unit.tools.simulate.helpers.stage import config

@@ -20,8 +20,9 @@ from pathlib import Path
 from pyvrrp.core.bfd.snapshot import BfdSnapshot
 from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.core.vrrp.snapshot import GroupSnapshot, VrrpSnapshot
-from pyvrrp.daemon.processes.channel import Channel
-from pyvrrp.daemon.processes.messages import (
+from pyvrrp.observe.codec import to_json_chunks
+from pyvrrp.runtime.channel import Channel
+from pyvrrp.runtime.messages import (
     Alive,
     Failed,
     Ping,
@@ -35,9 +36,8 @@ from pyvrrp.daemon.processes.messages import (
     read_order,
     report_frame,
 )
-from pyvrrp.daemon.processes.spawn import WORKER_FD
-from pyvrrp.daemon.signals import DUMPS
-from pyvrrp.observe.codec import to_json_chunks
+from pyvrrp.runtime.signals import DUMPS
+from pyvrrp.runtime.spawn import WORKER_FD
 
 
 def written(snapshot: VrrpSnapshot | LvsSnapshot | BfdSnapshot) -> bytes:

@@ -17,13 +17,13 @@ from typing import Any
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import GroupSnapshot, VrrpSnapshot
-from pyvrrp.daemon import worker
-from pyvrrp.daemon.processes import late_imports
-from pyvrrp.daemon.role import Role
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.model.config import Config
 from pyvrrp.observe.codec import to_json_chunks
-from pyvrrp.units import SECOND
+from pyvrrp.runtime import late_imports
+from pyvrrp.runtime.role import Role
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers import worker
 
 SCRIPT = set(sys.argv.pop(1).split(","))
 

@@ -30,21 +30,22 @@ from pathlib import Path
 
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.daemon import control
-from pyvrrp.daemon.files import PidFiles
 from pyvrrp.daemon.launch import Launch
-from pyvrrp.daemon.log import open_log
-from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.processes import spawn, succession
-from pyvrrp.daemon.processes.kernel_cleanup import KernelCleanup
-from pyvrrp.daemon.processes.traits import TRAITS
-from pyvrrp.daemon.processes.worker_process import respawn_delay
-from pyvrrp.daemon.processes.workers import Workers
-from pyvrrp.daemon.signals import WAITING_AT_START, defer_signals
 from pyvrrp.daemon.supervisor import Supervisor
-from pyvrrp.daemon.systemd import take_socket
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 from pyvrrp.model.config import Config, GlobalDefs
-from pyvrrp.units import MILLISECOND, SECOND
+from pyvrrp.runtime import spawn
+from pyvrrp.runtime.files import PidFiles
+from pyvrrp.runtime.log import open_log
+from pyvrrp.runtime.options import Options
+from pyvrrp.runtime.signals import WAITING_AT_START, defer_signals
+from pyvrrp.runtime.traits import TRAITS
+from pyvrrp.supervision.processes import succession
+from pyvrrp.supervision.processes.kernel_cleanup import KernelCleanup
+from pyvrrp.supervision.processes.worker_process import respawn_delay
+from pyvrrp.supervision.processes.workers import Workers
+from pyvrrp.supervision.systemd import take_socket
+from pyvrrp.time_units import MILLISECOND, SECOND
 from tests.unit.daemon.helpers.samples import BFD_INSTANCE, VIRTUAL_SERVER, VRRP_INSTANCE
 
 

@@ -45,7 +45,7 @@ from pyvrrp.observe.status import (
     Status,
     UnitSnapshot,
 )
-from pyvrrp.units import MINUTE, SECOND
+from pyvrrp.time_units import MINUTE, SECOND
 
 NOW = 1_000_000 * SECOND
 EPOCH = 1_790_000_000 * SECOND

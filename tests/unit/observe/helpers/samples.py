@@ -7,10 +7,10 @@ from typing import Any
 
 from pyvrrp.core.notes import Histogram
 from pyvrrp.core.vrrp.snapshot import GatewaySnapshot, InstanceSnapshot, InstanceTracker, VrrpSnapshot
+from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.observe.events import Event
-from pyvrrp.observe.prometheus import all_families, render
 from pyvrrp.observe.status import ConflictSnapshot, Status
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, EPOCH, EXAMPLE_STATUS, MASTER, NOW, WORST
 
 

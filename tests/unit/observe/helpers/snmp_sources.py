@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import replace
 
 from pyvrrp.core.vrrp.snapshot import Cause, GroupSnapshot, InstanceSnapshot, Transition, VrrpSnapshot
+from pyvrrp.exporters.snmp.mibs.source import Source
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.observe.snmp.source import Source
 from tests.unit.observe.helpers.example_status import EXAMPLE_STATUS
 
 

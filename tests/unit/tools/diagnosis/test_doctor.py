@@ -18,7 +18,6 @@ import pytest
 from pyvrrp.cli.parser import app
 from pyvrrp.config import load
 from pyvrrp.config.interfaces import absent_interfaces
-from pyvrrp.daemon.configuration import check_scripts
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.listeners import Listener, Process
@@ -26,6 +25,7 @@ from pyvrrp.model.real_server import Forwarding
 from pyvrrp.net import Address
 from pyvrrp.observe.control import NotAllowedError
 from pyvrrp.observe.status import UnitSnapshot
+from pyvrrp.supervision.configuration import check_scripts
 from pyvrrp.tools.diagnosis import doctor, load_balancing, running
 from pyvrrp.tools.diagnosis.answers import judge_answers
 from pyvrrp.tools.diagnosis.case import Case

@@ -14,8 +14,8 @@ from typing import Any
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.daemon.connections.director_link import PORT
 from pyvrrp.errors import Severity
+from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.facts import Heard, Host, Sender
 from pyvrrp.tools.diagnosis.firewall import Firewall, Value

@@ -12,12 +12,12 @@ from pyvrrp.core.vrrp.receiver import Reason
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.observe.others import OtherDirector, OtherInstance
 from pyvrrp.observe.summary import refused_signature, summarize
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.examinations import diagnose
 from pyvrrp.tools.diagnosis.facts import Heard, Host, Sender
 from pyvrrp.tools.diagnosis.network import NETWORK
 from pyvrrp.tools.diagnosis.running import numbers_ahead
-from pyvrrp.units import MINUTE, SECOND
 from pyvrrp.wire.auth_hmac import sequence_at
 from tests.topology.helpers.lab import instance
 from tests.unit.observe.helpers.example_status import EPOCH, EXAMPLE_STATUS, MASTER, NOW

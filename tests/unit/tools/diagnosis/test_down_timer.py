@@ -9,10 +9,10 @@ import pytest
 
 from pyvrrp.core.vrrp.snapshot import Cause, Transition, VrrpSnapshot
 from pyvrrp.errors import ConfigProblem, Severity
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.down_timer import short_gaps, slow_takeovers, slower_masters
 from pyvrrp.tools.diagnosis.facts import Heard, Host, Sender
-from pyvrrp.units import SECOND
 from tests.topology.helpers.lab import instance
 from tests.unit.observe.helpers.example_status import BACKUP, EXAMPLE_STATUS, MASTER, NOW
 from tests.unit.tools.diagnosis.helpers.examined import case_of, examine

@@ -7,12 +7,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from pyvrrp.daemon import configuration
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.confinement import Confinement
 from pyvrrp.kernel.rights import NUMBERS
 from pyvrrp.kernel.sysctl import LinuxSysctls, has_read_only_sysctls
 from pyvrrp.model.scripts import Command, VrrpScript
+from pyvrrp.supervision import configuration
 from pyvrrp.tools.diagnosis.facts import Device, Host
 from pyvrrp.tools.diagnosis.finding import finding, set_sysctls
 from pyvrrp.tools.diagnosis.rights import for_the_host, rights
@@ -109,7 +109,7 @@ def test_a_failed_check_of_the_rights_aborts_no_reload(error: type[Exception], m
 def test_a_container_with_all_rights_logs_that_it_sees_no_process(
     command: str, is_named: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pyvrrp.daemon.missing_rights.read_confinement", Confinement)
+    monkeypatch.setattr("pyvrrp.supervision.missing_rights.read_confinement", Confinement)
     monkeypatch.setattr("pyvrrp.kernel.process_namespaces.sees_only_own_container", lambda: True)
     script = VrrpScript(name="web", script=Command(tuple(command.split())))
     lines = configuration.missing_right_lines(replace(case_of(file()).config, vrrp_scripts=(script,)))

@@ -14,9 +14,9 @@ from pyvrrp.core.vrrp.timing import master_down_interval
 from pyvrrp.model.config import Config
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.vrrp import VrrpInstance
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.diagnosis.check import against_other
 from pyvrrp.tools.init.options import Options, choose
-from pyvrrp.units import SECOND
 from tests.topology.helpers.daemons import KEEPALIVED, PROGRAMS
 from tests.unit.cli.helpers.commands import COMMAND, VIP, in_namespace, init, run
 from tests.unit.config.helpers.files import source

@@ -8,10 +8,10 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.model.tracked import BfdInstance, Tracked
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.tools.simulate.results import Fault
 from pyvrrp.tools.simulate.what_if import Outcome, what_if
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import MILLISECOND, SECOND
 from tests.unit.tools.simulate.helpers.stage import config, instance, pair, steps
 
 A, B, GATEWAY = (ip_address(f"192.0.2.{number}") for number in (11, 12, 254))

@@ -3,11 +3,11 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.model.tracked import Tracked
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.simulate.chaos import default_scenario, random_faults, settle_time
 from pyvrrp.tools.simulate.steps import Crash, Heal, Start
 from pyvrrp.tools.simulate.topology import build_topology
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import MINUTE, SECOND
 from tests.unit.tools.simulate.helpers.stage import config, instance, pair
 
 

@@ -3,8 +3,8 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.simulate.director import Clock
-from pyvrrp.units import SECOND
 
 
 def test_a_fast_clock_gains_its_ppm() -> None:

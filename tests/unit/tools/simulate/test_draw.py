@@ -3,6 +3,7 @@ from __future__ import annotations
 import xml.etree.ElementTree as ET
 
 from pyvrrp.model.vrrp import Authentication, AuthType
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.simulate.chaos import default_scenario
 from pyvrrp.tools.simulate.draw import draw
 from pyvrrp.tools.simulate.results import Results
@@ -16,7 +17,6 @@ from pyvrrp.tools.simulate.summary import (
     to_document,
 )
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND
 from tests.unit.tools.simulate.helpers.stage import config, instance, pair, play
 
 SVG = "{http://www.w3.org/2000/svg}"

@@ -4,9 +4,9 @@ from ipaddress import ip_address
 from random import Random
 
 from pyvrrp.net import VRRP_GROUP4
+from pyvrrp.time_units import MILLISECOND
 from pyvrrp.tools.simulate.network import REORDER_DELAY_MAX, Network, Path
 from pyvrrp.tools.simulate.steps import Partition, Quality
-from pyvrrp.units import MILLISECOND
 
 A, B, C = ("a", "eth0"), ("b", "eth0"), ("c", "eth1")
 

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 
 from pyvrrp.model.config import Config
+from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.simulate.chaos import random_faults
 from pyvrrp.tools.simulate.topology import build_topology
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import MINUTE, SECOND
 from tests.unit.config.helpers.files import loaded
 from tests.unit.tools.simulate.helpers.stage import steps
 

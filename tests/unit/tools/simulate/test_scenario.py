@@ -6,6 +6,7 @@ import pytest
 
 from pyvrrp.durations import parse_duration
 from pyvrrp.model.tracked import Tracker
+from pyvrrp.time_units import MILLISECOND, MINUTE, SECOND
 from pyvrrp.tools.simulate.scenario import ScenarioError, parse, parse_share
 from pyvrrp.tools.simulate.steps import (
     Crash,
@@ -24,7 +25,6 @@ from pyvrrp.tools.simulate.steps import (
     TimedStep,
     Track,
 )
-from pyvrrp.units import MILLISECOND, MINUTE, SECOND
 
 DIRECTORS = {"a": "a", "b": "b", "c": "c", "d1": "a"}
 

@@ -13,9 +13,9 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracked
 from pyvrrp.model.vrrp import Authentication, AuthType, InstanceOptions, SyncGroup
 from pyvrrp.net import VRRP_GROUP6
+from pyvrrp.time_units import MILLISECOND, SECOND
 from pyvrrp.tools.simulate.network import Path
 from pyvrrp.tools.simulate.results import Fault, Results
-from pyvrrp.units import MILLISECOND, SECOND
 from tests.conformance.helpers.play import vip
 from tests.unit.tools.simulate.helpers.stage import config, instance, pair, play
 

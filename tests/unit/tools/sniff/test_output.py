@@ -4,10 +4,10 @@ from collections.abc import Iterable
 
 import pytest
 
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.sniff.captures import read
 from pyvrrp.tools.sniff.output import HEAD, packet_lines, summary_lines
 from pyvrrp.tools.sniff.summary import RouterTable, ranges
-from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert, decode
 from tests.golden.helpers.pcap import CAPTURES
 

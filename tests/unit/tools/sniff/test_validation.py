@@ -8,9 +8,9 @@ from typing import Any
 import pytest
 
 from pyvrrp.model.vrrp import Authentication, AuthType, VrrpInstance
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.sniff.captures import read
 from pyvrrp.tools.sniff.validation import Validator
-from pyvrrp.units import SECOND
 from pyvrrp.wire.frames import Advert, decode
 from tests.golden.helpers.pcap import CAPTURES
 from tests.unit.tools.simulate.helpers.stage import config, instance

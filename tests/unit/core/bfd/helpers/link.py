@@ -23,7 +23,7 @@ from pyvrrp.core.bfd.snapshot import SessionSnapshot
 from pyvrrp.core.notes import Log
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import BfdInstance
-from pyvrrp.units import MILLISECOND, SECOND, Micros
+from pyvrrp.time_units import MILLISECOND, SECOND, Micros
 from pyvrrp.wire.bfd import ControlPacket, SessionState, decode, encode
 
 A, B = ip_address("192.0.2.1"), ip_address("192.0.2.2")

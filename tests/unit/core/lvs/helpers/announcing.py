@@ -9,7 +9,7 @@ from pyvrrp.core.lvs.messages import AnnounceAddresses, TimePassed
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot
 from pyvrrp.model.config import Config
 from pyvrrp.model.lvs import AnnouncedAddress, VirtualServer
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.unit.core.lvs.helpers.samples import VIP, Driver, endpoint, virtual_server
 
 ADDRESS = AnnouncedAddress(ip_interface("192.0.2.10/32"), "lo")

@@ -27,7 +27,7 @@ from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, SorryServer, VirtualServer
 from pyvrrp.model.real_server import RealServer
-from pyvrrp.units import SECOND, Micros
+from pyvrrp.time_units import SECOND, Micros
 
 
 def endpoint(text: str) -> Endpoint:

@@ -12,13 +12,13 @@ from pyvrrp.core.lvs.messages import (
     TableRead,
 )
 from pyvrrp.core.lvs.snapshot import LvsSnapshot
-from pyvrrp.daemon.checkers.notes import notes_of
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import VirtualServer
 from pyvrrp.model.real_server import RealServer
 from pyvrrp.observe.codec import from_json, to_json
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
+from pyvrrp.workers.checkers.notes import notes_of
 from tests.fakes.ipvs import FakeIpvs
 from tests.unit.core.lvs.helpers.samples import (
     RS1,

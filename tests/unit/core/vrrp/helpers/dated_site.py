@@ -9,9 +9,9 @@ from pyvrrp.core.vrrp.messages import SendAdvert, WallClock
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.model.auth_hmac import Hmac, HmacKey
 from pyvrrp.model.config import Config
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.simulate.director import Director
 from pyvrrp.tools.simulate.world import NEW_YEAR, World
-from pyvrrp.units import SECOND
 from tests.conformance.helpers.play import us
 from tests.unit.tools.simulate.helpers.stage import config, instance, steps
 

@@ -13,7 +13,7 @@ from pyvrrp.core.vrrp import messages
 from pyvrrp.core.vrrp.gateway_tracker import ANSWER_TIME
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.model.config import Config
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from tests.conformance.helpers.play import instance, us, vip
 
 ROUTER = ip_address("192.0.2.254")

@@ -10,11 +10,11 @@ from unittest.mock import AsyncMock, Mock
 
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Level
-from pyvrrp.daemon.commands.server import run
-from pyvrrp.daemon.configuration import read, reload_refusal
-from pyvrrp.daemon.options import Options
-from pyvrrp.daemon.reload.running_config import Result
+from pyvrrp.extensions.real_servers.server_command import run
 from pyvrrp.model.config import Config
+from pyvrrp.runtime.options import Options
+from pyvrrp.supervision.configuration import read, reload_refusal
+from pyvrrp.supervision.reload.running_config import Result
 
 SERVICE = """virtual_server 192.0.2.10 {port} {{
     lb_algo wrr

@@ -7,7 +7,7 @@ from ipaddress import ip_address
 from typing import Any
 
 from pyvrrp.net import IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6
-from pyvrrp.units import SECOND
+from pyvrrp.time_units import SECOND
 from pyvrrp.wire.frames import Advert
 from pyvrrp.wire.vrrp import AdvertV3, encode_v3
 

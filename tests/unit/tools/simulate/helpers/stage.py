@@ -6,11 +6,11 @@ from typing import Any
 
 from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
+from pyvrrp.time_units import SECOND
 from pyvrrp.tools.simulate.results import Results
 from pyvrrp.tools.simulate.scenario import parse
 from pyvrrp.tools.simulate.steps import TimedStep
 from pyvrrp.tools.simulate.world import World
-from pyvrrp.units import SECOND
 from tests.conformance.helpers.play import instance
 
 __all__ = ["config", "instance", "pair", "play", "steps"]

@@ -1,0 +1,89 @@
+"""Which connections can continue on another director: those that it only forwards."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from typing import Final
+
+from pyvrrp.extensions.link.place import DirectorPlace
+from pyvrrp.kernel.containers import Containers
+from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attribute
+from pyvrrp.kernel.rtnetlink import dump_addresses
+from pyvrrp.wire.connections import Connection, Way
+
+COPY_TIMEOUT_SECONDS: Final = 300
+"""Seconds that a copy remains in a kernel without an update from the master."""
+MAX_CONNECTIONS: Final = 50_000
+"""Maximum number of copied conntrack entries. For a backup before 0.7.0, it includes those of IPVS."""
+MAX_IPVS_CONNECTIONS: Final = 200_000
+"""Maximum number of copied IPVS connections and persistence templates."""
+STAYS: Final = attribute(1000, b"")
+"""The last attribute of a copy if the master has one of its addresses, and the configuration does not move it. The
+kernel ignores this number."""
+
+
+@dataclass(frozen=True, slots=True)
+class OwnAddresses:
+    """The addresses of this machine at one moment, packed."""
+
+    here: frozenset[bytes]
+    virtual: frozenset[bytes]
+    """Those that move to another director. This one may not have them now."""
+    containers: Container[bytes] = field(default=(), compare=False)
+
+    @classmethod
+    def read(cls, place: DirectorPlace) -> OwnAddresses:
+        netlink = Netlink(NETLINK_ROUTE)
+        try:
+            found = dump_addresses(netlink)
+            internet = place.dhcp_address
+            ports = () if internet is None else (internet.interface, internet.former_device)
+            moving = {netlink.device_index(port) for port in ports}
+        finally:
+            netlink.close()
+        virtual = {ip_address(vip).packed for vip in place.virtual_addresses}
+        virtual |= {entry.address.packed for entry in found if entry.index in moving}
+        containers = Containers(place.devices) if place.devices else ()
+        return cls(frozenset(entry.address.packed for entry in found), frozenset(virtual), containers)
+
+    def end(self, connection: Connection) -> bool:
+        """Whether a program or a container of this machine has the connection, or would have it with a VIP."""
+        return self.is_local(connection.there, connection.back)
+
+    def is_local(self, there: Way, back: Way) -> bool:
+        """The same as `end`, for a connection of which only the two directions are decoded."""
+        ends = there.source, back.source
+        has_own_end = not (self.here.isdisjoint(ends) and self.virtual.isdisjoint(ends))
+        return has_own_end or self._passes_to_container(there, back)
+
+    def ends_in_container(self, connection: Connection) -> bool:
+        """Whether NAT passes its packets from a VIP to a container of this machine, as for a published port."""
+        return self._passes_to_container(connection.there, connection.back)
+
+    def _passes_to_container(self, there: Way, back: Way) -> bool:
+        return any(
+            way.destination in self.virtual
+            and other.destination not in self.virtual
+            and other.source in self.containers
+            for way, other in ((there, back), (back, there))
+        )
+
+    def stay(self, address: bytes) -> bool:
+        """Whether this machine has the address, and the configuration does not move it to another director."""
+        return address in self.here and address not in self.virtual
+
+    def lack(self, connection: Connection) -> bool:
+        """Whether NAT needs an address that this machine does not have."""
+        changed = {connection.back.destination, connection.there.destination} - {
+            connection.there.source,
+            connection.back.source,
+        }
+        return not changed <= self.here
+
+    def bind(self, connection: Connection) -> bytes | None:
+        """The address, packed, without which a forwarded connection cannot continue, and that `stay` is true for."""
+        return next(
+            (way.destination for way in (connection.back, connection.there) if self.stay(way.destination)), None
+        )

@@ -1,0 +1,110 @@
+"""Opens the sockets between directors. asyncio itself cannot do it for a link-local IPv6 address."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from contextlib import suppress
+from errno import EACCES, EADDRINUSE, ENODEV
+from random import sample
+from typing import Final
+
+from pyvrrp.extensions.link.director_link import FIRST_FREE_PORT, PEER_TIMEOUT_SECONDS, PORT, DirectorLink
+from pyvrrp.extensions.link.messages import Messages
+from pyvrrp.extensions.link.place import DirectorPlace
+
+_ROOT_PORTS: Final = range(600, FIRST_FREE_PORT)
+_ATTEMPTS: Final = 20
+_MAX_SEGMENT: Final = 1200
+"""Bytes. Segments of this size also pass a tunnel or switch that silently drops large frames."""
+_MAX_NAME_BYTES: Final = 16
+"""Of a device (IFNAMSIZ)."""
+_HOPS: Final = {
+    socket.AF_INET: (socket.IPPROTO_IP, socket.IP_TTL, 21),
+    socket.AF_INET6: (socket.IPPROTO_IPV6, socket.IPV6_UNICAST_HOPS, 73),
+}
+"""Options for the number of hops that a packet can still make: of sent packets, and the minimum for received ones
+(IP_MINTTL, IPV6_MINHOPCOUNT)."""
+
+
+async def connect(
+    place: DirectorPlace, master: str, messages: Messages | None = None, *, as_root: bool = False
+) -> DirectorLink:
+    """Connect to the master. `as_root`: from a port that only root can use, if one is free."""
+    sock = _socket(place, master)
+    try:
+        _bind(place, sock, as_root=as_root)
+        await asyncio.get_running_loop().sock_connect(sock, _address(place, master, PORT))
+        _refuse_routed(place, sock)  # not earlier, because the kernel refuses a connection with fewer hops
+        return DirectorLink(*await asyncio.open_connection(sock=sock), messages)
+    except BaseException:
+        sock.close()
+        raise
+
+
+def _bind(place: DirectorPlace, sock: socket.socket, *, as_root: bool) -> None:
+    """Choose the address and the port from which the master sees this director."""
+    address = place.own_address or ("::" if sock.family == socket.AF_INET6 else "0.0.0.0")
+    root_ports = sample(_ROOT_PORTS, _ATTEMPTS) if as_root else []
+    for port in (*root_ports, 0):
+        try:
+            sock.bind(_address(place, address, port))
+            return
+        except OSError as error:  # in a container without CAP_NET_BIND_SERVICE, any other port must do
+            if port == 0 or error.errno not in (EACCES, EADDRINUSE):
+                raise
+
+
+def listen(place: DirectorPlace) -> socket.socket:
+    """Wait for other directors, as master."""
+    assert place.own_address is not None
+    sock = _socket(place, place.own_address)
+    try:
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        if sock.family == socket.AF_INET6:
+            sock.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+        _refuse_routed(place, sock)
+        sock.bind(_address(place, place.own_address, PORT))
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
+def has_lost_device(sock: socket.socket) -> bool:
+    """Whether the device of a socket has been deleted. The socket gets nothing from a new one with the same name."""
+    try:
+        sock.getsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, _MAX_NAME_BYTES)
+    except OSError as error:
+        return error.errno == ENODEV
+    return False
+
+
+def _socket(place: DirectorPlace, address: str) -> socket.socket:
+    sock = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM)
+    sock.setblocking(False)
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, round(1000 * PEER_TIMEOUT_SECONDS))
+    sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_MAXSEG, _MAX_SEGMENT)
+    try:
+        with suppress(PermissionError):  # kernels before 5.7
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, place.interface.encode())
+    except OSError:  # the device has been deleted
+        sock.close()
+        raise
+    if not place.peers:  # then all directors are in the network of the interface
+        level, hops, _ = _HOPS[sock.family]
+        sock.setsockopt(level, hops, 255)
+    return sock
+
+
+def _refuse_routed(place: DirectorPlace, sock: socket.socket) -> None:
+    """Without unicast peers, ignore packets from behind a router, which has made their number of hops smaller."""
+    if not place.peers:
+        level, _, fewest = _HOPS[sock.family]
+        sock.setsockopt(level, fewest, 255)
+
+
+def _address(place: DirectorPlace, address: str, port: int) -> tuple[str, int] | tuple[str, int, int, int]:
+    if ":" not in address:
+        return address, port
+    return address, port, 0, socket.if_nametoindex(place.interface) if address.startswith("fe80:") else 0

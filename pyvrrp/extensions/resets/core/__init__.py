@@ -1,0 +1,16 @@
+"""The decisions of `reset_broken_connections`. `extensions.resets` makes the system calls.
+
+Each director lists the TCP connections of its programs to the VIPs, and sends the list to the others. A director that
+gets a VIP sends each listed client a tickle: a packet with a wrong sequence number. The client answers with the right
+numbers, and the kernel, which does not know the connection, resets it. The old master closes its own ends.
+
+A connection is a `Way`: the addresses and ports of the packets from the client.
+
+- `situation`: what the decisions must know about this director
+- `connection_list`: many connections in little memory
+- `messages`: the lists, and what each director reports about itself
+- `own`: which connections this director lists, and when it closes them
+- `others`: the lists of the other directors, and which of their connections are broken
+- `schedule`: when each client gets which tickle
+- `machine`: combines them
+"""

@@ -1,0 +1,47 @@
+"""Collects in the supervisor what the helper must know for `reset_broken_connections`."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import TYPE_CHECKING, Any
+
+from pyvrrp.core.drain.ports import balanced_ports
+from pyvrrp.extensions.link.place import ResetSettings
+from pyvrrp.model.vrrp import State
+from pyvrrp.runtime.takeover_time import acts_as_master
+
+if TYPE_CHECKING:
+    from pyvrrp.model.config import Config
+
+
+class SettingsMaker:
+    def __init__(self, config: Config) -> None:
+        vips = config.vips
+        balanced = balanced_ports(config).items()
+        self._balanced_ports = tuple((str(vip), port) for vip, ports in balanced if vip in vips for port in ports)
+        keys = (key for server in config.virtual_servers for key in server.services())
+        self._balances_marks = any(key.endpoint is None for key in keys)
+
+    def make(self, states: Sequence[Mapping[str, Any]], drained: Collection[str], *, is_testing: bool) -> ResetSettings:
+        """`states` has the instances as JSON."""
+        held = _devices(filter(acts_as_master, states))
+        devices = _devices(states) | held  # a VIP such as fe80::1 can also be in an instance that is not master
+        return ResetSettings(
+            devices=tuple(devices.items()),
+            held=tuple(held),
+            followed=tuple(_devices(filter(_hears_master, states))),
+            in_fault=tuple(_devices(state for state in states if state["state"] == State.FAULT.name)),
+            drained=tuple(sorted(drained)),
+            balanced_ports=self._balanced_ports,
+            balances_marks=self._balances_marks,
+            is_testing=is_testing,
+        )
+
+
+def _devices(states: Iterable[Mapping[str, Any]]) -> dict[str, str]:
+    """Return the device of each VIP of these instances."""
+    return {vip["address"].partition("/")[0]: vip["dev"] for state in states for vip in state["addresses"]}
+
+
+def _hears_master(state: Mapping[str, Any]) -> bool:
+    return state["state"] == State.BACKUP.name and bool((state["last_advert"] or 0) > state["since"])

@@ -1,0 +1,96 @@
+"""Replaces the program of the running daemon by the installed one, which may be another version (``pyvrrp restart``).
+
+The supervisor executes the new program in its own process, so that the process id stays. Its workers continue
+meanwhile. The new supervisor finds them by the file descriptor in VARIABLE (`former_workers`), and replaces them
+(`succession`). If it ends before that, the channels of the old workers close, and they stop cleanly.
+
+After an upgrade, a running daemon of a released version imports this module. So at its beginning, it imports only names
+that those daemons have in memory, or modules that are new.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from pyvrrp import __version__
+from pyvrrp.kernel.child import given_up
+from pyvrrp.runtime.own_program import VARIABLE, memory_file
+
+if TYPE_CHECKING:
+    from pyvrrp.observe.codec import JSON
+
+
+TEST_OPTION: Final = "--restart-test"
+TEST_TIMEOUT_SECONDS: Final = 60.0
+"""Timeout for the test of the new program, in seconds."""
+_SIGNALS: Final = frozenset(
+    {
+        *(signal.SIGTERM, signal.SIGINT, signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2),
+        *(signal.SIGRTMIN + 2, signal.SIGRTMAX - 1),
+    }
+)
+"""Signals that are blocked until the new program can handle them: all of `signals.Request`, and Ctrl-C."""
+
+
+def own_command() -> list[str]:
+    program = os.path.abspath(sys.argv[0])
+    return [program, *sys.argv[1:]] if os.access(program, os.X_OK) else [sys.executable, *sys.orig_argv[1:]]
+
+
+def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | None:  # noqa: PT028  # it is no test
+    """Test the installed program. Returns the reason why it cannot replace the running one, or None.
+
+    `keywords`: those in use that version 0.1.0 cannot continue (`Supervisor.blocks_downgrade`).
+    """
+    run = partial(
+        subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_TIMEOUT_SECONDS
+    )
+    try:
+        if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stderr:
+            problem = f"{command[0]} is the older version 0.1.0, which cannot take over {', '.join(keywords)}"
+            return f"{problem}. Stop the daemon and start it again; the other director takes over meanwhile"
+        done = run([*command, TEST_OPTION])
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return str(error)
+    lines = done.stderr.strip().splitlines()
+    if done.returncode == 0:
+        return None
+    reason = lines[-1] if lines else f"status {done.returncode}"
+    return f"{command[0]}: {reason}"
+
+
+def execute(
+    command: Sequence[str],
+    workers: Sequence[dict[str, object]],
+    notify_socket: str | None,
+    previous: JSON = None,
+) -> None:
+    """Replace the program of this process. It returns only by an exception, and then nothing has changed.
+
+    `workers`: role, pid and descriptor of the channel of each. `previous`: `RunningConfig.previous_graph`.
+    """
+    descriptor = memory_file("pyvrrp")
+    environment = {**os.environ, VARIABLE: str(descriptor)}
+    if notify_socket is not None:
+        environment["NOTIFY_SOCKET"] = notify_socket
+    inherited = [descriptor, *(int(str(worker["descriptor"])) for worker in workers)]
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
+    try:
+        state = {"workers": list(workers), "previous": previous, "given_up": list(given_up), "version": __version__}
+        os.write(descriptor, json.dumps(state).encode())
+        os.lseek(descriptor, 0, os.SEEK_SET)
+        for fd in inherited:
+            os.set_inheritable(fd, True)
+        os.execve(command[0], list(command), environment)
+    finally:
+        for fd in inherited:
+            os.set_inheritable(fd, False)
+        os.close(descriptor)
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)

@@ -1,0 +1,94 @@
+"""What `reset_broken_connections` needs, who may send its messages, and their formats."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from ipaddress import ip_address
+from unittest.mock import Mock
+
+import pytest
+from scapy.layers.inet import IP, TCP
+from scapy.layers.inet6 import IPv6
+
+from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RESET_REPORT, Messages
+from pyvrrp.extensions.link.place import resets_connections
+from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
+from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
+from pyvrrp.extensions.resets.core.tickles import encode_tickle
+from pyvrrp.observe.status import ResetsSnapshot
+from pyvrrp.wire.connections import Way
+from tests.unit.config.helpers.files import loaded
+
+KEY = f"auth_hmac {{\nkey 1 {'k' * 32}\nactive_key 1\n%s}}"
+
+
+def way(client: str, vip: str) -> Way:
+    return Way(ip_address(client).packed, ip_address(vip).packed, 40000, 443)
+
+
+@pytest.mark.parametrize(
+    ("lines", "need"),
+    [
+        (f"keep_connections\n{KEY % ''}", None),
+        (KEY % "", "keep_connections"),
+        ("keep_connections", "auth_hmac, so that no stranger can make a master send packets"),
+        ("keep_connections\n" + KEY % "mode permissive\n", "auth_hmac with `mode enforce`"),
+    ],
+)
+def test_it_needs_a_signed_link(lines: str, need: str | None) -> None:
+    vip = "virtual_ipaddress {\n192.0.2.10/24\n}"
+    found = loaded(
+        f"vrrp_instance V {{\ninterface eth0\nvirtual_router_id 5\nreset_broken_connections\n{lines}\n{vip}\n}}\n"
+    )
+    messages = [problem.message for problem in found.problems if "reset_broken_connections" in problem.message]
+    assert resets_connections(found.config) == (need is None)
+    assert [f"needs {need}" in message for message in messages] == ([] if need is None else [True])
+
+
+@pytest.mark.parametrize("topic", [RESET_REPORT, *RESET_LISTS[::12]])
+@pytest.mark.parametrize("has_key", [True, False])
+def test_only_a_director_with_the_key_is_heard_and_relayed(topic: str, has_key: bool) -> None:
+    messages = Messages(Mock())
+    sender, third = (Mock(peer=peer, is_master=True, is_known=has_key) for peer in ("192.0.2.2", "192.0.2.3"))
+    messages.join(sender)
+    messages.join(third)
+    third.publish.reset_mock()
+    messages.receive(sender, topic, "text")
+    assert (messages.heard.called, third.publish.called) == (has_key, has_key)
+
+
+def test_each_part_fits_into_a_relayed_message() -> None:
+    connections = [way(f"2001:db8::{number:x}", "2001:db8::a") for number in range(PART_SIZE)]
+    text = encode_part([RECORDS[16].pack(*connection) for connection in connections])
+    assert len(text) <= MAX_MESSAGE_LENGTH
+    assert decode_part(text) == connections
+    assert len(RESET_LISTS) == PARTS
+
+
+@pytest.mark.parametrize("text", ["", "AAAA ", "ä ä", "a b c", "[]", '{"held": 1}', '{"held": ["x"]}', "[" * 99_999])
+def test_damaged_messages_mean_nothing(text: str) -> None:
+    assert (decode_part(text), Report.decode(text)) == ([], None)
+
+
+@pytest.mark.parametrize(
+    ("layer", "client", "vip"), [(IP, "10.0.0.1", "192.0.2.10"), (IPv6, "2001:db8::1", "2001:db8::a")]
+)
+@pytest.mark.parametrize(("has_syn", "flags"), [(True, "SA"), (False, "A")])
+def test_a_tickle_is_what_scapy_builds(layer: type, client: str, vip: str, has_syn: bool, flags: str) -> None:
+    packet = layer(src=vip, dst=client) / TCP(sport=443, dport=40000, seq=1, ack=1, flags=flags, window=1024)
+    assert encode_tickle(way(client, vip), has_syn=has_syn) == bytes(packet)[-20:]
+
+
+def test_show_warns_beyond_the_limit() -> None:
+    view = ResetsSnapshot(instance="web", listed=50_000, left_out=7, has_partner=True).view
+    assert view.is_news
+    assert "only the clients of the oldest 50,000 of 50,007 connections" in view.news
+
+
+@pytest.mark.slow
+def test_the_link_alone_loads_none_of_it() -> None:
+    modules = "pyvrrp.extensions.keep_connections.program, pyvrrp.extensions.keep_connections.follower"
+    modules += ", pyvrrp.extensions.director_drain.drains"
+    script = f"import sys, {modules}; print([name for name in sys.modules if 'resets' in name or 'tickles' in name])"
+    assert subprocess.check_output([sys.executable, "-c", script], text=True) == "[]\n"
