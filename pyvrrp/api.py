@@ -22,7 +22,7 @@ import warnings
 from collections import deque
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, is_dataclass, replace
+from dataclasses import is_dataclass, replace
 from datetime import timedelta
 from typing import Any, TypeAlias, TypeVar
 
@@ -34,6 +34,7 @@ from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.daemon.commands.arguments import check_arguments
 from pyvrrp.daemon.commands.table import COMMANDS
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.extensions.failover.command import Outcome
 from pyvrrp.kernel.config_files import expand_pattern
@@ -205,7 +206,7 @@ def replay(path: str | os.PathLike[str]) -> Iterator[Decision]:
 # ---- Commands
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class FailoverResult:
     """The result of `failover`."""
 
@@ -224,7 +225,7 @@ class FailoverResult:
     """Whether this director was a backup already, so that no VIP has moved."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DrainResult:
     """The result of `drain`."""
 
@@ -246,7 +247,7 @@ class DrainResult:
     """Whether it was drained already, in all these virtual servers. A daemon up to release 0.10.0 does not say."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ServerResult:
     """The result of `add_server`, `remove_server` and `set_weight`."""
 

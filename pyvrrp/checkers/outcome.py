@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+from pyvrrp.data_classes import frozen
 
-@dataclass(frozen=True, slots=True)
+
+@frozen
 class Passed:
     """The server passed the check."""
 

@@ -9,13 +9,14 @@ from __future__ import annotations
 
 import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, auto
 from typing import Final
 
 from pyvrrp.cli.output import print_error, say
 from pyvrrp.cli.server_reader import pause_before
 from pyvrrp.core.lvs.snapshot import CheckerSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, read_status
 from pyvrrp.observe.status import Status
 from pyvrrp.reload_plan.plan import UNLISTED, NotPassed, ReloadReport, check_name, service_name
@@ -35,7 +36,7 @@ class Outcome(Enum):
     FAILED = auto()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Result:
     outcome: Outcome
     reason: str = ""

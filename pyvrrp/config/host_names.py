@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 
 from pyvrrp.config.language.arguments import parse_address
 from pyvrrp.config.language.mistyped_addresses import separate_port, suggest_host
 from pyvrrp.config.language.problems import Problems
 from pyvrrp.config.language.statement import Statement
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HostUse:
     """A host name and its place in the configuration."""
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterable
-from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.config.language.arguments import IFNAME_MAX, TOO_LONG, can_be_device
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 
 WAITED_FOR: Final = "the daemon waits for it at a start, and refuses a reload that adds it"
@@ -15,7 +15,7 @@ LISTED_MAX: Final = 60
 """Maximum length of a list of devices in a message, in characters."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class InterfaceUse:
     """A network device and its place in the configuration."""
 

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, fields, is_dataclass, replace
+from dataclasses import fields, is_dataclass, replace
 from operator import is_not
 from typing import TYPE_CHECKING, Any
 
 from pyvrrp.config.host_names import HostUse
 from pyvrrp.config.interfaces import InterfaceUse
 from pyvrrp.config.language.causes import join_causes
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from pyvrrp.config.vrrp.authentication import KeyFile
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Loaded:
     """A configuration with its problems."""
 

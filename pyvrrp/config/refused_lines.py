@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.words import word_spans
 from pyvrrp.config.loaded import Loaded
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.config import Config
 
@@ -23,7 +24,7 @@ LINES_MAX: Final = 200_000
 """Maximum total number of lines that are read."""
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class Node:
     """A line of the output, with the lines of its block."""
 

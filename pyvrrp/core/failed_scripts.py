@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Instant
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class FailedScript:
     """A notify script whose last run has failed."""
 

@@ -10,7 +10,6 @@ import re
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
 from typing import Annotated, Any, Final
 
 from dbus_fast import BusType, ErrorType, NameFlag, PropertyAccess, RequestNameReply
@@ -20,6 +19,7 @@ from dbus_fast.service import ServiceInterface, dbus_method, dbus_property, dbus
 from dbus_fast.validators import is_bus_name_valid
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
@@ -37,7 +37,7 @@ SERVICE_NAME: Final = "org.keepalived.Vrrp1"
 _ROOT: Final = "/org/keepalived/Vrrp1"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Actions:
     """Actions of the daemon that clients can request."""
 
@@ -48,7 +48,7 @@ class Actions:
     """Send gratuitous ARP packets for the VIPs of an instance. The argument is its name."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class History:
     """The state of an instance with its last changes."""
 

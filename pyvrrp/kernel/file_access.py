@@ -6,10 +6,11 @@ import os
 import stat
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
-from dataclasses import dataclass
+
+from pyvrrp.data_classes import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FileUser:
     """A user with the groups that its scripts get."""
 

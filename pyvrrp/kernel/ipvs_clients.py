@@ -8,10 +8,11 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from typing import Final
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.ipvs_listing import ConnectionReader, Row, parse_endpoint, parse_rows
@@ -35,7 +36,7 @@ _MAX_SECONDS: Final = 2.0
 """The limits for a command, such as `pyvrrp doctor`."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Group:
     """The TCP connections of one virtual server to one real server."""
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import os
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 from socket import AF_INET, AF_INET6, IPPROTO_TCP, IPPROTO_UDP, if_indextoname
 from struct import Struct
 from typing import Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.netlink import Netlink, attributes
 from pyvrrp.kernel.processlist import process_command, process_ids, read_stat
@@ -33,7 +34,7 @@ _FREE_BIND: Final = 0b100100
 """Its bits for IP_FREEBIND and IP_TRANSPARENT."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Process:
     """A running program."""
 
@@ -46,7 +47,7 @@ class Process:
     is_stopped: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Listener:
     """A socket that accepts connections, or UDP packets."""
 

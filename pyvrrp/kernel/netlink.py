@@ -22,11 +22,11 @@ import fcntl
 import select
 import socket
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
 from itertools import islice
 from struct import Struct
 from typing import Final, TypeAlias
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.errors import kernel_error, translated
@@ -129,7 +129,7 @@ def _explanation(flags: int, body: bytes) -> str:
     return text.rstrip(b"\0").decode(errors="replace")
 
 
-@dataclass(slots=True)
+@mutable
 class ReceiveBuffers:
     """Sizes of receive buffers in bytes, 0 for the default. With `forced`, net.core.rmem_max is no limit."""
 

@@ -6,9 +6,9 @@ import ctypes
 import os
 import resource
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.errors import kernel_error, translated
 from pyvrrp.kernel.libc import real_time_priority, set_scheduler
@@ -19,7 +19,7 @@ _CPUS: Final = frozenset(os.sched_getaffinity(0))
 """The values with which this process was started."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ProcessSettings:
     """The settings of a process. The defaults leave everything as it was at its start."""
 

@@ -12,11 +12,11 @@ import select
 import socket
 import struct
 import time
-from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.bpf import DROP, JUMP_EQUAL, KEEP, Instruction, attach
 from pyvrrp.kernel.errors import kernel_error, translated
@@ -76,7 +76,7 @@ def _filter() -> list[Instruction]:
 _CHANGES: Final = {change.value: change for change in ProcessChange}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ProcessEvent:
     """A process started, runs another program, got another name, or ended. Threads are not reported."""
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 from ipaddress import IPv4Address
+from typing import final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address, Interface
 
 
@@ -18,7 +19,8 @@ class Scope(IntEnum):
     HOST = 254
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@final
+@frozen(kw_only=True)
 class VirtualAddress:
     """An address in virtual_ipaddress, virtual_ipaddress_excluded or static_ipaddress."""
 

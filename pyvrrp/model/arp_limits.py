@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Micros
 
 if TYPE_CHECKING:
@@ -14,7 +15,7 @@ LimitKey: TypeAlias = tuple[str | int, int]
 """The packets that share a limit: an interface or the number of a garp_group, and an IP version."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ArpLimits:
     """The minimum times between two packets. The fields are valid JSON, because a child process gets them."""
 

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum
+
+from pyvrrp.data_classes import frozen
 
 
 class HmacMode(Enum):
@@ -17,7 +18,7 @@ class HmacMode(Enum):
     """Do not sign advertisements. Accept unsigned ones, but check the signatures of others."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class HmacKey:
     """A shared key."""
 
@@ -29,7 +30,7 @@ class HmacKey:
     """Path of the file with the value; None if the value is in the configuration."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Hmac:
     """The settings of an instance."""
 

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 
-@dataclass(frozen=True, slots=True)
+
+@frozen
 class Cloud:
     """The cloud of an instance."""
 
@@ -20,7 +21,7 @@ class Cloud:
         return self.provider if self.token_file is None else f"{self.provider} {self.token_file}"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CloudProvider:
     """What the configuration and its check know of a provider."""
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from pyvrrp.data_classes import frozen
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FoundDevice:
     """A network device that exists."""
 

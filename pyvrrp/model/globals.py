@@ -5,14 +5,15 @@ If the argument of a keyword is optional, the metadata of the field has the valu
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.scripts import Command
 from pyvrrp.net import Address
 from pyvrrp.time_units import SECOND, Micros
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Mail:
     """Settings for mail."""
 
@@ -33,7 +34,7 @@ class Mail:
     no_checker_emails: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ProcessNames:
     """Names of the processes."""
 
@@ -44,7 +45,7 @@ class ProcessNames:
     bfd_process_name: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Scheduling:
     """Scheduling and memory of the processes. Each setting exists for the vrrp, checkers and bfd workers."""
 
@@ -74,7 +75,7 @@ class Scheduling:
     bfd_rlimit_rttime: Micros = 10_000
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Firewall:
     """Settings of the firewall tables for no_accept and nftables_ipvs."""
 
@@ -95,7 +96,7 @@ class Firewall:
     namespace_with_ipsets: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Fifos:
     """FIFOs to which events are written. Each has the words ``PATH [USER [GROUP]]``."""
 
@@ -113,7 +114,7 @@ class Fifos:
         return {words[0] for words in (self.notify_fifo, self.vrrp_notify_fifo, self.lvs_notify_fifo) if words}
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Observers:
     """Settings of SNMP and D-Bus."""
 
@@ -142,7 +143,7 @@ class Observers:
         return self.enable_snmp_rfc or self.enable_snmp_rfcv3
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Buffers:
     """Sizes of socket buffers, in bytes. 0 is the default of the kernel."""
 
@@ -161,7 +162,7 @@ class Buffers:
     vrrp_rx_bufs_multiplier: int = 3
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Places:
     """Settings for reloads, and for files that the daemon reads and writes."""
 
@@ -185,7 +186,7 @@ class Places:
     random_seed: int | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class VrrpGlobals:
     """Settings of VRRP that are not defaults for instances."""
 
@@ -200,7 +201,7 @@ class VrrpGlobals:
     """Only for SNMP: each instance has its own value."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class IpvsTimeouts:
     """Timeouts of IPVS connections (lvs_timeouts), in seconds. 0 does not change a timeout."""
 
@@ -209,7 +210,7 @@ class IpvsTimeouts:
     udp: int = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class SyncDaemon:
     """Settings of the synchronization daemon of IPVS (lvs_sync_daemon), which sends connections to another director.
 
@@ -229,7 +230,7 @@ class SyncDaemon:
     """Multicast address, IPv4 or IPv6."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class IpvsGlobals:
     """Settings of IPVS for all virtual servers."""
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.scripts import Command
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Notify:
     """The notify keywords of an instance or a sync group."""
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.checkers import Checker, TrackedCheckConfig
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.scripts import Command
@@ -38,7 +39,7 @@ class TunnelChecksum(IntEnum):
     REMCSUM = 2
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Tunnel:
     """Options of TUN, if the tunnel is not ipip."""
 
@@ -48,7 +49,7 @@ class Tunnel:
     checksum: TunnelChecksum = TunnelChecksum.NOCSUM
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ServerDefaults:
     """Defaults in a virtual server or real server for its checkers and servers.
 
@@ -65,7 +66,7 @@ class ServerDefaults:
     inhibit_on_failure: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class RealServer:
     """A real server (``real_server ADDRESS PORT``)."""
 

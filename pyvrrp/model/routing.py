@@ -5,11 +5,12 @@ All numbers are those of the kernel (rtnetlink, fib_rules). Names of tables, sco
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from enum import IntEnum
 from operator import attrgetter
-from typing import Final
+from typing import Final, final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address, Interface
 
 MAIN: Final = 254
@@ -56,7 +57,7 @@ class RuleAction(IntEnum):
     PROHIBIT = 8
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Encap:
     """A lightweight tunnel for the packets of a route (encap)."""
 
@@ -77,7 +78,7 @@ class Encap:
     """16 bits."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Nexthop:
     """A next hop of a route with several."""
 
@@ -90,7 +91,7 @@ class Nexthop:
     realms: int = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Metrics:
     """Settings of a route for connections that use it (RTAX_*). None: not set."""
 
@@ -118,7 +119,8 @@ class Metrics:
     """Names of metrics that connections must not change."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@final
+@frozen(kw_only=True)
 class Route:
     """A route in virtual_routes or static_routes."""
 
@@ -197,7 +199,8 @@ class Route:
         return tuple(dict.fromkeys(dev for dev in named if dev is not None))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@final
+@frozen(kw_only=True)
 class Rule:
     """A rule in virtual_rules or static_rules. None matches any packet."""
 

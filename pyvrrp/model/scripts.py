@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.url_passwords import hide_url_passwords
 
@@ -12,7 +12,7 @@ PROCESS_SEARCHES: Final = "killall|pidof|pgrep|pkill|ps"
 """A pattern for the programs with which a script looks for a process."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Command:
     """A program with its arguments and user: ``"PROGRAM ARGUMENT..." [USER [GROUP]]``."""
 
@@ -54,7 +54,7 @@ class Command:
         return Command(self.words, user, group)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class VrrpScript:
     """A tracked script (``vrrp_script NAME``)."""
 
@@ -76,7 +76,7 @@ class VrrpScript:
     """Has no effect, as in keepalived."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ScriptRules:
     """Settings for all scripts (global_defs)."""
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address
 from pyvrrp.time_units import MILLISECOND, Micros
 
@@ -23,7 +23,7 @@ class Tracker(StrEnum):
     UNIT = "track_unit"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TrackerKind:
     """What is special about one kind of tracker."""
 
@@ -71,7 +71,7 @@ UP_STATES: Final = frozenset(kind.up for kind in TRACKER_KINDS.values() if kind.
 DOWN_STATES: Final = frozenset(kind.down for kind in TRACKER_KINDS.values() if kind.down)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Tracked:
     """A line of a track block, such as track_script."""
 
@@ -87,7 +87,7 @@ class Tracked:
     """Reverse the effect. With weight 0, the instance is in FAULT while the tracker is up."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class InitFile:
     """The number that is written to a tracked file at the start (init_file)."""
 
@@ -96,7 +96,7 @@ class InitFile:
     """Write it even if the file exists."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TrackFile:
     """A tracked file, which contains a number (``track_file NAME``)."""
 
@@ -110,7 +110,7 @@ class TrackFile:
     """None: the file is not written."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TrackProcess:
     """Tracked processes (``vrrp_track_process NAME``)."""
 
@@ -161,7 +161,7 @@ def _escape(found: re.Match[str]) -> str:
     return "".join(f"\\x{byte:02x}" for byte in found[0].encode("utf-8", "surrogateescape"))
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TrackUnit:
     """A tracked unit of systemd (``vrrp_track_unit NAME``)."""
 
@@ -172,7 +172,7 @@ class TrackUnit:
     reverse: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class BfdInstance:
     """A BFD session (``bfd_instance NAME``, RFC 5880 and RFC 5881)."""
 
@@ -204,7 +204,7 @@ class BfdInstance:
     """Real servers can use the session in a BFD_CHECK."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class GarpGroup:
     """Interfaces with a common limit for gratuitous ARP packets (garp_group)."""
 
@@ -215,7 +215,7 @@ class GarpGroup:
     interfaces: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class LinkDelay:
     """A line of interface_up_down_delays."""
 
@@ -226,7 +226,7 @@ class LinkDelay:
     """Time until a restored link has an effect."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class LinkBeat:
     """An interface whose link state is polled (linkbeat_interfaces)."""
 
@@ -235,7 +235,7 @@ class LinkBeat:
     """MII, ETHTOOL or IOCTL; None: the best method that the device supports."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TrackGroup:
     """Instances that track the devices of static addresses, routes and rules (``track_group NAME``)."""
 

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Micros
 
 KEYWORD: Final = "track_virtual_servers"
@@ -13,7 +13,7 @@ CANNOT_SERVE_PRIORITY: Final = 3
 """The highest priority of a director that has lost all its virtual servers."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TrackedPools:
     """The virtual servers of a sync group or of a single instance."""
 
@@ -33,7 +33,7 @@ class Health(StrEnum):
     LOST = "lost"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PoolResult:
     """The health of one `TrackedPools`."""
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import StrEnum
 from itertools import chain
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Interface
 
 IFNAME_MAX: Final = 15
@@ -30,7 +30,7 @@ class IpvlanMode(StrEnum):
     VEPA = "vepa"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Vmac:
     """A device on top of another one. It exists while the daemon runs."""
 

@@ -11,11 +11,11 @@ import os
 import select
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.child import in_child, wait_for
 from pyvrrp.model.scripts import Command
@@ -36,7 +36,7 @@ _MAX_EARLY_LINES: Final = 1000
 """Lines that wait until a FIFO is open."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class FifoConfig:
     keyword: str
     path: str

@@ -5,13 +5,12 @@ The supervisor needs these classes from its start. It imports the rest of the st
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
 from pyvrrp.core.notes import HistogramSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Instant
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class WorkerSnapshot:
     role: str
     """`vrrp`, `checkers` or `bfd`."""
@@ -25,7 +24,7 @@ class WorkerSnapshot:
     """How late its timers were; None if none has expired yet."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DaemonSnapshot:
     pid: int
     """Process id of the supervisor."""
@@ -74,7 +73,7 @@ class DaemonSnapshot:
         return [self.pid, *(worker.pid for worker in self.workers if worker.pid)]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class FailoverTestSnapshot:
     """The last `pyvrrp failover --test` of an instance or a sync group on this director."""
 

@@ -15,11 +15,11 @@ import os
 import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Mapping
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from io import BufferedReader
 from itertools import islice
 from typing import Any, Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import SOCKET_DIRECTORY, NoDaemonError, NotAllowedError, VersionError, socket_path
 from pyvrrp.observe.daemon_snapshot import DaemonSnapshot
@@ -38,7 +38,7 @@ _NEVER: Final[Micros] = 253_402_300_800 * SECOND
 """The year 10000, which `datetime` cannot represent. A time beyond it comes from a damaged file."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Event:
     """Something that happened to the daemon, an instance or a server."""
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
 from pyvrrp.observe.layout import Column, Line, Piece, Row, Style, table, words
@@ -71,7 +71,7 @@ class Ending(StrEnum):
         return self.value if self in (Ending.PASSED, Ending.FAILED) else f"was {self.value}"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class PortRow:
     """The result of one port."""
 
@@ -105,7 +105,7 @@ class Stage(StrEnum):
     BACK = "after the way back"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class CheckRun:
     """One run of the operator's check."""
 
@@ -117,7 +117,7 @@ class CheckRun:
     """The last lines that it printed."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Report:
     """The result of a failover test."""
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, fields, is_dataclass
+from dataclasses import fields, is_dataclass
 from datetime import UTC, datetime, timedelta
 from functools import cache
 from typing import Any, Final, get_args, get_type_hints
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import JSON, to_json
 from pyvrrp.observe.status import Status
 from pyvrrp.time_units import Micros
@@ -37,7 +38,7 @@ def dataclass_in(hint: Any) -> Any:
     return next((inner for part in get_args(hint) if (inner := dataclass_in(part)) is not None), None)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Field:
     name: str
     is_instant: bool

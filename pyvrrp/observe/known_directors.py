@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.core.notes import Kind
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.control import ControlError
 from pyvrrp.observe.events import Event, last_lines, read_event
@@ -28,7 +29,7 @@ CHANGES: Final = tuple(b'"kind":"%s"' % kind.encode() for kind in (Kind.STATE, K
 """In the lines of the events that say who had which address."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class HeardEvent:
     """An event of another director."""
 
@@ -54,7 +55,7 @@ class HeardEvent:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class KnownDirector:
     """Another director."""
 
@@ -85,7 +86,7 @@ def merge_events(known: Iterable[HeardEvent], new: Iterable[HeardEvent]) -> tupl
     return tuple(by_line.values())
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class KnownDirectors:
     """The content of the file."""
 

@@ -8,11 +8,12 @@ Only ASCII is used, because the output is copied into mails and tickets.
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, fields
+from dataclasses import fields
 from enum import StrEnum
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, Traffic
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.status import Status
 from pyvrrp.terminal import printable, text_width
 from pyvrrp.time_units import SECOND
@@ -30,7 +31,7 @@ class Style(StrEnum):
     FAINT = "dim"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Piece:
     """Text with a style: a part of a line, or a cell of a table."""
 
@@ -51,7 +52,7 @@ _MAX_SHORTENED_LINES: Final = 12
 """Number of lines, without the headers, that such a table has at most."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Column:
     header: str
     group: str = ""
@@ -65,7 +66,7 @@ class Column:
     """Left out if the table is too wide although long names have lines of their own."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Row:
     cells: Sequence[Piece]
     beneath: Sequence[Sequence[Piece]] = ()
@@ -83,7 +84,7 @@ class Row:
         return any(piece.style in _URGENT for pieces in (self.cells, *self.beneath) for piece in pieces)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Table:
     columns: Sequence[Column]
     rows: Sequence[Row]

@@ -6,10 +6,11 @@ A report sums up all pools of the server, so that a master can send it to a back
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.snapshot import LvsSnapshot, RealServerSnapshot, VirtualServerSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.selection import is_address_of
 from pyvrrp.time_units import Instant, Micros
 
@@ -20,7 +21,7 @@ _TRACKED_CHECKS: Final = ("FILE_CHECK", "BFD_CHECK")
 _MAX_DETAILS: Final = 10
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Confirmation:
     """What another director has done with an order of `share_drains`."""
 
@@ -30,7 +31,7 @@ class Confirmation:
     """Why it has not confirmed the order; empty if it has."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class UdpCounter:
     """The packets to the server in a pool that may have UDP clients."""
 
@@ -40,7 +41,7 @@ class UdpCounter:
     """A short silence is enough: DNS uses a new port for each query, and marks often carry only TCP."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DownServer:
     address: str
     error: str
@@ -52,7 +53,7 @@ class DownServer:
         return f"{self.address} is down ({self.error})" if self.error else f"{self.address} is down"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class SlowStartReport:
     """The server in its pools with `slow_start`."""
 
@@ -63,7 +64,7 @@ class SlowStartReport:
     """Says that it is down in one of them, and why."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ServerReport:
     director: str = ""
     """The address of the director that has made it; empty for this one."""
@@ -92,7 +93,7 @@ class ServerReport:
     """None if none of the pools has `slow_start`."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Reading:
     """The result of the command `server-report`."""
 

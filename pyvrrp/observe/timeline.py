@@ -5,13 +5,14 @@ from __future__ import annotations
 import re
 from bisect import bisect
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from itertools import chain, pairwise
 from operator import attrgetter
 from typing import Final, TypeVar
 
 from pyvrrp.core.notes import Kind
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD, Cause, InstanceSnapshot, reason_of
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import is_address
 from pyvrrp.observe.events import Event, read_event
 from pyvrrp.observe.known_directors import KnownDirector, merge_events, own_changes, read_known_directors, saved_at
@@ -40,7 +41,7 @@ _SILENCE: Final = re.compile(r"last one (?:came )?([0-9]{1,9}(?:[.][0-9]+)?) s b
 """In the cause of a takeover: the last master has ended, and for how long the addresses had no owner."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class StateSpan:
     """A period in which an instance had one state."""
 
@@ -51,7 +52,7 @@ class StateSpan:
     """`MASTER` and so on; `STOP` while the director was off."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Ownership:
     """A period in which the same directors had the addresses."""
 
@@ -66,7 +67,7 @@ class Ownership:
     """False: at its end, the connection to the owner was lost."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class AddressHistory:
     """Who had the addresses of an instance."""
 
@@ -86,7 +87,7 @@ class AddressHistory:
         return f"{self.addresses[0]}{more}" if self.addresses else self.instance
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Timeline:
     begin: Micros
     end: Micros
@@ -176,7 +177,7 @@ def make_timeline(
     return Timeline(begin=begin, end=end, histories=tuple(known))
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class _Track:
     """An instance on one director."""
 

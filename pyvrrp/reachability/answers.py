@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.net import Address, Interface
 
@@ -64,7 +65,7 @@ VipPort: TypeAlias = tuple[Address, Port]
 """A port of one VIP."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Vip:
     """A VIP, and the ports to ask."""
 
@@ -108,7 +109,7 @@ class Reaction(StrEnum):
     """As a program that hangs does."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PortAnswer:
     port: Port
     result: Result
@@ -136,7 +137,7 @@ class PortAnswer:
         return f"{result}: {self.detail}" if self.detail else result
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class VipAnswer:
     vip: Vip
     source: Address | None

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address
 from pyvrrp.sentences import listing
 from pyvrrp.wire.probes import Echo, EchoKind
@@ -36,7 +37,7 @@ class Delivery(StrEnum):
         return self in (Delivery.HERE, Delivery.ONE_WAY, Delivery.DETOUR)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class GatewayAnswer:
     """The result for one VIP. It has only plain values, because a child process sends it as JSON."""
 

@@ -14,10 +14,11 @@ import os
 import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Final
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.kernel.route_lookups import default_gateway
@@ -40,7 +41,7 @@ _GAP_SECONDS: Final = 0.02
 _BUFFER_BYTES: Final = 1 << 20
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Question:
     vip: Vip
     earlier: GatewayAnswer | None = None
@@ -71,7 +72,7 @@ def ask_gateways(questions: Sequence[Question], *, virtual: Collection[Address] 
     return [target.answer for target in targets]
 
 
-@dataclass(slots=True)
+@mutable
 class _Target:
     """One VIP, and what is known about it so far."""
 

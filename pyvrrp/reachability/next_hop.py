@@ -14,11 +14,12 @@ import socket
 import time
 from collections.abc import Collection, Sequence
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 from itertools import islice
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.packet_socket import PacketSocket
@@ -41,7 +42,7 @@ _FAR_AWAY: Final = {4: ip_address("198.18.0.1"), 6: ip_address("2001:2::1")}
 _ICMP: Final = {4: probes.ICMP, 6: neighbors.IPPROTO_ICMPV6}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class HopAnswer:
     """How the master has answered the probes of one IP version."""
 

@@ -15,6 +15,7 @@ from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass, field
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.real_server import Tunnel, TunnelChecksum, TunnelType
 from pyvrrp.net import Address
@@ -37,7 +38,7 @@ _IP_PROTOCOLS: Final = {4: socket.IPPROTO_IPIP, 6: socket.IPPROTO_IPV6}
 """The numbers for a packet inside another one, by its IP version."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Question:
     """Does a real server answer on a port of a VIP?"""
 

@@ -5,12 +5,13 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from ipaddress import ip_interface
 from itertools import islice
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.vmacs import LinuxVmacs
@@ -77,7 +78,7 @@ async def ask_async(
             direct.close()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Way:
     """How this machine reaches a VIP."""
 

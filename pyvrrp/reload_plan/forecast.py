@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_interface
 from typing import Any
 
@@ -15,6 +15,7 @@ from pyvrrp.core.vrrp.own_addresses import with_own_addresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot, reason_of
 from pyvrrp.core.vrrp.sync_group import InstanceGroup
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import TRACKER_KINDS, Tracker
 from pyvrrp.model.vrrp import State
@@ -24,7 +25,7 @@ from pyvrrp.time_units import Micros
 _Results = dict[tuple[Tracker, str], bool | int]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Situation:
     """What is known before the reload."""
 

@@ -7,10 +7,11 @@ says what that means for the present masters and connections.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.site.down_timer import DownTimer, describe_slowdown, master_interval
 
 if TYPE_CHECKING:
@@ -29,7 +30,7 @@ class How(StrEnum):
     CHANGED = "changed"
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Setting:
     """A keyword whose value changes."""
 
@@ -41,7 +42,7 @@ class Setting:
     """Value in the file; null as for `old`."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Risk:
     """How a change can cause a split brain."""
 
@@ -51,7 +52,7 @@ class Risk:
     """The steps that avoid it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Change:
     """One block or address that a reload adds, removes or changes."""
 
@@ -88,7 +89,7 @@ UNLISTED: Final = Change(what="configuration", name="(not enough memory to list 
 """Replaces a list of changes that is too long for the memory of the daemon."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Kept:
     """How many blocks of a kind stay as they are."""
 
@@ -98,7 +99,7 @@ class Kept:
     """How many."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Forecast:
     """The predicted state of an instance directly after the reload. Elections follow as usual."""
 
@@ -116,7 +117,7 @@ class Forecast:
     """The same for trackers with a weight."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class NotPassed:
     """A tracker or a health check that fails, or that has no result."""
 
@@ -126,7 +127,7 @@ class NotPassed:
     """Why it has not passed."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ReloadReport:
     """The answer of `pyvrrp reload --json`."""
 

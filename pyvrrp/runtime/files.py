@@ -13,11 +13,11 @@ import signal
 import struct
 from collections.abc import Callable, Collection, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.child import Descriptor, wait_for
 from pyvrrp.model.config import GlobalDefs
 from pyvrrp.observe.control import GROUP
@@ -35,7 +35,7 @@ _WHOLE_FILE: Final = struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
 """struct flock for a write lock on the whole file. Such a lock continues after the fork into the background."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class PidFiles:
     daemon: str
     roles: dict[str, str]

@@ -14,10 +14,11 @@ from __future__ import annotations
 import json
 import pickle
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
 from pyvrrp.core.notes import HistogramSnapshot, Note
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked_pools import PoolResult
 from pyvrrp.observe.codec import from_json, to_json
@@ -34,7 +35,7 @@ LEAVE: Final = b"leave"
 """Exit at once, and leave everything in the kernel as it is."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Start:
     """Order: begin to work. It is always the first order."""
 
@@ -54,7 +55,7 @@ class Start:
     """Whether the last descriptor that comes with this order leads to the script starter (`script_starter`)."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reload:
     """Order: use this configuration, then answer with Reloaded (see `make_reload`)."""
 
@@ -65,7 +66,7 @@ class Reload:
     `config`."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SendSnapshot:
     """Order: answer with a SnapshotReport."""
 
@@ -75,7 +76,7 @@ class SendSnapshot:
     """Which virtual servers are needed (`observe.control`); empty: all."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Ping:
     """Order: answer with Alive. A worker that does not answer is replaced."""
 
@@ -85,7 +86,7 @@ FORMER_PING: Final = b"cpyvrrp.daemon.channel\nPing\n)\x81."
 releases know the present name."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Record:
     """Order: start a recording, or end it if the options are None. Then answer with Recorded."""
 
@@ -93,14 +94,14 @@ class Record:
     wish: RecordOptions | None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class EndReaders:
     """Order: end the scripts that read FIFOs, then answer with ReadersEnded. The next Reload starts them again."""
 
     number: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReopenFifo:
     """Report of the worker that starts the script of a FIFO, and then order for the other one: reopen the FIFO."""
 
@@ -109,26 +110,26 @@ class ReopenFifo:
     """Whether a new file has the path."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SendGarps:
     """Order: send gratuitous ARP for the VIPs of a VRRP instance, if it is MASTER."""
 
     instance: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NoteDirectorConnected:
     """Order: another director has connected, and may have been MASTER without our knowledge."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NoteCopies:
     """Order: this director has the connections of the master of a VRRP instance (`keep_connections`)."""
 
     instance: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NoteDhcpClient:
     """Order: the process for `dhcp_address` has failed, or works again."""
 
@@ -136,14 +137,14 @@ class NoteDhcpClient:
     """The VRRP instance with the keyword; None if the process works."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class NotePools:
     """Report of the checkers worker, and then order for the VRRP worker: whether these instances can serve."""
 
     results: tuple[PoolResult, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Task:
     """Order for a helper (`helper_process`): do this from now on. The answer to the first one is Ready, and later
     Reloaded. A task is for a helper what a configuration is for a worker."""
@@ -164,14 +165,14 @@ NO_TASK: Final = Task(b"")
 """That of a helper of the program before this one, until it is known what it has to do."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Tell:
     """Order for a helper: an answer, or a notification."""
 
     frame: bytes
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Stop:
     """Order: remove everything from the kernel and exit."""
 
@@ -195,12 +196,12 @@ Order: TypeAlias = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Ready:
     """Report: the worker has begun to work."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Failed:
     """Report: the worker cannot start, and exits."""
 
@@ -208,7 +209,7 @@ class Failed:
     """What is missing and what to do, for the log."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reloaded:
     """Report: the worker uses the new configuration."""
 
@@ -216,17 +217,17 @@ class Reloaded:
     """What the kernel refused. None if it refused nothing."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AwaitsState:
     """Report: the worker has loaded its program, and waits for the state of the one from which it takes over."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Alive:
     """Report: the answer to Ping."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Mail:
     """Report: a mail that the supervisor has to send."""
 
@@ -234,14 +235,14 @@ class Mail:
     body: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Happened:
     """Report: notes for `events.history`."""
 
     notes: tuple[Note, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SnapshotReport:
     """Report: a snapshot, which follows this message."""
 
@@ -251,7 +252,7 @@ class SnapshotReport:
     """How late the timers of the worker were; None if none has expired yet."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Recorded:
     """Report: the answer to Record."""
 
@@ -262,7 +263,7 @@ class Recorded:
     refused: bool
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReadersEnded:
     """Report: the answer to EndReaders."""
 
@@ -270,7 +271,7 @@ class ReadersEnded:
     """The number of the order."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Said:
     """Report: a line of a helper. If the word is a number, that of a severity, the line is for the log."""
 
@@ -295,7 +296,7 @@ Body: TypeAlias = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Report:
     """The frame of a message from a worker."""
 

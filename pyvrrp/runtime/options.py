@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
+
+from pyvrrp.data_classes import frozen
 
 if TYPE_CHECKING:
     from pyvrrp.model.endpoint import Endpoint
@@ -14,7 +15,7 @@ FACILITIES: Final = {"user": 1, "daemon": 3, **{f"local{n}": 16 + n for n in ran
 """The syslog facilities that -S accepts, and their numbers (RFC 3164 §4.1.1)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Options:
     config_file: str = DEFAULT_CONFIG
     """-f: a path, or a pattern for several files."""

@@ -7,9 +7,9 @@ import signal
 import socket
 import sys
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.child import start_program
 from pyvrrp.runtime import own_program
 from pyvrrp.runtime.signals import DUMPS
@@ -20,7 +20,7 @@ WORKER: Final = (sys.executable, "-P", "-m", "pyvrrp.workers.worker")
 """The command that starts a worker, without its role. -P: do not import modules from the current directory."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StartedWorker:
     """A worker process that imports its modules and then waits for its first order."""
 

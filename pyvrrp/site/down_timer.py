@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.timing import master_down_interval
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
 from pyvrrp.time_units import SECOND, Micros, format_seconds
 
@@ -17,7 +18,7 @@ USUAL_WAIT: Final[Micros] = 3 * SECOND
 _LONGEST_TAKEOVER: Final[Micros] = 10 * SECOND
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DownTimer:
     """The settings that decide how long a backup waits for a silent master."""
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass
 from typing import Final, NamedTuple
 from zlib import crc32
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
@@ -44,7 +44,7 @@ class ServedPort(NamedTuple):
     """The program has the same port on another address, too."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class LocalFacts:
     config: Config
     listeners: Collection[Listener]

@@ -10,11 +10,11 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterable, Iterator
 from contextlib import closing
-from dataclasses import dataclass
 from enum import Enum
 from functools import cache
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.rtnetlink import dump_addresses
@@ -46,7 +46,7 @@ class Origin(Enum):
     """Only from `guess_ports`: it has forgotten the VIP, or a firewall rule leads clients to it, or it is a helper."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Port:
     address: Address
     """The VIP."""

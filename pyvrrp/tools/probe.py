@@ -9,13 +9,14 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.checkers.outcome import CheckFailed, Passed
 from pyvrrp.checkers.runner import run_check
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.processes import Programs, Starter
 from pyvrrp.model.checkers import BY_CLASS, Checker, CheckTiming, HttpCheck, MiscCheck
 from pyvrrp.model.config import Config
@@ -29,7 +30,7 @@ AT_A_TIME: Final = 100
 """Maximum number of checks that run at the same time."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Probe:
     """One health check of a real server. A check with several urls becomes several probes."""
 
@@ -40,7 +41,7 @@ class Probe:
     question: Checker
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Answer:
     result: str
     """`passed` or `failed`, or `not made` if this machine could not run the check."""

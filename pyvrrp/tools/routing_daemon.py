@@ -12,10 +12,11 @@ import subprocess
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import AnnouncementSnapshot, RouteSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.processlist import process_command, process_ids, process_name
 from pyvrrp.observe.selection import is_elsewhere
 from pyvrrp.observe.status import Status
@@ -35,7 +36,7 @@ class NoAnswerError(Exception):
     """The routing daemon did not answer. The text says why."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RoutingDaemon:
     name: str
     """`BIRD` or `FRR`."""

@@ -11,10 +11,11 @@ learn that its clients have closed their connections, and would stay full.
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import IntEnum
 from typing import Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.scripts import Command
 
 PAGE: Final = '"A VIP in front of a database" in databases.md'
@@ -37,7 +38,7 @@ class Result(IntEnum):
     DOWN = 3
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class WriteCheck:
     """How to ask one kind of database. The three answers are patterns of the shell for the output of the client."""
 

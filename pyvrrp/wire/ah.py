@@ -16,11 +16,11 @@
 from __future__ import annotations
 
 import hmac
-from dataclasses import dataclass
 from ipaddress import IPv4Address
 from struct import Struct
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_TTL
 from pyvrrp.wire.md5 import md5
@@ -36,7 +36,7 @@ _PAYLOAD_LENGTH: Final = AH_LENGTH // 4 - 2
 _IP_HEADER = Struct("!BBHHHBBH4s4s")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class AuthenticationHeader:
     spi: int
     """Security parameters index, 32 bits. keepalived uses the sender's IPv4 address."""

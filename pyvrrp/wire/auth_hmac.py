@@ -16,10 +16,10 @@
 from __future__ import annotations
 
 import hmac
-from dataclasses import dataclass
 from struct import Struct
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.net import Address
 from pyvrrp.time_units import SECOND, Micros
@@ -32,7 +32,7 @@ _TRAILER = Struct("!BBHQ16s")
 _PSEUDO = Struct("!BBBB16s")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Trailer:
     key_id: int
     """1 to 255."""

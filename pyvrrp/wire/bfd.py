@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import IntEnum
 from struct import Struct
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.time_units import Micros
 
@@ -47,7 +47,7 @@ class Diagnostic(IntEnum):
     REVERSE_CONCATENATED_PATH_DOWN = 8
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ControlPacket:
     """A control packet, without its authentication section::
 

@@ -5,10 +5,10 @@ Invalid packets are decoded too, as far as possible, so that `pyvrrp sniff` and 
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from ipaddress import IPv6Address
 from typing import Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, Address
 from pyvrrp.time_units import SECOND, Micros
@@ -30,7 +30,7 @@ _IPV6_HEADER: Final = 40
 _AUTH: Final = {0: "", 1: "PASS", 2: "AH"}
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Advert:
     """A VRRP packet. Its values are not checked."""
 
@@ -58,7 +58,7 @@ class Advert:
     """The capture has only the beginning of the packet."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Announcement:
     """A gratuitous ARP, or an unsolicited neighbor advertisement."""
 
@@ -67,7 +67,7 @@ class Announcement:
     address: Address
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class TruncatedPacket:
     """A packet with the protocol number of VRRP that is too short to decode."""
 
@@ -80,7 +80,7 @@ class TruncatedPacket:
     """The capture has only the beginning of the packet."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Carp:
     """A packet of CARP (pfSense, OPNsense, OpenBSD), which has the protocol number of VRRP."""
 

@@ -6,8 +6,10 @@ As in keepalived, a response ends when the server closes the connection, whateve
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
+
+from pyvrrp.data_classes import mutable
 
 REQUEST_MAX: Final = 2047
 """Maximum length in bytes."""
@@ -43,7 +45,7 @@ def request(path: str, host: str, *, minor: int, close: bool) -> bytes:
     return made
 
 
-@dataclass(slots=True)
+@mutable
 class Response:
     """A response as far as it was received. Interim responses (100 Continue, 103 Early Hints) are dropped."""
 

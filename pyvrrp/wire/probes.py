@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from enum import Enum, auto
 from ipaddress import IPv4Address, IPv6Address
 from struct import Struct
 from struct import error as struct_error
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address
 from pyvrrp.wire import icmp, neighbors
 from pyvrrp.wire.checksum import checksum, pseudo_header4, pseudo_header6
@@ -39,7 +39,7 @@ _BEYOND_SCOPE: Final = (neighbors.IPPROTO_ICMPV6, 1, 2)
 """The protocol, the type and the code. The last one is for a packet from a link-local address to another network."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Path:
     """The addresses of a frame."""
 
@@ -49,7 +49,7 @@ class Path:
     target: Address
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Segment:
     """A TCP segment or a UDP datagram."""
 
@@ -64,7 +64,7 @@ class Segment:
     payload: bytes = b""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Unreachable:
     """An ICMP error."""
 
@@ -74,7 +74,7 @@ class Unreachable:
     original: Segment
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RouterError:
     """The ICMP error of a router that has not forwarded a segment."""
 
@@ -90,7 +90,7 @@ class EchoKind(Enum):
     """A router reports that the TTL of the request has run out."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Echo:
     """A ping, or an answer to it."""
 

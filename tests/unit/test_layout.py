@@ -16,7 +16,7 @@ UNIT = Path("tests/unit")
 def test_the_unit_tests_mirror_the_source() -> None:
     mirrored = {folder.relative_to(UNIT) for folder in TEST_FOLDERS if folder.is_relative_to(UNIT)}
     without_package = {str(folder) for folder in mirrored if not (ROOT / "pyvrrp" / folder).is_dir()}
-    assert without_package == {"docs", "examples"}, "the tests of pyvrrp/a/b belong in tests/unit/a/b"
+    assert without_package == {"docs", "examples", "released"}, "the tests of pyvrrp/a/b belong in tests/unit/a/b"
 
 
 def test_each_topology_test_has_a_subject() -> None:

@@ -8,9 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from random import Random
 from typing import Final
+
+from pyvrrp.data_classes import mutable
 
 # Compiled when first used, not when the daemon starts: few files have parameters.
 REFERENCE: Final = r"(?a)\$\{([A-Za-z_]\w*)((?: +\w+)*)\}|\$([A-Za-z_]\w*)(?=[ \t,)]|$)"
@@ -23,7 +25,7 @@ LIMIT: Final = 1023
 RANDOM_MAX: Final = 32767
 
 
-@dataclass(slots=True)
+@mutable
 class Definition:
     value: str
     lines: list[str] | None
@@ -32,7 +34,7 @@ class Definition:
     """Place of the definition, ``FILE:LINE``; empty for a predefined parameter."""
 
 
-@dataclass(slots=True)
+@mutable
 class Replacement:
     """A line after replacement."""
 
@@ -49,7 +51,7 @@ class Replacement:
     """Why the line cannot be used; None if it can."""
 
 
-@dataclass(slots=True)
+@mutable
 class Parameters:
     """The parameters that are defined at this point of the configuration."""
 

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from dataclasses import dataclass
 from typing import Final
+
+from pyvrrp.data_classes import frozen
 
 # Few files have repeats: the patterns are compiled when first used, not when the daemon starts.
 FORM: Final = r"(?s)~(SEQx?|LST)[ \t]*\(([^)]*)\)[ \t]*(.*)"
@@ -19,7 +20,7 @@ class BadRepeatError(Exception):
     """The line has a syntax error, which the text describes."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Repeat:
     """A line that is repeated with other values of parameters."""
 

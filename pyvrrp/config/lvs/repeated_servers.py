@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import NamedTuple
 
 from pyvrrp.config.language.statement import BlockPattern, RepeatedBlock, Statement
 from pyvrrp.config.language.values import Values
 from pyvrrp.config.lvs.forwarding import Method, is_server_address
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.packed_servers import ServerPattern
 from pyvrrp.model.real_server import RealServer
@@ -24,7 +25,7 @@ class _Cached(NamedTuple):
     server: ServerPattern
 
 
-@dataclass(slots=True)
+@mutable
 class RepeatedServers:
     """The last real server of each pattern."""
 

@@ -7,7 +7,7 @@ track_group that is defined before it.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from pyvrrp.config.interfaces import InterfaceUse
 from pyvrrp.config.language.line_reader import Words
@@ -16,6 +16,7 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.routing.routes import read_route
 from pyvrrp.config.routing.rules import Priorities, read_rule
 from pyvrrp.config.vrrp.addresses import read_virtual_address
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import ProblemClass
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.routing import Route, Rule
@@ -25,7 +26,7 @@ DEFAULT_INTERFACE = "eth0"
 """The interface of static addresses without one, unless default_interface is set."""
 
 
-@dataclass(slots=True)
+@mutable
 class Routing:
     """Routes, rules, static addresses and track_groups of the configuration."""
 

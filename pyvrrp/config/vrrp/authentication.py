@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from shlex import quote
 from typing import Final, TypeAlias
 
@@ -12,6 +12,7 @@ from pyvrrp.config.language.problems import NO_START, Problems
 from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import integer, scalars, text
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import ConfigProblem, ProblemClass, Severity, Span
 from pyvrrp.model.auth_hmac import Hmac, HmacKey, HmacMode
 from pyvrrp.model.config import Config
@@ -28,7 +29,7 @@ WINDOW: Final = (5, 300)
 MODES: Final = {mode.value: mode for mode in HmacMode}
 
 
-@dataclass(slots=True)
+@mutable
 class AuthenticationDraft:
     """The authentication blocks of an instance, while they are read."""
 
@@ -175,7 +176,7 @@ ReadKey: TypeAlias = Callable[[str], tuple[str, bool] | str]
 """Reads a file. Returns its text and whether users other than its owner can read it, or an error message."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeyFile:
     """A file with a key, and its place in the configuration."""
 

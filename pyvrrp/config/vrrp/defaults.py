@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import IPv4Address, IPv6Address
 from typing import Final
 
@@ -11,12 +11,13 @@ from pyvrrp.config.global_defs import GROUP_WORDS, is_group
 from pyvrrp.config.language.values import Values, flag, integer, text
 from pyvrrp.config.vrrp.garp import garp_extra
 from pyvrrp.config.vrrp.vmacs import DeviceNames
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.vrrp import Garp, GarpExtra
 from pyvrrp.net import VRRP_GROUP4, VRRP_GROUP6, Address
 from pyvrrp.time_units import SECOND
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Defaults:
     """Defaults for instances. Most fields have the names of fields of `VrrpInstance`."""
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.config.interfaces import InterfaceUse
@@ -13,6 +12,7 @@ from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.language.values import flag, integer, scalars
 from pyvrrp.config.scripts import command_of
 from pyvrrp.config.vrrp.tracked_blocks import is_reversed
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ProblemClass, Severity
 from pyvrrp.model.notify import Notify
 from pyvrrp.model.scripts import Command, VrrpScript
@@ -35,7 +35,7 @@ WEIGHT_MAX: Final = 253
 """Maximum weight in track_interface."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Definition:
     """A block that defines something that instances can track."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 from pyvrrp.config.language.arguments import IFNAME_MAX, parse_address, parse_integer
@@ -13,6 +13,7 @@ from pyvrrp.config.language.source import Line
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.routing.names import GROUPS
 from pyvrrp.config.vrrp.addresses import read_interface
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.vmac import DeviceKind, IpvlanMode, Vmac, candidates, virtual_mac
 from pyvrrp.net import Interface
@@ -24,7 +25,7 @@ _PLAIN: Final = "netlink_notify_msg"
 """With this option, keepalived makes the kernel report the parent again. It has no effect here."""
 
 
-@dataclass(slots=True)
+@mutable
 class DeviceRequest:
     """The options of use_vmac or use_ipvlan."""
 
@@ -37,7 +38,7 @@ class DeviceRequest:
     group: int | None = None
 
 
-@dataclass(slots=True)
+@mutable
 class DeviceNames:
     """Allocates unique names for devices."""
 

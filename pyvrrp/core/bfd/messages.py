@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import TypeAlias
 
 from pyvrrp.core.bfd.snapshot import BfdSnapshot, SessionTransition
 from pyvrrp.core.notes import Log
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
 from pyvrrp.time_units import Micros
@@ -14,7 +14,7 @@ from pyvrrp.time_units import Micros
 # Events that the BFD sessions handle. `at` is the time at which the event was noticed.
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Started:
     at: Micros
     config: Config
@@ -22,7 +22,7 @@ class Started:
     """The last snapshot of a crashed worker. Its sessions continue with the same discriminators."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reconfigured:
     """A reload brought a new, valid configuration."""
 
@@ -30,7 +30,7 @@ class Reconfigured:
     config: Config
 
 
-@dataclass(slots=True)  # not frozen: thousands come in a second, and making a frozen one takes five times as long
+@mutable
 class PacketReceived:
     at: Micros
     """When the kernel received it."""
@@ -43,7 +43,7 @@ class PacketReceived:
     """It arrived at the port for multihop sessions."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SendFailed:
     """The kernel refused to send a packet."""
 
@@ -52,14 +52,14 @@ class SendFailed:
     reason: str
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TimePassed:
     """The time that `deadline()` returned is reached. All packets that arrived before it were handled."""
 
     at: Micros
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StopRequested:
     at: Micros
 
@@ -70,7 +70,7 @@ Event: TypeAlias = Started | Reconfigured | PacketReceived | SendFailed | TimePa
 # Actions that the BFD sessions return. The daemon performs them.
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SendPacket:
     session: str
     message: bytes
@@ -78,7 +78,7 @@ class SendPacket:
     """The session has ended. Another one can have its name now."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReportSession:
     """Report the state of a session to the workers whose VRRP instances and real servers depend on it."""
 
@@ -89,14 +89,14 @@ class ReportSession:
     """Why it is not up."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReportTransition:
     """A session has changed its state."""
 
     transition: SessionTransition
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ReportTimers:
     """The intervals of a session have changed. The snapshot must be stored, for a worker that replaces this one."""
 

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Instant, Micros
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class SessionTransition:
     """One change of state. States are named AdminDown, Down, Init and Up."""
 
@@ -23,7 +22,7 @@ class SessionTransition:
     """Why the state changed."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class RemoteSnapshot:
     """The values in the last packet of the neighbor."""
 
@@ -41,7 +40,7 @@ class RemoteSnapshot:
     """Number of packets that may be lost before the neighbor's session goes down."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class SessionSnapshot:
     name: str
     """Name of the session (`bfd_instance`)."""
@@ -89,7 +88,7 @@ class SessionSnapshot:
     """The last changes of state, oldest first."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class BfdSnapshot:
     sessions: tuple[SessionSnapshot, ...] = ()
     """The BFD sessions."""

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.wire.bfd import Diagnostic, SessionState
 
 ADMIN_DOWN: Final = SessionState.ADMIN_DOWN
@@ -35,7 +35,7 @@ TRIGGERS: Final = {
 """The trigger for each state in a packet of the neighbor."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Edge:
     """The next state, and the diagnostic that is sent to the neighbor."""
 

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final, TypeAlias
 
 from pyvrrp.core.drain.ports import Flow
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address
 from pyvrrp.time_units import SECOND, Micros
 
@@ -18,7 +19,7 @@ _MAX_CAUSES: Final = 2
 """A message names this many."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Forwarding:
     """What the path test has shown."""
 
@@ -28,7 +29,7 @@ class Forwarding:
     """Whether forwarded packets arrive, by index in the offer. It lacks segments in which the peer does not forward."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Count:
     """The open connections at one moment."""
 

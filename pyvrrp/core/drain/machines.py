@@ -21,7 +21,7 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import ClassVar, Final, NamedTuple
 
 from pyvrrp.core.drain.accounting import Account, Count, Forwarding
@@ -41,6 +41,7 @@ from pyvrrp.core.drain.messages import (
 )
 from pyvrrp.core.drain.successor import Backups, choose_successor, has_substitute
 from pyvrrp.core.notes import Kind, Level, Log, Note, log_event
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.time_units import MINUTE, SECOND, Micros, format_age
 
@@ -89,7 +90,7 @@ class BackupAction(NamedTuple):
     argument: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Terms:
     """What is known when a drain begins."""
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import re
-from dataclasses import dataclass
 from enum import StrEnum
 from ipaddress import ip_interface
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import is_address
 from pyvrrp.time_units import MINUTE, Micros
 
@@ -54,7 +54,7 @@ class Result(StrEnum):
     """A director has refused, stopped or failed, or connections were lost."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Service:
     """A VIP of the old master."""
 
@@ -67,7 +67,7 @@ class Service:
     """Those that the new master must serve too: see `ports.required_ports`."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Segment:
     """A network of the old master through which clients may come, for one IP version."""
 
@@ -95,7 +95,7 @@ class Segment:
         )
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Message:
     """Version 0.4.0 knows the fields up to `reason`, and ignores the others."""
 
@@ -159,7 +159,7 @@ def _is_plain(address: str) -> bool:
     return is_address(address) and "%" not in address
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Heartbeat:
     """The messages about all drains of a director."""
 

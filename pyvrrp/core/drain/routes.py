@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from ipaddress import IPv4Network, IPv6Network
 from typing import NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.routing import IPV6_METRIC, MAIN, Rule
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address, Interface
@@ -21,7 +21,7 @@ class RouteEntry(NamedTuple):
     gateway: Address | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MasterRouting:
     """What a director has only as master."""
 

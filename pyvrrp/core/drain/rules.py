@@ -16,12 +16,12 @@ Elements are added by declaring their set again. For `add element`, the library 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import Final, NamedTuple
 
 from pyvrrp.core.drain.ports import Flow
 from pyvrrp.core.nft import FAMILIES
+from pyvrrp.data_classes import frozen
 from pyvrrp.net import Address
 
 MAX_CONNECTIONS: Final = 500_000
@@ -34,7 +34,7 @@ _FIRST_FRAGMENT: Final = {4: "ip frag-off & 0x3fff == 0x2000", 6: "frag frag-off
 _LATER_FRAGMENT: Final = {4: "ip frag-off & 0x1fff != 0 ip protocol tcp", 6: "frag frag-off != 0 frag nexthdr tcp"}
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Path:
     """The way to the old master for VIPs of one IP version in one network."""
 
@@ -144,7 +144,7 @@ class VmacAddress(NamedTuple):
     """Whether another director is known to have taken over."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class VmacFilter:
     """The table with which the old master ignores frames for a virtual MAC address. Some switches flood them.
 

@@ -10,17 +10,18 @@ Its address is empty if it is unknown.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
 from pyvrrp.core.drain.messages import Message, Phase
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import SECOND, Micros
 
 _BACKUP_TIMEOUT: Final[Micros] = 4 * SECOND
 """A backup that is silent for this long counts as dead, although it may still seem connected."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Backups:
     """What the old master knows about its backups, by their addresses."""
 

@@ -14,12 +14,13 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.serving import Members, ServerState
 from pyvrrp.core.lvs.snapshot import DrainOrder
+from pyvrrp.data_classes import frozen
 from pyvrrp.sentences import listing
 from pyvrrp.time_units import Micros
 
@@ -71,7 +72,7 @@ def still_valid(orders: Iterable[DrainOrder], drained: Mapping[str, list[str]]) 
     return [order for order in orders if not order.drains or order.is_pending or order.server in drained]
 
 
-@dataclass(frozen=True, slots=True, eq=False)
+@frozen(eq=False)
 class Pool:
     name: str
     aliases: frozenset[str]

@@ -6,12 +6,13 @@ If all checks fail, the check itself is often at fault. The servers of the best 
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from typing import Final
 
 from pyvrrp.core.lvs.real_server import RealServerState
 from pyvrrp.core.notes import Kind, Level, Log, Note
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
 
@@ -47,7 +48,7 @@ def _rank(server: RealServerState) -> Rank:
     return Rank.ANSWERS if all(answers) else Rank.ANSWERS_SOME
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class FailOpen:
     """The state of one virtual server. Without `fail_open`, it has no servers."""
 

@@ -6,10 +6,11 @@ The functions compare the wanted settings with the present ones, and return the 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from enum import IntEnum
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.globals import IpvsTimeouts, SyncDaemon
 
 BACKUP_MAXLEN_MIN: Final = 1024
@@ -27,27 +28,27 @@ class SyncRole(IntEnum):
     """Receives the connections of the master."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetTimeouts:
     """Set the timeouts. A value of 0 does not change one."""
 
     timeouts: IpvsTimeouts
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StartSync:
     role: SyncRole
     daemon: SyncDaemon
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class StopSync:
     """Does nothing if the daemon does not run."""
 
     role: SyncRole
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Settings:
     timeouts: IpvsTimeouts = field(default_factory=IpvsTimeouts)
     """In wanted settings, 0 means any value."""

@@ -7,12 +7,13 @@ by other programs, and the stop.
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass, fields, replace
+from dataclasses import fields, replace
 from ipaddress import IPv4Address
 from typing import Final, NamedTuple, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_settings import SetTimeouts, StartSync, StopSync
 from pyvrrp.core.lvs.snapshot import Traffic
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceFlag, ServiceKey, VirtualServer
 from pyvrrp.model.real_server import Forwarding, Tunnel
@@ -21,7 +22,7 @@ from pyvrrp.net import AF_INET
 from pyvrrp.time_units import Instant
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Service:
     """A virtual service in IPVS."""
 
@@ -35,7 +36,7 @@ class Service:
     persistence_engine: str | None = None
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Destination:
     """A real server of a service in IPVS. The endpoint identifies it."""
 
@@ -54,40 +55,40 @@ ALL_ONES: Final = IPv4Address("255.255.255.255")
 Table: TypeAlias = Mapping[ServiceKey, tuple[Service, Mapping[Endpoint, Destination]]]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AddService:
     service: Service
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetService:
     service: Service
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RemoveService:
     key: ServiceKey
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class AddDestination:
     key: ServiceKey
     destination: Destination
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetDestination:
     key: ServiceKey
     destination: Destination
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RemoveDestination:
     key: ServiceKey
     endpoint: Endpoint
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Flush:
     """Empty the whole table."""
 
@@ -203,7 +204,7 @@ def _raises_threshold(old: Destination, new: Destination) -> bool:
     return is_accepted and 0 < old.upper_threshold < new.upper_threshold
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ServiceState:
     """A service in the kernel, with its counters."""
 

@@ -7,11 +7,12 @@ mark for each protocol. It keeps its marks over reloads, so that no connection i
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import count
 from typing import Final
 
 from pyvrrp.core.nft import FAMILIES, removal, table_name
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.globals import Firewall
 from pyvrrp.model.lvs import AddressRange, Protocol, VirtualServer
 
@@ -22,7 +23,7 @@ Owner = tuple[str, Protocol]
 """Name of a group, protocol of its virtual servers."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class MarkRule:
     """Packets to an address of the range, and to its port (0: any), get the mark."""
 
@@ -31,7 +32,7 @@ class MarkRule:
     mark: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class MarkTable:
     """The nftables table that sets the marks. Without entries there is no table."""
 

@@ -8,12 +8,12 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
 
 from pyvrrp.core.lvs.messages import Action, ReportPools
 from pyvrrp.core.lvs.real_server import RealServerState
 from pyvrrp.core.lvs.tracked_checks import TrackedBfdCheck
 from pyvrrp.core.lvs.virtual_server import VirtualServerState
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.tracked_pools import Health, PoolResult, TrackedPools
@@ -65,7 +65,7 @@ class _Weights:
         return Health.LOST if self._greatest < needed else Health.UNKNOWN
 
 
-@dataclass(slots=True)
+@mutable
 class _Group:
     """The virtual servers of one `TrackedPools`."""
 

@@ -12,12 +12,13 @@ moves clients to the other servers, so it must not overload them:
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.real_server import RealServerState, display_name
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot
 from pyvrrp.core.notes import Kind, Level, Log, Note
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import SLOW_START_STEPS, ServiceKey
 from pyvrrp.model.real_server import WEIGHT_MAX
@@ -34,7 +35,7 @@ class Changes(NamedTuple):
     logs: list[Log]
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class SlowStart:
     """The state of one virtual server."""
 

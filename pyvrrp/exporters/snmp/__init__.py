@@ -5,9 +5,10 @@ from __future__ import annotations
 import json
 import pickle
 from collections.abc import Callable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.exporters.snmp.mibs.mib import Change
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
@@ -34,7 +35,7 @@ NEWS: Final = b"news"
 _NONE: Final = Observers()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Settings:
     """Sent to the process at its start, and after each reload."""
 

@@ -7,11 +7,12 @@ machine. A message with inconsistent lengths is refused (WireError).
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import IntEnum
 from struct import Struct
 from typing import Final, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError, WireReason
 
 Oid: TypeAlias = tuple[int, ...]
@@ -84,7 +85,7 @@ _NUMBERS: Final = frozenset({Type.INTEGER, Type.COUNTER32, Type.GAUGE32, Type.TI
 _STRINGS: Final = frozenset({Type.OCTET_STRING, Type.IP_ADDRESS, Type.OPAQUE})
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Value:
     """A typed value: an int, bytes or an object identifier; None for types without a value."""
 
@@ -92,7 +93,7 @@ class Value:
     data: int | bytes | Oid | None = None
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class VarBind:
     """An object identifier and its value."""
 
@@ -100,7 +101,7 @@ class VarBind:
     value: Value
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SearchRange:
     """The range for a search: from `start` up to, but not including, `end`."""
 
@@ -111,7 +112,7 @@ class SearchRange:
     """Empty for no limit."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Message:
     """A message. Most fields are used only by the kinds of messages that are named below."""
 

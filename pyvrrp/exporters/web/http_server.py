@@ -14,12 +14,13 @@ import time
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from functools import cached_property
 from http import HTTPStatus
 from ipaddress import IPv6Address, ip_address
 from typing import Final
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address, is_address
 from pyvrrp.runtime.waiting import wait_for_client
@@ -45,7 +46,7 @@ _HOST: Final = re.compile(r"(\[[0-9a-fA-F:.]+\]|[\w.-]+)(?::\d*)?", re.ASCII)
 _HOSTS_FILE: Final = "/etc/hosts"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Request:
     method: str
     path: str
@@ -74,7 +75,7 @@ class Text:
         return b"".join(self)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Response:
     body: bytes | Text
     content_type: str = "text/plain; charset=utf-8"
@@ -154,7 +155,7 @@ def _loopback_names() -> set[str]:
     return names
 
 
-@dataclass(eq=False, slots=True)
+@mutable(eq=False)
 class _Connection:
     client: str
     writer: asyncio.StreamWriter

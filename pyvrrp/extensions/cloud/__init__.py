@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import os
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind, Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.child import wait_for
 from pyvrrp.model.clouds import Cloud
 from pyvrrp.observe.status import CloudSnapshot, CloudState
@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 # ---- Messages between the supervisor and the helper.
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class InstanceWish:
     """The desired state of an instance in the cloud."""
 
@@ -43,7 +43,7 @@ class InstanceWish:
     """While MASTER: it grows with each advertisement of another master, which may have moved the addresses."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Wish:
     instances: tuple[InstanceWish, ...]
 

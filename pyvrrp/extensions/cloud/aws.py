@@ -12,7 +12,6 @@ import json
 import os
 import time
 from collections.abc import Iterable
-from dataclasses import dataclass
 from datetime import UTC, datetime
 from ipaddress import IPv4Network, ip_address, ip_network
 from shlex import join
@@ -20,6 +19,7 @@ from typing import Final
 from urllib.parse import quote, urlencode, urlsplit
 from xml.etree import ElementTree
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.cloud.provider import (
     METADATA_SERVICE,
     METADATA_TIMEOUT_SECONDS,
@@ -64,7 +64,7 @@ _REFRESH_MARGIN_SECONDS: Final = 240.0
 """Credentials are refreshed this many seconds before they expire. AWS has new ones at least five minutes before."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Interface:
     id: str
     vpc: str

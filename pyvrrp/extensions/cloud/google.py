@@ -12,12 +12,12 @@ import os
 import shlex
 import time
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
 from ipaddress import IPv4Network, ip_network
 from typing import Any, Final, TypeAlias
 from urllib.parse import quote, urlencode
 from zlib import crc32
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.cloud.provider import (
     METADATA_SERVICE,
     METADATA_TIMEOUT_SECONDS,
@@ -65,7 +65,7 @@ _BATCH_WINDOW_SECONDS: Final = 0.02
 _USUAL_PRIORITY: Final = 1000
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Interface:
     name: str
     """nic0, nic1 …"""

@@ -7,10 +7,10 @@ end a connection that is not listed.
 from __future__ import annotations
 
 import math
-from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Final
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.connection_copies.ipvs_reports import ReportReader, StreamState, lifetime
 from pyvrrp.extensions.connection_copies.moving import COPY_TIMEOUT_SECONDS
 from pyvrrp.extensions.connection_copies.open_connections import OpenConnections
@@ -51,7 +51,7 @@ class Coverage(Enum):
     COMPLETE = auto()
 
 
-@dataclass(slots=True)
+@mutable
 class _Poll:
     buckets: int
     reader: ConnectionReader

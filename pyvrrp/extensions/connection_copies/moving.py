@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Container
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import ip_address
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.place import DirectorPlace
 from pyvrrp.kernel.containers import Containers
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink, attribute
@@ -24,7 +25,7 @@ STAYS: Final = attribute(1000, b"")
 kernel ignores this number."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class OwnAddresses:
     """The addresses of this machine at one moment, packed."""
 

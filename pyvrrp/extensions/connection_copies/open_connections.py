@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
 from itertools import chain
 from socket import IPPROTO_UDP
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.connection_copies.moving import MAX_IPVS_CONNECTIONS
 from pyvrrp.wire import ipvs_connections as ipvs
 
 
-@dataclass(slots=True)
+@mutable
 class Entry:
     record: bytes
     seen_at: float

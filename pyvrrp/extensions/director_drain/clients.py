@@ -9,7 +9,6 @@ import errno
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import closing, suppress
-from dataclasses import dataclass
 from functools import cache, cached_property
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Final, NamedTuple
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 from pyvrrp.core.drain.accounting import Count, Forwarding, Port
 from pyvrrp.core.drain.messages import Segment, Service
 from pyvrrp.core.drain.ports import Flow
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.connection_copies.moving import OwnAddresses
 from pyvrrp.extensions.director_drain.replies import Hop, find_hops, find_missing_routes
@@ -74,7 +74,7 @@ class Client(NamedTuple):
         return self.socket is not None and self.socket.is_abandoned
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Offer:
     services: Sequence[Service] = ()
     segments: Sequence[Segment] = ()

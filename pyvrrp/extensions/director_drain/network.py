@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import IPv4Network, IPv6Network, ip_address, ip_interface
 from typing import TYPE_CHECKING, Final
 
@@ -13,6 +13,7 @@ from pyvrrp.core.drain.ports import balanced_ports
 from pyvrrp.core.drain.routes import MasterRouting
 from pyvrrp.core.drain.rules import Path
 from pyvrrp.core.vrrp.firewall import is_writable_name
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.place import vrrp_devices
 from pyvrrp.kernel import rtnetlink as rt
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
@@ -30,7 +31,7 @@ _PERMANENT: Final = 0x80
 """IFA_F_PERMANENT. The VIPs that a drain adds to lo expire."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Device:
     """An Ethernet device that is not a VMAC."""
 
@@ -40,7 +41,7 @@ class Device:
     virtual_macs: tuple[str, ...] = ()
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Link:
     """Where the frames for a VIP arrive."""
 
@@ -51,7 +52,7 @@ class Link:
     """All devices in that network. Each one would answer ARP requests for an address on lo."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Network:
     links: Mapping[Address, Link] = field(default_factory=dict)
     """The link of each VIP of the drain."""

@@ -8,7 +8,7 @@ import gc
 import math
 from collections.abc import Callable, Collection, Coroutine, Iterator
 from contextlib import closing, contextmanager
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 from pyvrrp.core.drain.accounting import Count
@@ -16,6 +16,7 @@ from pyvrrp.core.drain.machines import ANSWER_TIMEOUT, Drain, OldMaster
 from pyvrrp.core.drain.messages import Phase, Result
 from pyvrrp.core.drain.rules import ForwardingTable, VmacAddress
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.director_drain import clients
 from pyvrrp.extensions.director_drain.network import Link, Network
@@ -37,7 +38,7 @@ _COUNTING: Final = Throttle(factor=10, minimum=0.4, maximum=3.0)
 _POLL_SECONDS: Final = 0.02
 
 
-@dataclass(slots=True)
+@mutable
 class Record:
     """A state machine, and what it has on this machine."""
 

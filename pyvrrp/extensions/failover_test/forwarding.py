@@ -8,10 +8,11 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from typing import TYPE_CHECKING, Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.reachability.next_hop import HopAnswer, ask_master, has_default_route
 from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child
@@ -159,7 +160,7 @@ def judge(answers: dict[int, HopAnswer], reports: dict[int, bool | None]) -> For
     return ForwardingOutcome(note=" ".join(sentences))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Route:
     exists: bool
 

@@ -11,12 +11,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Collection, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 from itertools import takewhile
 from typing import Final
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import reason_of
 from pyvrrp.model.config import Config
 from pyvrrp.net import Address
@@ -38,7 +39,7 @@ _INTERRUPTED_SECONDS: Final = 3.0
 _REPAIR_ATTEMPTS: Final = 2
 
 
-@dataclass(slots=True)
+@mutable
 class History:
     """The answers for one VIP."""
 
@@ -290,7 +291,7 @@ class GatewayTest:
         return answers
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Answers:
     answers: tuple[GatewayAnswer, ...]
 
@@ -300,7 +301,7 @@ def _ask_without_privileges(questions: Sequence[Question], virtual: Collection[A
     return _Answers(tuple(ask_gateways(questions, virtual=virtual)))
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _LeftOut:
     vips: tuple[str, ...]
 

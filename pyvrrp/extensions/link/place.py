@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import family
 from pyvrrp.runtime.takeover_time import acts_as_master
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from pyvrrp.model.vrrp import VrrpInstance
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Keys:
     """The keys of `auth_hmac`."""
 
@@ -40,7 +40,7 @@ class PoolVips(NamedTuple):
     port: int
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class BindingPool:
     """What `binding` needs to know about a virtual server."""
 
@@ -53,7 +53,7 @@ class BindingPool:
     """There are none if only the firewall knows the VIPs."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ResetSettings:
     """What `reset_broken_connections` needs to know. `extensions.resets.core.situation` explains the fields."""
 
@@ -68,7 +68,7 @@ class ResetSettings:
     is_testing: bool = False
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DirectorPlace:
     instance: str
     """The instance with the keyword."""

@@ -13,13 +13,13 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from ipaddress import ip_address
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.link.messages import ANSWERS, MAX_MESSAGE_LENGTH, QUESTIONS
 from pyvrrp.extensions.local_services.port_survey import ask_in_child, by_place
@@ -41,14 +41,14 @@ _WINDOW_SECONDS: Final = 700.0
 _ANSWER_SECONDS: Final = 15.0
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Question:
     token: str
     ports: tuple[tuple[str, str], ...]
     """Addresses and ports."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Reply:
     token: str
     answers: tuple[tuple[str, str, str, int | None, str], ...] | None = None

@@ -6,12 +6,13 @@ Child processes find the ports and connect to them, so that the supervisor reads
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache, partial
 from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.core.lvs.ipvs_table import Table
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.ipvs import LinuxIpvs
@@ -46,7 +47,7 @@ _OPS_WITH_NAT: Final = (
 )
 
 
-@dataclass(slots=True)
+@mutable
 class Observed:
     """All answers of one port."""
 
@@ -181,7 +182,7 @@ class Observed:
         return bool(itself and before and itself.result is Result.REFUSED and before.result is not Result.REFUSED)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Found:
     """The VIPs with the ports to test, and what is known about these ports."""
 
@@ -193,7 +194,7 @@ class _Found:
     may_start_late: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _PortResult:
     """A `PortAnswer` as the child process sends it."""
 
@@ -206,7 +207,7 @@ class _PortResult:
     is_partial: bool
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _VipResult:
     """A `VipAnswer` as the child process sends it."""
 
@@ -217,7 +218,7 @@ class _VipResult:
     is_limited: bool
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Results:
     vips: tuple[_VipResult, ...]
 

@@ -9,11 +9,12 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache, partial
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final, Protocol
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, reason_of
 from pyvrrp.extensions.link.messages import DATABASE_ANSWERS, DATABASE_QUESTIONS, MAX_MESSAGE_LENGTH
 from pyvrrp.kernel.child import in_child
@@ -74,14 +75,14 @@ class Link(Protocol):
     def publish(self, texts: Mapping[str, str]) -> None: ...
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Question:
     token: str
     vips: tuple[str, ...]
     """The directors can have different names for an instance."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Answer:
     """The result of the search on one director."""
 

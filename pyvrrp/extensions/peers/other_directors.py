@@ -9,12 +9,13 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Any, Final, TypeGuard, TypeVar
 
 from pyvrrp.config.agreement import Settings, compare_settings
 from pyvrrp.core.lvs.serving import parse_health
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.extensions.link.messages import (
     DIRECTOR,
     EVENTS,
@@ -63,7 +64,7 @@ _EPOCHS: Final = range(100 * 366 * 24 * 60 * MINUTE)
 """Plausible times of another director, since 1970."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Peer:
     """What `share_drains` and commands must know about another director."""
 
@@ -76,7 +77,7 @@ class Peer:
     """Each release from 0.14.0 on does."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Director:
     """What is known of another director."""
 

@@ -11,11 +11,11 @@ import os
 import time
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import cache, partial
 from itertools import islice
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.extensions.link.messages import PORTS
 from pyvrrp.extensions.peers.other_directors import read_served_ports
@@ -45,7 +45,7 @@ _MAX_CLOSED: Final = 2000
 """Maximum number of closed ports that are reported for each other director."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Result:
     messages: tuple[tuple[str, str], ...]
     """The topics and texts that describe the ports of this director."""

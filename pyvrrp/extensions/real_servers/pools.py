@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING
 
 from pyvrrp.core.lvs.drain_orders import Drains, Pool
 from pyvrrp.core.lvs.serving import health_name, parse_health
+from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.real_servers.drains import saved
 from pyvrrp.extensions.real_servers.lookup import find
 from pyvrrp.model.checkers import FileCheck, MiscCheck
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from pyvrrp.supervision.reload.running_config import RunningConfig
 
 
-@dataclass(slots=True)
+@mutable
 class Health:
     """What the checkers worker has reported, by `health_name`. Without a report, the health of each pool is unknown."""
 

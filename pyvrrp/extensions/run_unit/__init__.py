@@ -7,10 +7,11 @@ with systemd, so that quick state changes end in the right state.
 from __future__ import annotations
 
 import json
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final
 
 from pyvrrp.core.notes import Kind, Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.others import OtherUnit, UnitPhase
 from pyvrrp.observe.status import UnitSnapshot
@@ -33,7 +34,7 @@ SHOULD_RUN: Final = "should run, but"
 """The beginning of that text after a failure."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class UnitWish:
     unit: str
     owner: str
@@ -44,7 +45,7 @@ class UnitWish:
     """Whether the unit should run; None: it stays as it is."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Wish:
     units: tuple[UnitWish, ...]
 

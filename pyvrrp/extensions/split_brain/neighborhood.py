@@ -12,9 +12,10 @@ import sys
 from collections import Counter
 from collections.abc import Collection, Mapping
 from contextlib import closing, suppress
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Any, NamedTuple, TypeAlias
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.rights import change_to_nobody, give_up_all
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
@@ -36,7 +37,7 @@ class Other(NamedTuple):
     text: str
 
 
-@dataclass(slots=True)
+@mutable
 class Pacing:
     """How a search keeps the limits of the configuration. If it cannot ask for all addresses, the next one goes on."""
 

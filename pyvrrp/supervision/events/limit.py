@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.observe.events import (
     Event,
 )
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Rate:
     """The rate at which events are written one by one."""
 
@@ -29,7 +30,7 @@ _SHOWN: Final = 200
 """Maximum number of merged events that are in a file until they are written."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Budget:
     rate: Rate
     spent_until: Micros = 0

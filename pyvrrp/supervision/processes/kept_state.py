@@ -13,11 +13,11 @@ import os
 import shlex
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -97,7 +97,7 @@ _MAX_AGE: Final[Micros] = 60 * SECOND
 """An older state is ignored."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class KeptState:
     """The state of the workers at their end. Addresses and the IPVS table are still in the kernel."""
 

@@ -11,13 +11,13 @@ import socket
 import time
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.core.vrrp.messages import DatagramReceived
 from pyvrrp.core.vrrp.needed_authenticator import authenticator_for
 from pyvrrp.core.vrrp.receiver import Authenticator, Clock, ReceivedAdvert, validate, virtual_router_id
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel.child import cpu_usage
@@ -91,7 +91,7 @@ def _holding_instances(snapshot: bytes) -> dict[str, InstanceSnapshot]:
     return {instance.name: instance for instance in instances_in(snapshot) if instance.acts_as_master}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Watched:
     """What the worker uses to accept an advertisement for an instance."""
 

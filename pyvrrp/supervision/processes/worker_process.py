@@ -8,10 +8,11 @@ import os
 import signal
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from enum import IntEnum, auto
 from typing import TYPE_CHECKING, Any, Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.child import signal_child
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
@@ -52,7 +53,7 @@ EARLY: Final[Micros] = 60 * SECOND
 BACKOFF_MAX: Final[Micros] = 60 * SECOND
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Death:
     status: int | None
     """The exit status. None if a signal ended the process."""

@@ -8,7 +8,7 @@ import os
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from importlib import import_module
 from typing import TYPE_CHECKING, Final, Protocol
@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 from pyvrrp.config.language.causes import summarize
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.notes import Kind, Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
 from pyvrrp.kernel.child import in_child, is_silent
 from pyvrrp.kernel.system import return_free_memory
@@ -54,7 +55,7 @@ _SAVE_RETRY_SECONDS: Final = 30.0
 """Seconds between attempts to save the settings made with commands."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Result:
     applied: bool
     """False if it was refused: the running configuration stays active."""

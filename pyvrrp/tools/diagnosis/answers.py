@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass
 from functools import cache
 from shlex import quote
 from typing import Final
 
 from pyvrrp.checkers.outcome import CannotCheck, CheckFailed
 from pyvrrp.checkers.ping import check
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.checkers import CheckTiming, ConnectOptions, PingCheck
 from pyvrrp.model.endpoint import Endpoint
@@ -68,7 +68,7 @@ TRIES: Final = 2
 AT_A_TIME: Final = 100
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Probe:
     real: Address
     device: str

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_address
 from typing import Any, Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.real_server import Forwarding
@@ -46,7 +47,7 @@ _SENTENCES: Final = {
 """The sentence for one port with this result, and that for several."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Seen:
     """What the VIPs have answered, or why they were not tested."""
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Any, TypeAlias
 
 from pyvrrp.config.language.arguments import read_host
@@ -13,6 +13,7 @@ from pyvrrp.config.language.source import Line, Source
 from pyvrrp.config.language.statement import Statement
 from pyvrrp.config.loaded import Loaded
 from pyvrrp.core.vrrp.own_addresses import with_own_addresses
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
@@ -30,7 +31,7 @@ Defined: TypeAlias = "VrrpInstance | SyncGroup | VirtualServer | str"
 """What a block defines, or the keyword of the block."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Programs:
     """The programs and scripts of a host."""
 
@@ -44,7 +45,7 @@ class Programs:
     """Paths of keepalived's init script on other systems, which that command does not write on this one."""
 
 
-@dataclass(slots=True)
+@mutable
 class Case:
     """All facts that the examinations use."""
 

@@ -6,9 +6,10 @@ An examination says what its finding rests on, with the arguments `is_guess` and
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.net import Address
 from pyvrrp.tools.diagnosis.case import Case
@@ -17,7 +18,7 @@ Observation: TypeAlias = Callable[[Case], bool]
 """Returns True if something was seen to work. It may take seconds, because it is called only if there is a finding."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Finding(ConfigProblem):
     is_guess: bool = False
     """It assumes something, such as where the clients are, or it rests on a rule or script that is not understood."""

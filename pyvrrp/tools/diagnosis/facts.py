@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from enum import Enum
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.vrrp.own_addresses import has_secondaries
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.errors import Span
 from pyvrrp.net import Address, Interface, Network
 from pyvrrp.time_units import Micros
@@ -31,7 +32,7 @@ _WITH_PORTS: Final = frozenset({"bridge", "bond", "team", _OPEN_VSWITCH})
 """Types of devices that take over the packets of others."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Device:
     name: str
     up: bool = True
@@ -64,7 +65,7 @@ class Device:
         return self.arp and not self.loopback
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Route:
     """The route to one address."""
 
@@ -74,7 +75,7 @@ class Route:
     table: int = field(default=MAIN_TABLE, compare=False)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SavedSysctl:
     """A sysctl that is set at boot."""
 
@@ -85,7 +86,7 @@ class SavedSysctl:
     file: str
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class DhcpClient:
     name: str
     pid: int
@@ -93,7 +94,7 @@ class DhcpClient:
     """Those on its command line; empty: it chooses them itself."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Daemon:
     pid: int
     config_file: str
@@ -107,7 +108,7 @@ class Daemon:
     """`OpenSSL` and `Python`, if its processes use deleted files of them. Only root can see that."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class ManagedDevice:
     """A network device that systemd-networkd configures."""
 
@@ -119,7 +120,7 @@ class ManagedDevice:
     """The file that sets it, if an earlier release of pyvrrp doctor advised it."""
 
 
-@dataclass(slots=True)
+@mutable
 class Sender:
     """Another director that advertises for an instance."""
 
@@ -134,7 +135,7 @@ class Sender:
     """Unicast or another multicast group keeps its advertisements away from the daemon."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Heard:
     """What arrived from the networks of this machine."""
 
@@ -155,7 +156,7 @@ class Heard:
     """The senders of CARP, by device and virtual host ID."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Unread:
     """A fact that could not be read."""
 
@@ -165,7 +166,7 @@ class Unread:
     """A command that shows the cause or fixes it."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class UnitOrder:
     """How systemd orders other units relative to one, directly or through third ones."""
 
@@ -186,7 +187,7 @@ class Module(Enum):
     """This system has no directory of modules, as in a container."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class LostProgram:
     """The program that the service starts under the name keepalived, if that is not pyvrrpd."""
 
@@ -194,7 +195,7 @@ class LostProgram:
     exists: bool
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Host:
     """The facts about one host. None: the fact could not be read, and `unread` has the reason."""
 
@@ -350,7 +351,7 @@ NOWHERE: Final = Span("", 0)
 """The place of what is wrong with the machine, and not with a line of the configuration."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Service:
     """The service that a real server must provide."""
 

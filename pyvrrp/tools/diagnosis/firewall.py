@@ -15,6 +15,7 @@ from ipaddress import IPv4Network, IPv6Network, ip_address
 from itertools import groupby
 from typing import Any, Final, NamedTuple, TypeAlias
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import Address, Network
 
 Value: TypeAlias = "int | str | Address | tuple[Network, ...] | frozenset[str]"
@@ -89,7 +90,7 @@ class Condition:
         return any(_is(value, wanted) for wanted in self.wanted) is not self.negated
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Rule:
     conditions: tuple[Condition, ...]
     verdict: str
@@ -135,7 +136,7 @@ class Rule:
         return self.verdict == "accept" and any(c.key is None for c in self.conditions) and not self.names_service
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Chain:
     family: str
     """`ip`, `ip6`, `inet` or `netdev`."""
@@ -175,7 +176,7 @@ class Match(NamedTuple):
         return tuple(condition for step in self.path for condition in step.rule.conditions)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Opening:
     """Packets that the firewall must accept."""
 
@@ -453,7 +454,7 @@ def address(text: str) -> Wanted | None:
         return None
 
 
-@dataclass(slots=True)
+@mutable
 class Chains:
     """Collects chains and their rules while a ruleset is read."""
 

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from functools import cached_property
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network
 from itertools import product
 from typing import Final
 
 from pyvrrp.config.language.arguments import parse_integer
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.checkers import DnsCheck, HttpCheck, NetworkCheck, SmtpCheck, UdpCheck
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey, VirtualServer
@@ -25,7 +25,7 @@ ONE_WAY_PORTS: Final = frozenset({162, 514, 2055, 4739, 6343, 8125, 12201})
 """UDP services that send no answers: SNMP traps, syslog, NetFlow, IPFIX, sFlow, StatsD and GELF."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Frontend:
     """An address and ports whose packets go to a pool."""
 

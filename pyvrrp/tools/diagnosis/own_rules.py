@@ -5,12 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
 from pyvrrp.core.lvs import nftables_marks as marks
 from pyvrrp.core.nft import FAMILIES, table_name
 from pyvrrp.core.vrrp.firewall import TABLE, Table, is_writable_name, ruleset
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, KernelFault, Severity
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.globals import Firewall
@@ -25,7 +26,7 @@ _OTHER_NAME: Final = (
 )
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Rules:
     """The rules for one feature and one IP version."""
 
@@ -40,7 +41,7 @@ class _Rules:
     modules: str = "nf_tables"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Cause:
     """Why rules are missing, and what helps."""
 

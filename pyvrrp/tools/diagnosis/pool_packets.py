@@ -18,11 +18,12 @@ connection at each packet.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from itertools import groupby
 from typing import Any, Final, NamedTuple
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.checkers import DnsCheck, NetworkCheck, PingCheck, UdpCheck
 from pyvrrp.model.lvs import Protocol, VirtualServer
 from pyvrrp.model.real_server import Forwarding, RealServer, TunnelType
@@ -47,7 +48,7 @@ _LAST_PACKETS: Final = ("SYN,FIN FIN", "SYN,RST RST")
 _GUESS: Final = "it cannot be tested which of the marked packets clients use: run this only if they need these"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ServerPath:
     """The way from a frontend to one real server on another machine."""
 

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from functools import cache
 from shlex import quote
 from typing import Final, NamedTuple
 
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.arp_limits import ArpLimits
 from pyvrrp.model.endpoint import Endpoint
@@ -40,7 +41,7 @@ _FAULTS: Final = {
 """The verb for one server with this result, and that for several."""
 
 
-@dataclass(slots=True)
+@mutable
 class Survey:
     """What the real servers have answered."""
 

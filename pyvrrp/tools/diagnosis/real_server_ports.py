@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import filterfalse
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.net import Address
@@ -20,7 +21,7 @@ from pyvrrp.tools.diagnosis.pool_packets import remote_client
 _TRANSPORTS: Final = ("tcp", "udp")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Target:
     """Where the requests for a VIP arrive."""
 

@@ -7,11 +7,11 @@ leave through that device if its parent has no address in their subnet.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
 from fnmatch import fnmatchcase
 from itertools import product
 from typing import Final, NamedTuple, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
 from pyvrrp.model.vmac import DeviceKind
@@ -51,7 +51,7 @@ class _Site(NamedTuple):
     """A takeover may start a service, which would show that this is a proxy."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class ForwardChain:
     """A base chain of the hook forward, as the packets of one IP version see it."""
 

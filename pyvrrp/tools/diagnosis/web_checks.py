@@ -9,7 +9,7 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import cache
 from itertools import zip_longest
 from shlex import quote
@@ -19,6 +19,7 @@ from pyvrrp.checkers.outcome import CannotCheck, CheckFailed, Outcome, Unavailab
 from pyvrrp.checkers.runner import run_check
 from pyvrrp.config.lvs.blocks import service_name
 from pyvrrp.core.lvs.ipvs_table import Table
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import ConfigProblem, KernelError, Severity
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.checkers import HttpCheck
@@ -43,7 +44,7 @@ _MAX_REASONS: Final = 3
 _WEB_CHECKS: Final = ("HTTP_GET", "SSL_GET")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class WebChecks:
     """The results of the checks that have run."""
 

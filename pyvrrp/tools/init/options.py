@@ -6,12 +6,13 @@ import re
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from ipaddress import ip_interface
 from typing import TypeVar
 
 import typer
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
@@ -28,7 +29,7 @@ from pyvrrp.tools.init.service import LocalService, parse_service
 T = TypeVar("T")
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Options:
     """The command line. Options that are not given are None."""
 

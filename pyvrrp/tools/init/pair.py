@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import Interface
 from pyvrrp.site.stores import kind_of_service
@@ -16,7 +16,7 @@ _COMMENT_COLUMN: Final = 32
 """Column in which comments begin."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Pair:
     """What the configurations of all directors have in common."""
 

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from shlex import quote
 from typing import Final
 
 from pyvrrp.config.loaded import Loaded
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol
@@ -45,7 +45,7 @@ _CHECK_COMMENTS: Final = {
 }
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Pool:
     """A balanced service at the shared address. It has one virtual server for each protocol."""
 

@@ -6,9 +6,9 @@ The machines come first: two ports of one machine are two services, unless their
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, PROFILES
@@ -62,13 +62,13 @@ _WEB_ENDINGS: Final = {80: "HTTP", 443: "HTTPS"}
 """The last three digits of ports such as 30080 and 9443."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class PortGroup:
     vip_port: int
     server_ports: tuple[int, ...]
 
 
-@dataclass(slots=True)
+@mutable
 class _Service:
     """Ports that seem to have the same service."""
 

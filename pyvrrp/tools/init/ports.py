@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.lvs import Protocol
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Profile:
     """How to balance one kind of service. The defaults are for an unknown TCP service."""
 

@@ -12,12 +12,13 @@ import pwd
 import re
 import subprocess
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from difflib import get_close_matches
 from importlib.util import find_spec
 from shutil import which
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel import processlist
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.net import Address
@@ -76,7 +77,7 @@ _SYSTEM_BUS: Final = "/run/dbus/system_bus_socket"
 _SYSTEMCTL_TIMEOUT_SECONDS: Final = 10
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class LocalService:
     """A service on each director. The VIP is only on a director where it runs."""
 

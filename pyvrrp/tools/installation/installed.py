@@ -8,11 +8,11 @@ import os
 import re
 from collections.abc import Callable, Iterable
 from contextlib import suppress
-from dataclasses import dataclass
 from enum import StrEnum
 from pathlib import Path
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.installation import diversions
 from pyvrrp.tools.installation.name import files_for_name
@@ -49,7 +49,7 @@ class Action(StrEnum):
     """It is no longer needed, but was changed or belongs to the package."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Step:
     """What happens to one file."""
 

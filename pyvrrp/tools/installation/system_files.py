@@ -11,10 +11,10 @@ import re
 import sys
 import sysconfig
 from collections.abc import Mapping
-from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.kernel import selinux
 from pyvrrp.program_paths import KEEPALIVED, RENAMED_PROGRAM
 from pyvrrp.tools.distribution import this_distribution
@@ -127,7 +127,7 @@ class InstallError(Exception):
     """The files cannot be installed or removed. The message is for the operator."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SystemFile:
     """A file or a link that belongs to the system."""
 

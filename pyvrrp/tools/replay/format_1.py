@@ -11,7 +11,7 @@ in different releases. Values that a release did not have are left out.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeAlias
 
@@ -19,6 +19,7 @@ from pyvrrp.core.bfd.sessions import Sessions
 from pyvrrp.core.lvs.balancer import Balancer
 from pyvrrp.core.vrrp.messages import DatagramReceived
 from pyvrrp.core.vrrp.router import Router
+from pyvrrp.data_classes import mutable
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import from_graph
 from pyvrrp.record.recorder import Machine
@@ -474,7 +475,7 @@ _ROLES: Final[dict[str, tuple[Any, Any, Any]]] = {
 # ---- An event that later releases do not have.
 
 
-@dataclass(slots=True)
+@mutable
 class AdvertsRepeated:
     """Masters have repeated their last advertisements. The kernel had only counted these (release d37dff1)."""
 

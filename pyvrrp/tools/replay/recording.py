@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass
 from functools import partial
 from typing import IO, Any, Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.observe.codec import parse_json
 from pyvrrp.record import bfd, checkers, vrrp
 from pyvrrp.record.object_json import JSON, GraphError, from_graph
@@ -24,7 +24,7 @@ class RecordingError(ValueError):
     """The file is not a recording, or this release cannot read it. The message is for the user."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Entry:
     number: int
     """From 1."""
@@ -33,7 +33,7 @@ class Entry:
     """The recorded actions. None if the worker failed at this event."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Header:
     release: str
     """Version of pyvrrp that made the recording."""

@@ -5,7 +5,6 @@ recorded ones.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import Any, Final
 
 from pyvrrp.core.bfd.messages import ReportTransition as SessionChange
@@ -18,6 +17,7 @@ from pyvrrp.core.vrrp.instance import Context, Trigger
 from pyvrrp.core.vrrp.messages import DatagramReceived, ReportTransition, SendAdvert
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import NONE_HEARD
+from pyvrrp.data_classes import frozen
 from pyvrrp.time_units import Micros
 from pyvrrp.tools.replay.compare import find_difference
 from pyvrrp.tools.replay.descriptions import bfd_action, bfd_event, lvs_action, lvs_event, vrrp_action, vrrp_event
@@ -32,7 +32,7 @@ DESCRIPTIONS: Final[dict[type, tuple[Callable[[Any], str], Callable[[Any], str]]
 """For each role, the functions that describe events and actions."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Decision:
     """One event and the decisions of this version. The field names are keys of `pyvrrp replay --json`."""
 

@@ -7,7 +7,7 @@ session are not simulated while it is up and no packet can be lost.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from typing import Final
 
 from pyvrrp.core.bfd.messages import (
@@ -21,6 +21,7 @@ from pyvrrp.core.bfd.messages import (
 )
 from pyvrrp.core.bfd.sessions import TTL, Sessions
 from pyvrrp.core.vrrp.messages import TrackerChanged
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import BfdInstance, Tracker
 from pyvrrp.net import Address
@@ -31,7 +32,7 @@ from pyvrrp.tools.simulate.topology import Port
 _SEEDS: Final = 1 << 32
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class End:
     """One end of a session."""
 

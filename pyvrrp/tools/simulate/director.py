@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 
 from pyvrrp.core.vrrp.conditions import without_virtual
 from pyvrrp.core.vrrp.messages import Event, InterfaceFacts
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
 from pyvrrp.model.tracked import Tracker
@@ -49,7 +50,7 @@ class Clock:
         self._base, self._since, self._rate = self.local(at), at, MILLION + ppm
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class Director:
     name: str
     config: Config

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
 from html import escape
 from textwrap import wrap
 from typing import Final
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.time_units import Micros
 from pyvrrp.tools.simulate.results import Change, ExecutedStep, Results
 from pyvrrp.tools.simulate.summary import clock_text, describe_violations, label, length_text, measure
@@ -49,7 +49,7 @@ text{font:12px system-ui,'Segoe UI','Helvetica Neue',Arial,sans-serif;fill:#2430
 """
 
 
-@dataclass(slots=True)
+@mutable
 class _Canvas:
     duration: Micros
     parts: list[str]

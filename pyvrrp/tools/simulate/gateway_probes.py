@@ -6,7 +6,7 @@ Each segment has a router, which is the default gateway. A director answers for 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import field
 from itertools import count
 from random import Random
 from typing import Final, NamedTuple
@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from pyvrrp.core.vrrp.gateway_tracker import ANSWER_TIME
 from pyvrrp.core.vrrp.gateways import Gateways
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event, NeighborsProbed
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.net import Address, Place
 from pyvrrp.time_units import Micros
@@ -31,7 +32,7 @@ class _Answer(NamedTuple):
     mac: str
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class _Rounds:
     """The rounds of one interface."""
 

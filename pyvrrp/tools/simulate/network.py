@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from random import Random
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.net import Address
 from pyvrrp.time_units import MILLISECOND, Micros
 from pyvrrp.tools.simulate.steps import Cut, Partition, Quality
@@ -16,7 +17,7 @@ REORDER_DELAY_MAX: Micros = 50 * MILLISECOND
 """Maximum extra delay of a reordered packet."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Path:
     """The quality of the connection between two directors. Probabilities are in millionths."""
 
@@ -33,7 +34,7 @@ class Path:
         return self.delay + self.jitter + (REORDER_DELAY_MAX if self.reorder else 0)
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class Route:
     """A receiver of packets from one interface."""
 

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import ClassVar, TypeAlias
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.net import Address
 from pyvrrp.time_units import Micros
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _ToOne:
     """A step for one director."""
 
@@ -49,7 +49,7 @@ class Kill(_ToOne):
     VERB = "kill"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Stall(_ToOne):
     """The machine stalls for some time. Packets wait in its buffers."""
 
@@ -60,7 +60,7 @@ class Stall(_ToOne):
         return (duration_text(self.duration),)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Link(_ToOne):
     VERB = "link"
     interface: str
@@ -70,7 +70,7 @@ class Link(_ToOne):
         return self.interface, "up" if self.up else "down"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Cut(_ToOne):
     """An interface loses all packets, also those of the router. Its link stays up."""
 
@@ -83,7 +83,7 @@ class Cut(_ToOne):
         return (self.interface, self.direction) if self.direction else (self.interface,)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Servers(_ToOne):
     """The director is cut off from all real servers, or reaches them again. Its links stay up."""
 
@@ -94,7 +94,7 @@ class Servers(_ToOne):
         return ("up" if self.up else "down",)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetClockRate(_ToOne):
     """The clock begins to run fast or slow. The value is in millionths."""
 
@@ -105,7 +105,7 @@ class SetClockRate(_ToOne):
         return (f"{self.ppm:+}ppm",)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Track(_ToOne):
     """A tracked script, process or BFD session changes its state, or the number in a tracked file changes."""
 
@@ -118,7 +118,7 @@ class Track(_ToOne):
         return f"{self.kind.value.removeprefix('track_')} {self.director} {self.name} {value}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class RemoveAddress(_ToOne):
     """Another process removes a virtual address."""
 
@@ -129,7 +129,7 @@ class RemoveAddress(_ToOne):
         return (str(self.address),)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Reload(_ToOne):
     """The daemon loads another configuration."""
 
@@ -140,7 +140,7 @@ class Reload(_ToOne):
         return (self.file,)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Partition:
     """The network is divided: no packets pass between the sides. Directors that are not listed form another side."""
 
@@ -153,7 +153,7 @@ class Partition:
         return f"partition {sides}{f' on {self.segment}' if self.segment else ''}"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class SetRouter:
     """The routers that `track_gateway` asks for stop answering, or answer again."""
 
@@ -163,7 +163,7 @@ class SetRouter:
         return "router up" if self.up else "router down"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Heal:
     """Partitions and cuts end, and the network gets its initial quality."""
 
@@ -171,7 +171,7 @@ class Heal:
         return "heal"
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Quality:
     """The network changes: `loss`, `duplicate`, `reorder` in millionths; `delay`, `jitter` in microseconds."""
 
@@ -190,7 +190,7 @@ ToOne: TypeAlias = Crash | Start | Stop | Kill | Stall | Link | Servers | SetClo
 Step: TypeAlias = ToOne | Cut | SetRouter | Partition | Heal | Quality
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class TimedStep:
     at: Micros
     """Time since the start of the simulation."""

@@ -3,15 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import asdict
 from typing import Any
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.sentences import listing
 from pyvrrp.time_units import MILLISECOND, Micros
 from pyvrrp.tools.simulate.results import FinalState, Results, Service
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Figures:
     """How long a service had one, no, or two holders, in microseconds. The names are JSON keys."""
 
@@ -22,7 +23,7 @@ class Figures:
     longest_two: Micros
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Row:
     """A row of the timeline: a step of the scenario, or new holders of an address."""
 

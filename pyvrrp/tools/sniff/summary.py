@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import field
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.net import Address
 from pyvrrp.time_units import Micros
 from pyvrrp.wire.frames import Advert, Carp
@@ -13,7 +14,7 @@ Key = tuple[int, int, int]
 """VLAN (-1 without), address family, virtual router id."""
 
 
-@dataclass(slots=True, kw_only=True)
+@mutable(kw_only=True)
 class Router:
     """A virtual router on the network."""
 

@@ -7,10 +7,10 @@ servers answer, so the counters of the whole service show nothing. Each status c
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState
+from pyvrrp.data_classes import mutable
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
 from pyvrrp.model.real_server import Forwarding
@@ -21,7 +21,7 @@ _CONNECTIONS: Final = 3
 _ANSWER_TIMEOUT: Final[Micros] = 3 * SECOND
 
 
-@dataclass(slots=True)
+@mutable
 class _LastAnswer:
     """The counters of a server when it was last seen to answer."""
 

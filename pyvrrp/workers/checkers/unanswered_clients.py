@@ -11,10 +11,11 @@ The counters decide whether a status needs the connection table. If that is too 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.ipvs_table import DestinationState, Dump
+from pyvrrp.data_classes import mutable
 from pyvrrp.kernel.ipvs_clients import ClientTable
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.kernel.timer import monotonic
@@ -40,7 +41,7 @@ Judge: TypeAlias = Callable[[Dump, Instant], Iterator[Dump]]
 """Yields an empty dump after each page of the connection table, and then the judged services."""
 
 
-@dataclass(slots=True)
+@mutable
 class _Counters:
     sent: int
     """Packets to clients."""

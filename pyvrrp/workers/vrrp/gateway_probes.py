@@ -9,13 +9,14 @@ from __future__ import annotations
 import asyncio
 from collections import deque
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.conditions import link_local_of
 from pyvrrp.core.vrrp.gateway_tracker import ANSWER_TIME, CALM_INTERVAL, MAX_MACS
 from pyvrrp.core.vrrp.messages import DefaultGatewaysFound, Event, InterfaceFacts, NeighborsProbed
+from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
 from pyvrrp.kernel.route_lookups import default_gateways_on
 from pyvrrp.kernel.timer import monotonic
@@ -43,7 +44,7 @@ _REST_INTERVALS: Final = 7
 _MAC_BYTES: Final = 6
 
 
-@dataclass(slots=True, eq=False)
+@mutable(eq=False)
 class _Rounds:
     """The rounds of one interface."""
 

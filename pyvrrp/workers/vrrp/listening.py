@@ -7,13 +7,13 @@ from __future__ import annotations
 
 import errno
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass
 from ipaddress import IPv4Address, IPv6Address
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.advertiser import largest_packet
 from pyvrrp.core.vrrp.messages import InterfaceFacts
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.kernel.system import raise_open_files
@@ -42,7 +42,7 @@ ANY_ADDRESS: Final[Mapping[int, Address]] = {4: IPv4Address(0), 6: IPv6Address(0
 _USUAL_GROUP: Final[Mapping[int, Address]] = {4: VRRP_GROUP4, 6: VRRP_GROUP6}
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class WantedSocket:
     index: int
     """Index of the interface; 0 without an interface."""

@@ -22,17 +22,17 @@ order_frame(Start(options, None, config, None))
 """
 WORKER = "from pyvrrp.workers.worker import load; load('{}')"
 LIMITS = {
-    "supervisor": (SUPERVISOR, 188, 166),
-    "vrrp": (WORKER.format("vrrp"), 120, 152),
-    "checkers": (WORKER.format("checkers"), 102, 154),
+    "supervisor": (SUPERVISOR, 192, 166),
+    "vrrp": (WORKER.format("vrrp"), 121, 152),
+    "checkers": (WORKER.format("checkers"), 103, 154),
     "bfd": (WORKER.format("bfd"), 67, 153),
     "starter": ("import pyvrrp.kernel.starter", 6, 36),
-    "connections": ("import pyvrrp.extensions.keep_connections.program", 113, 159),
-    "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 38, 85),
-    "cloud": ("import pyvrrp.extensions.cloud.program", 99, 161),
-    "units": ("import pyvrrp.extensions.run_unit.program", 63, 194),
-    "snmp": ("import pyvrrp.exporters.snmp.agent", 87, 151),
-    "web": ("import pyvrrp.exporters.web.program", 90, 158),
+    "connections": ("import pyvrrp.extensions.keep_connections.program", 117, 159),
+    "neighborhood": ("import pyvrrp.extensions.split_brain.neighborhood", 40, 85),
+    "cloud": ("import pyvrrp.extensions.cloud.program", 101, 161),
+    "units": ("import pyvrrp.extensions.run_unit.program", 65, 194),
+    "snmp": ("import pyvrrp.exporters.snmp.agent", 88, 151),
+    "web": ("import pyvrrp.exporters.web.program", 92, 158),
     "mail": ("import pyvrrp.notify.smtp", 20, 188),
 }
 """For each process: what it imports at its start, the limit for our modules, and that for all others.
@@ -55,8 +55,7 @@ NOT_FOR_A_PLAIN_FILE = (
 
 def imported_by(code: str, directory: Path) -> set[str]:
     (file := directory / "keepalived.conf").write_text(PLAIN)
-    # The name of the program tells the import hook to leave out the names of earlier releases.
-    program = f"import sys; sys.argv[0] = 'pyvrrp.daemon'; before = set(sys.modules)\n{code}\n"
+    program = f"import sys; before = set(sys.modules)\n{code}\n"
     program += "print(*sys.modules.keys() - before)"
     return set(subprocess.check_output([sys.executable, "-c", program, file], text=True).split())
 

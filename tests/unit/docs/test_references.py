@@ -18,7 +18,7 @@ def exists(page: str, title: str | None) -> bool:
 
 
 def test_each_reference_to_the_manual_leads_somewhere() -> None:
-    texts = (path.read_text() for path in SOURCES if "released" not in path.parts)
+    texts = (path.read_text() for path in SOURCES)
     references = {
         (found["page"], found["title"]) for text in texts if ".md" in text for found in REFERENCE.finditer(text)
     }

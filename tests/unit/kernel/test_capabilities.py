@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 ABORT = "import os, resource as r; r.setrlimit(r.RLIMIT_CORE, (1 << 20, 1 << 20)); {}; os.abort()"
-FORBID = "from pyvrrp.kernel.system import forbid_core_files as f; f()"
+FORBID = "from pyvrrp.kernel.rights import forbid_core_files as f; f()"
 
 
 @pytest.mark.parametrize(("code", "files"), [("0", 1), (FORBID, 0)])
@@ -26,7 +26,7 @@ def test_kept_capabilities_and_those_of_programs_of_root() -> None:
     show = "print(open('/proc/self/status').read().partition('CapPrm:')[2].split()[0])"
     code = f"""
 import subprocess, sys
-from pyvrrp.kernel.system import forbid_new_privileges, keep_capabilities
+from pyvrrp.kernel.rights import forbid_new_privileges, keep_capabilities
 keep_capabilities(["CAP_NET_ADMIN", "CAP_CHOWN"])
 {show}
 for _ in range(2):

@@ -1,9 +1,5 @@
 from __future__ import annotations
 
-import gc
-import subprocess
-import sys
-
 import pytest
 
 from pyvrrp.kernel import system
@@ -26,13 +22,3 @@ def test_each_missing_capability_has_a_message_with_the_cure(effective: str, nam
 
 def test_our_own() -> None:
     assert all("CAP_NET_" in sentence for sentence in system.missing_privileges())
-
-
-def test_freeze_garbage() -> None:
-    code = (
-        "import gc; from pyvrrp.kernel.system import freeze_garbage; freeze_garbage(); freeze_garbage();"
-        "print(gc.isenabled(), gc.get_freeze_count() > 1000)"
-    )
-    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
-    assert done.stdout.split() == ["False", "True"]
-    assert gc.isenabled(), "the collector of the tests still works"

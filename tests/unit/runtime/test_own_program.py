@@ -105,5 +105,5 @@ assert not own_program.is_being_saved()
 @pytest.mark.slow
 def test_the_daemon_does_not_wait_while_a_slow_machine_writes_the_copy(tmp_path: Path) -> None:
     command = [sys.executable, "-c", SLOW_MACHINE, str(tmp_path / "finish")]
-    done = subprocess.run(command, capture_output=True, text=True, timeout=100, cwd=Path(__file__).parents[4])
+    done = subprocess.run(command, capture_output=True, text=True, timeout=100, cwd=Path(__file__).parents[3])
     assert done.returncode == 0, done.stderr

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from ipaddress import IPv4Address
 from typing import Final, TypeAlias
 
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, Traffic, VirtualServerSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.exporters.snmp.agentx import Oid
 from pyvrrp.exporters.snmp.mibs.mib import (
     Change,
@@ -61,7 +61,7 @@ _NO_RATE: Final[Rate] = (0.0,) * 5
 _SINGLE_CLIENT: Final = IPv4Address("255.255.255.255")
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Service:
     """A virtual server: its configuration, its state and the rates of its counters."""
 
@@ -93,7 +93,7 @@ class Service:
         return self.config.real_servers[0]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Server:
     """A real server or a sorry server."""
 

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import field, replace
 from ipaddress import IPv4Address
 from typing import Any, Final, TypeAlias
 
+from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.exporters.snmp.agentx import Error, Oid, SearchRange, Type, Value, VarBind
 from pyvrrp.net import Address
 from pyvrrp.url_passwords import hide_url_passwords
@@ -24,7 +25,7 @@ NO_SUCH_INSTANCE: Final = Value(Type.NO_SUCH_INSTANCE)
 END_OF_MIB_VIEW: Final = Value(Type.END_OF_MIB_VIEW)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Change:
     """A new value for one field of the running configuration."""
 
@@ -38,7 +39,7 @@ class Change:
     value: int
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Column:
     """One column of a table, or a scalar object."""
 
@@ -96,7 +97,7 @@ def switch(number: int, name: str, get: Callable[[Any], object]) -> Column:
     return Column(number, name, Type.INTEGER, value)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Table:
     """Rows with their indexes. Scalar objects are a table with the single index (0,)."""
 
@@ -127,7 +128,7 @@ def value_of(column: Column, row: object) -> Value | None:
     return Value(column.type, datum)
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Place:
     """The position of a column in the tree of objects."""
 
@@ -137,7 +138,7 @@ class _Place:
     """The indexes of the rows, in order."""
 
 
-@dataclass(slots=True)
+@mutable
 class View:
     """All objects at one time, in the order of their identifiers."""
 

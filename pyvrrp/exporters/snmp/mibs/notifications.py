@@ -6,11 +6,12 @@ The variables of KEEPALIVED-MIB's notifications have no index, as in keepalived:
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import ip_address
 from typing import Any, Final, TypeAlias
 
 from pyvrrp.core.vrrp.snapshot import GroupSnapshot, Stats, Transition
+from pyvrrp.data_classes import mutable
 from pyvrrp.exporters.snmp.agentx import Oid, Type, Value, VarBind
 from pyvrrp.exporters.snmp.mibs import global_objects, lvs, rfc, vrrp
 from pyvrrp.exporters.snmp.mibs.mib import Column, value_of
@@ -40,7 +41,7 @@ _SERVICE_COUNTS: Final = (lvs.SERVERS_UP, lvs.SERVERS_TOTAL)
 _SERVER: Final = (lvs.SERVER_ADDRESS_TYPE, lvs.SERVER_ADDRESS, lvs.SERVER_PORT, lvs.SERVER_STATUS)
 
 
-@dataclass(slots=True)
+@mutable
 class Changes:
     """Finds changes that have not been reported yet."""
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from ipaddress import ip_address
 from typing import Any, Final
 
 from pyvrrp.core.lvs.snapshot import VirtualServerSnapshot
 from pyvrrp.core.vrrp.messages import InterfaceFacts
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
+from pyvrrp.data_classes import frozen
 from pyvrrp.exporters.snmp.agentx import Oid
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import Observers
@@ -31,7 +32,7 @@ UNKNOWN_STATE: Final = 4
 NOTIFY: Final = Notify()
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Source:
     """The configuration and the state of the daemon at one time."""
 
@@ -66,7 +67,7 @@ class Source:
         return None if facts is None else facts.index
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class Instance:
     """A VRRP instance: its configuration and its state."""
 

@@ -18,7 +18,6 @@ servers treat another identifier as another customer. An identifier of the confi
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
 from enum import Enum, IntFlag
 from ipaddress import IPv4Address, IPv4Network
 from math import ceil
@@ -26,6 +25,7 @@ from random import Random
 from typing import Final, NamedTuple
 
 from pyvrrp.core.notes import Level
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.dhcp.core import packets as dhcp
 from pyvrrp.extensions.dhcp.core.packets import NOBODY, Answer, Kind, Lease
 from pyvrrp.time_units import SECOND, format_age
@@ -84,7 +84,7 @@ class Packet(NamedTuple):
     """None: all servers."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Grant:
     """A lease, and the time from which it counts."""
 

@@ -16,12 +16,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from dataclasses import dataclass
 from enum import IntEnum
 from ipaddress import IPv4Address, IPv4Interface, IPv4Network
 from struct import Struct
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.errors import WireError, WireReason
 from pyvrrp.wire.checksum import checksum, pseudo_header4
 from pyvrrp.wire.ip import decode_ipv4, encode_ipv4_header
@@ -83,7 +83,7 @@ _NAMES: Final = bytes((Option.MASK, Option.ROUTES, Option.ROUTER, Option.MTU, Op
 """The parameter request list. The classless routes are before the router (RFC 3442)."""
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Lease:
     """An address that a server has leased to this client."""
 
@@ -105,7 +105,7 @@ class Lease:
         return next((router for destination, router in self.routes if not destination.prefixlen), None)
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Answer:
     """A message from a server."""
 

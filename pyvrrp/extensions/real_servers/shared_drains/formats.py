@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable
-from dataclasses import dataclass
 from typing import Final
 
 from pyvrrp.core.lvs.snapshot import DrainOrder
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.messages import DRAIN_ORDERS, MAX_MESSAGE_LENGTH
 from pyvrrp.extensions.peers.this_director import pack, topic_for, unpack
 from pyvrrp.model.endpoint import Endpoint
@@ -18,7 +18,7 @@ MAX_TEXT_LENGTH: Final = 300
 _MAX_TIME: Final = 1 << 63
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class OrderList:
     orders: tuple[DrainOrder, ...]
     is_saved: bool = True

@@ -9,10 +9,11 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Collection
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from secrets import token_hex
 from typing import TYPE_CHECKING, Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.link.messages import MAX_DIRECTORS, MAX_MESSAGE_LENGTH, SERVER_QUERIES, SERVER_REPLIES
 from pyvrrp.extensions.peers.this_director import pack, unpack
 from pyvrrp.extensions.real_servers.drains import NotNowError
@@ -37,7 +38,7 @@ _THROTTLE: Final = Throttle(factor=1, minimum=0.02, maximum=1.0)
 """The pause after each reply, so that a peer cannot keep this director busy."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Query:
     token: str
     server: str
@@ -46,12 +47,12 @@ class _Query:
     """Whether it asks for `_Reply.why_last`."""
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _QueryList:
     queries: tuple[_Query, ...]
 
 
-@dataclass(frozen=True, slots=True)
+@frozen
 class _Reply:
     mastered: tuple[str, ...]
     """See `LocalServer.mastered`."""

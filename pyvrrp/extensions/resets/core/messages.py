@@ -8,11 +8,11 @@ from __future__ import annotations
 import json
 from base64 import b64decode, b64encode
 from collections.abc import Collection
-from dataclasses import dataclass
 from math import inf
 from struct import error
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS, ConnectionList
 from pyvrrp.wire.connections import Way
 
@@ -38,7 +38,7 @@ def decode_part(text: str) -> list[Way]:
     return connections[:PART_SIZE]
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Report:
     """A director sends it every second."""
 

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import field
 from typing import Final
 
+from pyvrrp.data_classes import mutable
 from pyvrrp.extensions.resets.core.messages import Report, decode_part
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 from pyvrrp.wire.connections import Way
@@ -23,7 +24,7 @@ takeover."""
 _MAX_DIRECTORS: Final = 32
 
 
-@dataclass(slots=True)
+@mutable
 class _Director:
     heard_at: Micros
     report: Report = field(default_factory=Report)

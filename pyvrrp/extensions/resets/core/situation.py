@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
 from typing import Final
 
+from pyvrrp.data_classes import frozen
 from pyvrrp.wire.connections import Way
 
 _ALL_PORTS: Final = 0
 
 
-@dataclass(frozen=True, slots=True, kw_only=True)
+@frozen(kw_only=True)
 class Situation:
     vips: frozenset[bytes] = frozenset()
     """The VIPs of all instances."""

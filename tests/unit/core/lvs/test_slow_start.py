@@ -17,6 +17,7 @@ from pyvrrp.core.lvs.messages import (
     TimePassed,
     TrackedValueChanged,
 )
+from pyvrrp.core.lvs.virtual_server_status import pool_metrics, take_snapshot
 from pyvrrp.model.config import Config
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.model.lvs import Protocol, ServiceKey
@@ -172,9 +173,9 @@ def test_the_quorum_the_snapshot_and_the_metrics_have_the_configured_weights() -
     (virtual,) = director.balancer.virtual_servers()
     assert director.in_kernel() == [50, 50, 5]
     assert virtual.alive_weight == 15
-    assert virtual.metrics(None, {}).weight == "5 5 5"
+    assert pool_metrics(virtual, None, {}).weight == "5 5 5"
     wanted = director.balancer.wanted()
-    snapshot = virtual.snapshot(director.kernel.dump(wanted), wanted)
+    snapshot = take_snapshot(virtual, director.kernel.dump(wanted), wanted)
     assert snapshot.drift == ()
     assert [(real.weight, real.slow_start_percent) for real in snapshot.real_servers] == [(5, None), (5, None), (5, 10)]
 

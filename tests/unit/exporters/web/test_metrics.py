@@ -104,7 +104,7 @@ def test_a_histogram_in_seconds() -> None:
 
 
 def test_the_manual_names_metrics_that_exist() -> None:
-    manual = (Path(__file__).parents[3] / "docs/monitoring.md").read_text()
+    manual = (Path(__file__).parents[4] / "docs/monitoring.md").read_text()
     names = {line.split()[2] for line in complete_text().splitlines() if line.startswith("# TYPE ")}
     named = set(re.findall(r"`((?:keepalived|pyvrrp)_\w*[a-z])`", manual))
     assert len(named) > 5

@@ -13,6 +13,7 @@ from pyvrrp.cli import failover
 from pyvrrp.cli.failover import check_successor
 from pyvrrp.cli.state_status import takeover_status_of
 from pyvrrp.config import load
+from pyvrrp.core.lvs.virtual_server_status import health_report
 from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
 from pyvrrp.extensions.peers.other_directors import OtherDirectors
 from pyvrrp.extensions.peers.pair import Pair
@@ -116,7 +117,7 @@ def director(
     config = apply_drain(load(source(text + "}\n")).config, drained)
     (pool,) = Driver(config, table={}).balancer.virtual_servers()
     own, results = ThisDirector(), " ".join(str(int(kind != "down")) for kind in kinds.values())
-    messages = own.describe_settings(config) | own.describe_servers([[*pool.health[:2], results]])
+    messages = own.describe_settings(config) | own.describe_servers([[*health_report(pool)[:2], results]])
     messages |= own.describe_pools({pool.name: "serving" if "1" in results else "lost"})
     return own, messages | own.describe_instances([state(state=role, addresses=[{"address": vip}], **changes)], 0)
 

@@ -19,7 +19,8 @@ from tests.unit.tools.simulate.helpers.stage import config, instance
 def verdicts(name: str, *instances: VrrpInstance, interface: str = "") -> list[tuple[str, str | None]]:
     validator = Validator(config(*instances))
     seen = [(frame.at, decode(frame.data)) for frame in read((CAPTURES / f"{name}.pcap").read_bytes())]
-    return [validator.check(at, interface, packet) for at, packet in seen if isinstance(packet, Advert)]
+    judged = [(validator.examine(at, interface, packet), packet) for at, packet in seen if isinstance(packet, Advert)]
+    return [(verdict.instance, verdict.explain(interface, packet)) for verdict, packet in judged]
 
 
 def ours(number: int, **more: Any) -> VrrpInstance:

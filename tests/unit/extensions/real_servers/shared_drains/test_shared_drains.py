@@ -12,6 +12,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from pyvrrp.core.lvs import virtual_server_status
 from pyvrrp.core.lvs.drain_orders import MAX_ORDERS, NOT_CONFIGURED
 from pyvrrp.core.lvs.snapshot import DrainOrder
 from pyvrrp.daemon.commands.table import COMMANDS
@@ -53,7 +54,9 @@ def message(**changes: object) -> str:
 def health_report(config: Config) -> str:
     """The answer of a checkers worker whose servers are all up."""
     balancer = Driver(config, table={}).balancer
-    return json.dumps({"virtual_servers": [virtual.health for virtual in balancer.virtual_servers()]})
+    return json.dumps(
+        {"virtual_servers": [virtual_server_status.health_report(virtual) for virtual in balancer.virtual_servers()]}
+    )
 
 
 class SavingSupervisor:
@@ -320,7 +323,7 @@ def test_the_release_before_keeps_the_drains_after_a_downgrade(tmp_path: Path) -
     (tmp_path / "pool.conf").write_text(pool())
     program = """
 import pyvrrp.api
-from pyvrrp.supervision.reload.overrides import with_overrides
+from pyvrrp.daemon.reload.overrides import with_overrides
 from pyvrrp.supervision.reload.overrides_file import Overrides
 config = with_overrides(pyvrrp.api.read_config("pool.conf"), Overrides("state").values, lambda *_: None)
 print(pyvrrp.__version__, *(real.endpoint for real in config.virtual_servers[0].real_servers if real.drained))
