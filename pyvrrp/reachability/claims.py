@@ -43,14 +43,14 @@ def claim(vips: Sequence[Vip], *, virtual: Collection[Address], is_urgent: bool)
     left_out = []
     with closing(PacketSocket(protocol=SEND_ONLY)) as line, closing(ArpPace(vips[0].arp_limits)) as pace:
         for vip in vips:
-            way = machine.way_to(vip)
+            access = machine.access_to(vip)
             gateway = default_gateway(vip.address.ip)
             mac = line.mac(vip.device)
-            if gateway is None or gateway.address in virtual or gateway.device not in (way.device, vip.device):
+            if gateway is None or gateway.address in virtual or gateway.device not in (access.device, vip.device):
                 continue
-            if mac is None or not way.has_arp:
+            if mac is None or not access.has_arp:
                 continue
-            if not _wait_for_turn(pace, way.device, vip.address.version, end, is_urgent=is_urgent):
+            if not _wait_for_turn(pace, access.device, vip.address.version, end, is_urgent=is_urgent):
                 left_out.append(vip)
             elif _is_here(vip):
                 line.try_send(vip.device, neighbors.question(mac, gateway.address, vip.address.ip))

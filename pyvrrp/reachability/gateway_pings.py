@@ -27,7 +27,7 @@ from pyvrrp.reachability.answers import ARP_LIMIT, Vip
 from pyvrrp.reachability.deliveries import PING_TTL, PINGS_FROM_VIP, Evidence, GatewayAnswer, Hop, Ping, parse_mac
 from pyvrrp.reachability.direct import Direct
 from pyvrrp.reachability.turns import Turns
-from pyvrrp.reachability.vips import TIMEOUT_SECONDS, Machine, Way
+from pyvrrp.reachability.vips import TIMEOUT_SECONDS, Machine, VipAccess
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.frames import is_virtual_mac
 from pyvrrp.wire.probes import ACK, SYN, Path, Segment
@@ -59,8 +59,8 @@ def ask_gateways(questions: Sequence[Question], *, virtual: Collection[Address] 
     machine = Machine(all_vips)
     targets = []
     for question in questions:
-        way = machine.way_to(question.vip)
-        targets.append(_Target(question, way, _find_gateway(question, way, all_vips)))
+        access = machine.access_to(question.vip)
+        targets.append(_Target(question, access, _find_gateway(question, access, all_vips)))
     _leave_out_surplus(_with_gateway(targets))
     if _with_gateway(targets):
         try:
@@ -77,18 +77,18 @@ class _Target:
     """One VIP, and what is known about it so far."""
 
     question: Question
-    way: Way
+    access: VipAccess
     answer: GatewayAnswer
 
     @property
     def gateway(self) -> tuple[str, str]:
         """The device and the address."""
-        return self.way.device, self.answer.gateway
+        return self.access.device, self.answer.gateway
 
     @property
     def own_address(self) -> Address:
-        assert self.way.source is not None
-        return self.way.source.ip
+        assert self.access.source is not None
+        return self.access.source.ip
 
     def leave_out(self, doubt: str) -> None:
         self.answer = _not_asked(self.question, doubt)
@@ -102,25 +102,25 @@ def _not_asked(question: Question, doubt: str) -> GatewayAnswer:
     return GatewayAnswer(vip=str(question.vip.address.ip), doubt=doubt)
 
 
-def _find_gateway(question: Question, way: Way, all_vips: Collection[Address]) -> GatewayAnswer:
+def _find_gateway(question: Question, access: VipAccess, all_vips: Collection[Address]) -> GatewayAnswer:
     """Return an answer that has only the gateway, or the reason why none can be asked."""
     vip, earlier = question.vip, question.earlier
     address = vip.address.ip
     if earlier is not None and not earlier.gateway:
         return earlier
-    if not way.has_arp:
+    if not access.has_arp:
         return _not_asked(question, f"the VIP is on {vip.device}, which has no neighbors")
-    if way.source is None or way.source_device != way.device:
-        return _not_asked(question, f"this director has no IPv{address.version} address of its own on {way.device}")
-    if vip.is_here and address not in way.local:
+    if access.source is None or access.source_device != access.device:
+        return _not_asked(question, f"this director has no IPv{address.version} address of its own on {access.device}")
+    if vip.is_here and address not in access.local:
         return _not_asked(question, "this director no longer has the VIP")
     if earlier is not None:
         return GatewayAnswer(vip=str(address), gateway=earlier.gateway, gateway_mac=earlier.gateway_mac)
-    found = default_gateway(address if vip.is_here else way.source.ip)
+    found = default_gateway(address if vip.is_here else access.source.ip)
     if found is None or found.address in all_vips:
         return _not_asked(question, f"this director has no default gateway for IPv{address.version}")
-    if found.device not in (way.device, vip.device):
-        return _not_asked(question, f"the default gateway is on {found.device}, but the VIP is on {way.device}")
+    if found.device not in (access.device, vip.device):
+        return _not_asked(question, f"the default gateway is on {found.device}, but the VIP is on {access.device}")
     return GatewayAnswer(vip=str(address), gateway=str(found.address))
 
 
@@ -130,7 +130,7 @@ def _leave_out_surplus(targets: Sequence[_Target]) -> None:
     count = 0
     for target in targets:
         vip = target.question.vip
-        limit = vip.arp_limits.key(target.way.device, vip.address.version)
+        limit = vip.arp_limits.key(target.access.device, vip.address.version)
         if vip.arp_limits.interval(limit) and target.gateway in gateways:
             target.leave_out("the configuration limits ARP or neighbor discovery, so only one VIP is tested")
         elif count == MAX_VIPS:
@@ -189,7 +189,7 @@ def _own_macs(target: _Target, macs: Mapping[str, bytes]) -> set[bytes]:
     if vip.is_here:
         return own
     # All directors have a virtual MAC address, and a switch may flood the frames for it.
-    shared = {macs.get(vip.device)} - {macs.get(target.way.device)}
+    shared = {macs.get(vip.device)} - {macs.get(target.access.device)}
     return {mac for mac in own - shared if not is_virtual_mac(mac)}
 
 
@@ -198,7 +198,7 @@ class _Probe:
 
     def __init__(self, target: _Target, line: _Line) -> None:
         self._vip = target.question.vip
-        self._device = target.way.device
+        self._device = target.access.device
         self._own_address = target.own_address
         self._gateway = replace(target.answer, is_master=self._vip.is_here)
         self._gateway_mac = parse_mac(target.answer.gateway_mac)

@@ -27,7 +27,7 @@ from pyvrrp.kernel.route_lookups import Packet, next_hops
 from pyvrrp.net import Address, family
 from pyvrrp.reachability.answers import Vip
 from pyvrrp.reachability.deliveries import parse_mac
-from pyvrrp.reachability.vips import Machine, Way
+from pyvrrp.reachability.vips import Machine, VipAccess
 from pyvrrp.wire import neighbors, probes
 
 _MAX_SIDES: Final = 8
@@ -57,9 +57,9 @@ class HopAnswer:
 
 def has_default_route(vips: Sequence[Vip], virtual: Collection[Address]) -> bool:
     """Whether this master has a route to the Internet for the clients of these VIPs. Raises KernelError."""
-    for vip, way in _sides(vips, virtual):
-        assert way.source is not None
-        client = next((host for host in way.source.network.hosts() if host not in way.local), None)
+    for vip, access in _sides(vips, virtual):
+        assert access.source is not None
+        client = next((host for host in access.source.network.hosts() if host not in access.local), None)
         if client is None:
             continue
         try:
@@ -85,15 +85,15 @@ def ask_master(
     port = _FIRST_DYNAMIC_PORT + int.from_bytes(os.urandom(2)) % (65536 - _FIRST_DYNAMIC_PORT)
     token, was_asked = os.urandom(8), False
     with closing(PacketSocket(_answer_filter(version), is_filter_optional=True)) as line:
-        for vip, way in sides:
-            assert way.source is not None
-            own_address, own_mac = way.source.ip, line.mac(way.device)
+        for vip, access in sides:
+            assert access.source is not None
+            own_address, own_mac = access.source.ip, line.mac(access.device)
             if own_mac is None:
                 continue
-            near = _near_targets(way, [other for _, other in sides], virtual)
+            near = _near_targets(access, [other for _, other in sides], virtual)
             for target in [_FAR_AWAY[version], *near] if with_default_route else near:
                 path = probes.Path(own_mac, parse_mac(macs[vip.address.ip]), own_address, target)
-                was_asked |= line.try_send(way.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, token, ttl=1))
+                was_asked |= line.try_send(access.device, probes.udp_frame(path, port, _TRACEROUTE_PORT, token, ttl=1))
         frames = _receive(line)
     decoded = filter(None, map(probes.decode_router_error, frames))
     errors = [e for e in decoded if (e.original.source_port, e.original.target_port) == (port, _TRACEROUTE_PORT)]
@@ -103,30 +103,30 @@ def ask_master(
         was_asked=was_asked,
         forwards=was_routed or any(error.has_expired for error in errors),
         has_default_route=any(far) if far else None,
-        may_be_filtered=not (errors or was_routed) and not any(_can_send_error(vip, way) for vip, way in sides),
+        may_be_filtered=not (errors or was_routed) and not any(_can_send_error(vip, access) for vip, access in sides),
     )
 
 
-def _near_targets(way: Way, all_ways: Sequence[Way], virtual: Collection[Address]) -> list[Address]:
+def _near_targets(access: VipAccess, all_accesses: Sequence[VipAccess], virtual: Collection[Address]) -> list[Address]:
     """Return addresses to which the master has a route, even without a default route.
 
     The source of the probe is only the last resort, because switches can drop a packet to its sender as an attack.
     """
-    assert way.source is not None
-    hosts = (host for host in way.source.network.hosts() if host not in way.local and host not in virtual)
-    own = (other.source.ip for other in all_ways if other.source is not None and other.source != way.source)
+    assert access.source is not None
+    hosts = (host for host in access.source.network.hosts() if host not in access.local and host not in virtual)
+    own = (other.source.ip for other in all_accesses if other.source is not None and other.source != access.source)
     on_other_side = islice((address for address in own if not address.is_link_local), 1)
-    return [*islice(hosts, _NEIGHBORS), *on_other_side] or [way.source.ip]
+    return [*islice(hosts, _NEIGHBORS), *on_other_side] or [access.source.ip]
 
 
-def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip, Way]]:
+def _sides(vips: Sequence[Vip], virtual: Collection[Address]) -> list[tuple[Vip, VipAccess]]:
     """Return one VIP for each interface on which this director has an address of its own."""
     machine = Machine(virtual)
-    sides: dict[str, tuple[Vip, Way]] = {}
+    sides: dict[str, tuple[Vip, VipAccess]] = {}
     for vip in vips:
-        way = machine.way_to(replace(vip, is_here=False))
-        if way.has_arp and way.source is not None and way.source_device == way.device:
-            sides.setdefault(way.device, (vip, way))
+        access = machine.access_to(replace(vip, is_here=False))
+        if access.has_arp and access.source is not None and access.source_device == access.device:
+            sides.setdefault(access.device, (vip, access))
         if len(sides) == _MAX_SIDES:
             break
     return list(sides.values())
@@ -156,17 +156,17 @@ def _receive(line: PacketSocket) -> list[bytes]:
     return frames
 
 
-def _can_send_error(vip: Vip, way: Way) -> bool:
+def _can_send_error(vip: Vip, access: VipAccess) -> bool:
     """Whether the firewall of this director lets "time exceeded" out. The master probably has the same rules.
 
     The message quotes no packet, so the master ignores it.
     """
     address = vip.address.ip
-    if address in way.local:
+    if address in access.local:
         return False  # as during a drain: the message would not leave this machine
     try:
         with socket.socket(family(address), socket.SOCK_RAW | socket.SOCK_NONBLOCK, _ICMP[address.version]) as line:
-            line.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, way.device.encode())
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, access.device.encode())
             line.sendto(probes.empty_time_exceeded(address.version), (str(address), 0))
     except OSError:  # EPERM if a rule drops it
         return False

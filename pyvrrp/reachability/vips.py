@@ -63,15 +63,15 @@ async def ask_async(
     If the configuration limits ARP, the first VIPs get the first turns, and all together can take some seconds longer.
     """
     machine = Machine({*virtual, *(vip.address.ip for vip in vips)})
-    ways = [machine.way_to(vip) for vip in vips]
+    accesses = [machine.access_to(vip) for vip in vips]
     turns = Turns(next((vip.arp_limits for vip in vips if not vip.is_here), NO_LIMITS))
     direct = None
     if not all(vip.is_here for vip in vips):
         with suppress(OSError):  # no root
-            direct = Direct(list({way.source.ip for way in ways if way.source is not None}), turns)
+            direct = Direct(list({access.source.ip for access in accesses if access.source is not None}), turns)
     try:
         asker = _Asker(direct, turns, timeout, thorough)
-        return await asyncio.gather(*map(asker.ask_vip, vips, ways))
+        return await asyncio.gather(*map(asker.ask_vip, vips, accesses))
     finally:
         turns.close()
         if direct is not None:
@@ -79,7 +79,7 @@ async def ask_async(
 
 
 @frozen(kw_only=True)
-class Way:
+class VipAccess:
     """How this machine reaches a VIP."""
 
     device: str
@@ -114,7 +114,7 @@ class Machine:
                 own.append(ip_interface((entry.address, entry.prefix_length)))
         self._has_ipvs = _has_virtual_servers()
 
-    def way_to(self, vip: Vip) -> Way:
+    def access_to(self, vip: Vip) -> VipAccess:
         address = vip.address.ip
         holder, interface = (rt.main_name(name) or name for name in (vip.device, vip.interface))
         device, found = holder, self._devices.get(holder)
@@ -134,7 +134,7 @@ class Machine:
         elif vip.is_here:
             bind_if = self._vrf_of(holder)
         is_kept = not vip.is_here and address in self._local
-        return Way(
+        return VipAccess(
             device=device,
             has_arp=holder not in self._without_arp,
             source=source,
@@ -174,95 +174,96 @@ class _Asker:
         self._left = MAX_PORTS
         self._connections_left = _MAX_CONNECTIONS
 
-    async def ask_vip(self, vip: Vip, way: Way) -> VipAnswer:
+    async def ask_vip(self, vip: Vip, access: VipAccess) -> VipAnswer:
         allowed, self._left = self._left, max(0, self._left - len(vip.ports))
         why_not = f"more than {MAX_PORTS} ports"
         address = vip.address.ip
-        source = None if way.source is None else way.source.ip
-        mac = None if vip.is_here or self._direct is None else self._direct.mac(way.device)
+        source = None if access.source is None else access.source.ip
+        mac = None if vip.is_here or self._direct is None else self._direct.mac(access.device)
         owners, paths = None, []
         if self._direct is not None and mac is not None:
-            sender = source if way.source_device == way.device else None
+            sender = source if access.source_device == access.device else None
             async with self._slots:
-                owners = await self._direct.owners(way.device, mac, sender, address, self._timeout)
+                owners = await self._direct.owners(access.device, mac, sender, address, self._timeout)
             targets = owners or []
             if owners is None:
                 self._limited.add(address)
                 # A new master can use up the limit for many seconds, but its announcements show where clients go.
-                announcer = self._turns.pace.announcer(way.device, address)
+                announcer = self._turns.pace.announcer(access.device, address)
                 if announcer is None:
                     allowed, why_not = 0, ARP_LIMIT
                 else:
                     targets = [announcer]
             paths = [Path(mac, target, source, address) for target in targets[:_MAX_OWNERS] if source is not None]
-        answers = await asyncio.gather(*(self._ask_port(vip, way, paths, port) for port in vip.ports[:allowed]))
+        answers = await asyncio.gather(*(self._ask_port(vip, access, paths, port) for port in vip.ports[:allowed]))
         answers += [PortAnswer(port, Result.NOT_ASKED, why_not) for port in vip.ports[allowed:]]
-        macs = None if owners is None or not (owners or way.has_arp) else tuple(owner.hex(":") for owner in owners)
+        macs = None if owners is None or not (owners or access.has_arp) else tuple(owner.hex(":") for owner in owners)
         is_limited = address in self._limited
         return VipAnswer(
-            vip=vip, source=source, device=way.device, macs=macs, ports=tuple(answers), is_limited=is_limited
+            vip=vip, source=source, device=access.device, macs=macs, ports=tuple(answers), is_limited=is_limited
         )
 
-    async def _may_open_socket(self, vip: Vip, way: Way, paths: list[Path]) -> bool:
+    async def _may_open_socket(self, vip: Vip, access: VipAccess, paths: list[Path]) -> bool:
         """Wait for a turn if a socket makes the kernel ask for the VIP, and the master answer."""
         address = vip.address.ip
-        is_neighbor = bool(paths) or (way.source is not None and address in way.source.network)
+        is_neighbor = bool(paths) or (access.source is not None and address in access.source.network)
         if vip.is_here or not is_neighbor:
             return True
         if address in self._limited:
             return False
         if address not in self._socket_turns:
-            turn = self._turns.wait(way.source_device, address, packets=1 if paths else KERNEL_REQUESTS)
+            turn = self._turns.wait(access.source_device, address, packets=1 if paths else KERNEL_REQUESTS)
             self._socket_turns[address] = asyncio.ensure_future(turn)
         if not await self._socket_turns[address]:
             self._limited.add(address)
         return address not in self._limited
 
-    async def _ask_port(self, vip: Vip, way: Way, paths: list[Path], port: Port) -> PortAnswer:
-        if reason := self._why_not(vip, way, port):
+    async def _ask_port(self, vip: Vip, access: VipAccess, paths: list[Path], port: Port) -> PortAnswer:
+        if reason := self._why_not(vip, access, port):
             return PortAnswer(port, Result.NOT_ASKED, reason)
         async with self._slots:
-            answer = await self._combine(vip, way, paths, port)
-        reason = _why_no_proof(vip, way, answer)
+            answer = await self._combine(vip, access, paths, port)
+        reason = _why_no_proof(vip, access, answer)
         return PortAnswer(port, Result.NOT_ASKED, reason) if reason else answer
 
-    async def _combine(self, vip: Vip, way: Way, paths: list[Path], port: Port) -> PortAnswer:
+    async def _combine(self, vip: Vip, access: VipAccess, paths: list[Path], port: Port) -> PortAnswer:
         """Frames go where those of a new client go, so their result counts. A socket follows routes, and shows how
         the program reacts to a connection."""
         seen = None
         if self._direct is not None and paths:
-            is_balanced = port.is_virtual_server or way.has_ipvs
+            is_balanced = port.is_virtual_server or access.has_ipvs
             probe = partial(
                 self._direct.ask_port,
-                way.device,
+                access.device,
                 port=port,
                 seconds=self._timeout,
                 is_balanced=is_balanced,
-                vrf=way.vrf,
+                vrf=access.vrf,
             )
             # A client can get any of the MAC addresses.
             seen = max(await asyncio.gather(*map(probe, paths)), key=lambda attempt: _BEST_FIRST.index(attempt.result))
             if seen.result is Result.ANSWERED:
-                seen = await self._count_unanswered(vip, way, seen, partial(probe, paths[0], as_one_client=True))
+                seen = await self._count_unanswered(vip, access, seen, partial(probe, paths[0], as_one_client=True))
                 needs_socket = self._thorough and port.protocol == "tcp" and not seen.unanswered
             else:  # a route may lead to a VIP that is no neighbor
-                needs_socket = not way.has_arp or way.source_device != way.device
+                needs_socket = not access.has_arp or access.source_device != access.device
             if not needs_socket:
                 return seen
-        obstacle = way.obstacle
-        if way.has_ipvs and (paths or port.is_virtual_server):  # with a firewall mark, any port can be a virtual server
+        obstacle = access.obstacle
+        # With a firewall mark, any port can be a virtual server.
+        if access.has_ipvs and (paths or port.is_virtual_server):
             obstacle = obstacle or "the IPVS table of this machine would take the connection"
         if obstacle:
             return seen or PortAnswer(port, Result.NOT_ASKED, obstacle)
-        if not await self._may_open_socket(vip, way, paths):
+        if not await self._may_open_socket(vip, access, paths):
             return seen or PortAnswer(port, Result.NOT_ASKED, ARP_LIMIT)
-        answer = await sockets.ask_port(port, self._options(vip, way, port), watch=self._thorough)
+        answer = await sockets.ask_port(port, self._options(vip, access, port), watch=self._thorough)
         if seen is not None and seen.is_partial:  # one more connection does not complete the test
             answer = replace(answer, detail=seen.detail, is_partial=True)
         return answer if seen is None or answer.result is Result.ANSWERED else seen
 
     async def _count_unanswered(
-        self, vip: Vip, way: Way, answer: PortAnswer, connect: Callable[[], Awaitable[PortAnswer]]
+        self, vip: Vip, access: VipAccess, answer: PortAnswer, connect: Callable[[], Awaitable[PortAnswer]]
     ) -> PortAnswer:
         """One answer of a virtual server shows only that one of its real servers works."""
         port = answer.port
@@ -272,11 +273,12 @@ class _Asker:
             return _as_partial(answer, "it sends only one SIP request")
         if port.connections > self._connections_left:
             return _as_partial(answer, "there are too many ports. Name this one with --port")
-        if any(server in way.local for server in port.tunnel_servers):  # this machine does not answer its own address
+        # This machine does not answer its own address.
+        if any(server in access.local for server in port.tunnel_servers):
             return answer
         self._connections_left -= port.connections
         results = await asyncio.gather(*(connect() for _ in range(port.connections)))
-        failed = [result for result in results if result.result in _FAILURES and not _why_no_proof(vip, way, result)]
+        failed = [result for result in results if result.result in _FAILURES and not _why_no_proof(vip, access, result)]
         if not failed:
             return _as_partial(answer, port.why_partial) if port.why_partial else answer
         were_refused = all(result.result is Result.REFUSED for result in failed)
@@ -284,22 +286,22 @@ class _Asker:
         sender = next((result.sender for result in failed if result.sender is not None), None)
         return replace(answer, detail=detail, sender=sender, unanswered=len(failed))
 
-    def _why_not(self, vip: Vip, way: Way, port: Port) -> str:
+    def _why_not(self, vip: Vip, access: VipAccess, port: Port) -> str:
         if port.number == 0:
             return "the virtual server is for all ports"
         if not port.has_request and not (self._thorough and port.protocol == "udp"):
             return sockets.NO_QUESTION
         if vip.is_here and port.is_virtual_server:
             return "a virtual server must be tested from another machine"
-        if way.source is None and not vip.is_here:
-            return f"this machine has no IPv{vip.address.version} address on {way.device}"
+        if access.source is None and not vip.is_here:
+            return f"this machine has no IPv{vip.address.version} address on {access.device}"
         return ""
 
-    def _options(self, vip: Vip, way: Way, port: Port) -> ConnectOptions:
+    def _options(self, vip: Vip, access: VipAccess, port: Port) -> ConnectOptions:
         return ConnectOptions(
             target=Endpoint(vip.address.ip, port.number),
-            bindto=None if way.source is None else Endpoint(way.source.ip, 0),
-            bind_if=way.bind_if,
+            bindto=None if access.source is None else Endpoint(access.source.ip, 0),
+            bind_if=access.bind_if,
             connect_timeout=int(self._timeout * SECOND),
         )
 
@@ -308,17 +310,17 @@ def _as_partial(answer: PortAnswer, reason: str) -> PortAnswer:
     return replace(answer, detail=f"{PARTLY_TESTED}: {reason}", is_partial=True)
 
 
-def _why_no_proof(vip: Vip, way: Way, answer: PortAnswer) -> str:
+def _why_no_proof(vip: Vip, access: VipAccess, answer: PortAnswer) -> str:
     """Why this failure is caused by the place of this machine in the network; empty if clients see it too."""
-    if answer.result is Result.SILENT and not vip.is_here and way.source_device != way.device:
-        return f"this machine has no IPv{vip.address.version} address on {way.device}"
-    if answer.sender is None or way.source is None:
+    if answer.result is Result.SILENT and not vip.is_here and access.source_device != access.device:
+        return f"this machine has no IPv{vip.address.version} address on {access.device}"
+    if answer.sender is None or access.source is None:
         return ""
     if answer.sender in answer.port.nat_servers:
-        is_neighbor = answer.sender in way.source.network
+        is_neighbor = answer.sender in access.source.network
         return f"the real server {answer.sender} is in this network, and answers directly" if is_neighbor else ""
     network = vip.address.network
-    is_outside = network.num_addresses > 1 and vip.address.ip not in way.source.network
+    is_outside = network.num_addresses > 1 and vip.address.ip not in access.source.network
     if is_outside and (answer.port.is_dns or answer.port.is_sip):
         return f"this machine is not in {network}, and gets the answer from {answer.sender}"
     return ""

@@ -29,7 +29,7 @@ _DNS_PORT: Final = 53
 _FIRST_UNPRIVILEGED_PORT: Final = 1024
 
 
-class Gateway(IntEnum):
+class GatewayLikelihood(IntEnum):
     """Whether an instance is the gateway of its clients."""
 
     NO = 0
@@ -45,12 +45,12 @@ class Gateway(IntEnum):
 
 def find_gateways(
     config: Config, devices: Collection[str], listeners: Callable[[], Iterable[Listener]]
-) -> dict[str, Gateway]:
+) -> dict[str, GatewayLikelihood]:
     """Return the answer for each instance by its name. This is the one rule for the daemon and for all commands.
 
     `devices` and `listeners` are those of this machine. Most configurations do not need the latter.
     """
-    default = Gateway.UNLIKELY if _has_two_sides(config.vrrp_instances) else Gateway.NO
+    default = GatewayLikelihood.UNLIKELY if _has_two_sides(config.vrrp_instances) else GatewayLikelihood.NO
     found = {instance.name: default for instance in config.vrrp_instances}
     may_be_proxy = bool(config.virtual_servers) or any(map(is_guest_bridge, devices))
     candidates = [] if may_be_proxy else [group for group in config.failover_groups if not _tracks_program(group)]
@@ -58,24 +58,24 @@ def find_gateways(
         services = _Services(config, devices, listeners())
         for group in candidates:
             if services.listen_on(group):
-                answer = Gateway.MAYBE
+                answer = GatewayLikelihood.MAYBE
             else:
-                answer = Gateway.YES if _has_two_sides(group.members) else Gateway.ONE_SIDE
+                answer = GatewayLikelihood.YES if _has_two_sides(group.members) else GatewayLikelihood.ONE_SIDE
             found |= dict.fromkeys(group.member_names, answer)
     for group in config.failover_groups:
         if any(map(has_uplink, group.members)) or _has_only_link_local_vips(group):
-            found |= dict.fromkeys(group.member_names, Gateway.YES)
+            found |= dict.fromkeys(group.member_names, GatewayLikelihood.YES)
     return found
 
 
-def read_gateways(config: Config) -> dict[str, Gateway]:
+def read_gateways(config: Config) -> dict[str, GatewayLikelihood]:
     """Return the result of `find_gateways` for the current network namespace. This reads no file."""
     from pyvrrp.kernel.listeners import read_sockets  # `pyvrrp check` does not need it
 
     with suppress(OSError):
         devices = [name for _, name in socket.if_nameindex()]
         return find_gateways(config, devices, lambda: read_sockets().by_inode.values())
-    return {instance.name: Gateway.NO for instance in config.vrrp_instances}
+    return {instance.name: GatewayLikelihood.NO for instance in config.vrrp_instances}
 
 
 class _Services:

@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 
 @frozen(kw_only=True)
-class InstanceWish:
+class DesiredInstance:
     """The desired state of an instance in the cloud."""
 
     name: str
@@ -44,8 +44,8 @@ class InstanceWish:
 
 
 @frozen(kw_only=True)
-class Wish:
-    instances: tuple[InstanceWish, ...]
+class DesiredInstances:
+    instances: tuple[DesiredInstance, ...]
 
 
 # ---- The supervisor's side.
@@ -80,17 +80,17 @@ class CloudProcess(StateFollower):
             self.stop()
         self.status_changed()
 
-    def privileges(self, desired: Wish) -> frozenset[str]:
+    def privileges(self, desired: DesiredInstances) -> frozenset[str]:
         """The token files. The helper reads them before it drops its privileges."""
         return self._files
 
-    def desired(self, status: dict[str, Any] | None) -> Wish | None:
+    def desired(self, status: dict[str, Any] | None) -> DesiredInstances | None:
         instances = self._desired_instances(
             {instance["name"]: instance for instance in status["instances"]} if status else {}
         )
-        return Wish(instances=instances) if instances else None
+        return DesiredInstances(instances=instances) if instances else None
 
-    def _desired_instances(self, states: dict[str, dict[str, Any]]) -> tuple[InstanceWish, ...]:
+    def _desired_instances(self, states: dict[str, dict[str, Any]]) -> tuple[DesiredInstance, ...]:
         return tuple(
             _desired_instance(instance, instance.cloud, states.get(instance.name, {}))
             for instance in self._config.vrrp_instances
@@ -106,9 +106,9 @@ class CloudProcess(StateFollower):
             self.happened(Level.ERROR, snapshot.instance, text, snapshot.reason)
 
 
-def _desired_instance(instance: VrrpInstance, cloud: Cloud, status: dict[str, Any]) -> InstanceWish:
+def _desired_instance(instance: VrrpInstance, cloud: Cloud, status: dict[str, Any]) -> DesiredInstance:
     master = status.get("state") == "MASTER"
-    return InstanceWish(
+    return DesiredInstance(
         name=instance.name,
         cloud=cloud,
         addresses=tuple((str(address), device) for address, device in instance.cloud_addresses),

@@ -1,6 +1,6 @@
 """Keeps the VIPs of a MASTER with this machine in a cloud: python -m pyvrrp.extensions.cloud.program
 
-The supervisor sends frames with the desired state of all instances (`Wish`). For each address, one task polls the cloud
+The supervisor sends frames with `DesiredInstances`. For each address, one task polls the cloud
 and reconciles it. So each failure is retried, and an address that a late request of another director has moved comes
 back. The first frame names the files with tokens. The process reads them, and drops its privileges.
 """
@@ -18,7 +18,7 @@ from math import inf
 from time import monotonic
 from typing import Final
 
-from pyvrrp.extensions.cloud import InstanceWish, Wish
+from pyvrrp.extensions.cloud import DesiredInstance, DesiredInstances
 from pyvrrp.extensions.cloud.provider import CloudError, Provider, provider, tls
 from pyvrrp.model.clouds import Cloud
 from pyvrrp.observe.codec import from_json
@@ -144,19 +144,19 @@ class Keeper:
 
 class Keepers:
     def __init__(self) -> None:
-        self._desired: dict[str, InstanceWish] = {}
+        self._desired: dict[str, DesiredInstance] = {}
         self._keepers: dict[str, list[Keeper]] = {}
         self._clouds: dict[Cloud, Provider] = {}
         self._reported: dict[tuple[str, str], tuple[CloudState, str]] = {}
         self._updated = asyncio.Event()
 
-    def prepare(self, desired: Wish) -> None:
+    def prepare(self, desired: DesiredInstances) -> None:
         """Read all files for which this process needs its privileges."""
         tls()
         for instance in desired.instances:
             self._cloud(instance)
 
-    def update(self, desired: Wish) -> None:
+    def update(self, desired: DesiredInstances) -> None:
         wanted = {instance.name: instance for instance in desired.instances}
         for name in self._keepers.keys() - wanted.keys():
             self._stop(name)
@@ -175,7 +175,7 @@ class Keepers:
         self._desired = wanted
         self._updated.set()
 
-    def _start(self, desired: InstanceWish) -> None:
+    def _start(self, desired: DesiredInstance) -> None:
         def say(address: str, state: CloudState, reason: str) -> None:
             """Report each change to the supervisor."""
             if self._reported.get((desired.name, address)) != (state, reason):
@@ -194,7 +194,7 @@ class Keepers:
         for keeper in self._keepers.pop(name, ()):
             keeper.stop()
 
-    def _cloud(self, desired: InstanceWish) -> Provider:
+    def _cloud(self, desired: DesiredInstance) -> Provider:
         if desired.cloud not in self._clouds:
             self._clouds[desired.cloud] = provider(desired.cloud)
         return self._clouds[desired.cloud]
@@ -222,12 +222,12 @@ async def _main() -> None:
     keepers = Keepers()
     if (first := await anext(supervisor, None)) is None:  # the daemon has stopped meanwhile
         return
-    desired = from_json(Wish, json.loads(first))
+    desired = from_json(DesiredInstances, json.loads(first))
     keepers.prepare(desired)
     become_nobody()
     keepers.update(desired)
     async for frame in supervisor:
-        keepers.update(from_json(Wish, json.loads(frame)))
+        keepers.update(from_json(DesiredInstances, json.loads(frame)))
 
 
 if __name__ == "__main__":

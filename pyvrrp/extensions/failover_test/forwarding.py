@@ -16,7 +16,7 @@ from pyvrrp.data_classes import frozen
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.reachability.next_hop import HopAnswer, ask_master, has_default_route
 from pyvrrp.runtime.unprivileged import drop_privileges, in_unprivileged_child
-from pyvrrp.site.gateways import Gateway, forwarded_versions, name_versions, read_forwarding, read_gateways
+from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, name_versions, read_forwarding, read_gateways
 
 if TYPE_CHECKING:
     from pyvrrp.extensions.failover_test.new_master import NewMaster
@@ -60,9 +60,9 @@ class ForwardingTest:
         if not versions:
             return
         gateway = read_gateways(self._config)[self._instances[0].name]
-        self._is_gateway = gateway is Gateway.YES
+        self._is_gateway = gateway is GatewayLikelihood.YES
         # The ports of virtual servers show whether the new master forwards what they need.
-        probed_from = Gateway.MAYBE if self._config.virtual_servers else Gateway.UNLIKELY
+        probed_from = GatewayLikelihood.MAYBE if self._config.virtual_servers else GatewayLikelihood.UNLIKELY
         if gateway >= probed_from or not self._has_ports:
             self._versions = versions
         for version in self._versions if self._is_gateway else ():

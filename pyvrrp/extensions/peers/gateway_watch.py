@@ -18,7 +18,7 @@ from pyvrrp.kernel.child import in_child
 from pyvrrp.kernel.sysctl import LinuxSysctls
 from pyvrrp.kernel.throttle import CpuTimer, Throttle
 from pyvrrp.observe.others import MissingForwarding, OtherDirector, OtherInstance
-from pyvrrp.site.gateways import Gateway, forwarded_versions, has_uplink, read_forwarding, read_gateways
+from pyvrrp.site.gateways import GatewayLikelihood, forwarded_versions, has_uplink, read_forwarding, read_gateways
 from pyvrrp.site.master_actions import MasterActions, master_actions
 from pyvrrp.site.script_texts import read_script
 from pyvrrp.time_units import SECOND
@@ -48,7 +48,7 @@ class GatewayWatch:
         self._config: Config | None = None
         self._settings: dict[str, dict[int, str | None]] = {}
         """By instance: the result of `read_forwarding`."""
-        self._gateways: dict[str, Gateway] = {}
+        self._gateways: dict[str, GatewayLikelihood] = {}
         self._actions: dict[str, MasterActions] | None = None
         """What a takeover starts; None until it is needed."""
         self._task: asyncio.Task[None] | None = None
@@ -78,7 +78,7 @@ class GatewayWatch:
         versions = {name: forwarded_versions(settings) for name, settings in self._settings.items()}
         self._gateways = read_gateways(config) if any(versions.values()) else {}
         self.own = {
-            name: OwnForwarding(found, is_gateway=bool(found) and self._gateways[name] is Gateway.YES)
+            name: OwnForwarding(found, is_gateway=bool(found) and self._gateways[name] is GatewayLikelihood.YES)
             for name, found in versions.items()
         }
 
@@ -92,7 +92,7 @@ class GatewayWatch:
         ]
         if missing:
             self._gateways = self._gateways or read_gateways(config)
-            missing = [entry for entry in missing if self._gateways[entry.instance] >= Gateway.MAYBE]
+            missing = [entry for entry in missing if self._gateways[entry.instance] >= GatewayLikelihood.MAYBE]
         if not missing:
             self.missing = ()
         elif self._actions is not None:
@@ -127,7 +127,7 @@ class GatewayWatch:
                 continue
             has_started = ours.state == "MASTER" and now - ours.since > _START_TIME
             may_be_enabled = actions[name].may_start and not has_started and name not in routers
-            is_certain = entry.is_certain and self._gateways[name] is Gateway.YES and not may_be_enabled
+            is_certain = entry.is_certain and self._gateways[name] is GatewayLikelihood.YES and not may_be_enabled
             yield replace(entry, is_certain=is_certain)
 
     async def _read_scripts(self, config: Config) -> None:

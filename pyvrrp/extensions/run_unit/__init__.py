@@ -35,7 +35,7 @@ SHOULD_RUN: Final = "should run, but"
 
 
 @frozen(kw_only=True)
-class UnitWish:
+class DesiredUnit:
     unit: str
     owner: str
     """The instance or sync group with the keyword."""
@@ -46,8 +46,8 @@ class UnitWish:
 
 
 @frozen(kw_only=True)
-class Wish:
-    units: tuple[UnitWish, ...]
+class DesiredUnits:
+    units: tuple[DesiredUnit, ...]
 
 
 # ---- The supervisor's side.
@@ -61,7 +61,7 @@ class UnitsProcess(StateFollower):
         self._owners: dict[str, tuple[str, bool]] = {}
         """For each unit: the instance or sync group with the keyword, and whether it is a sync group."""
         if (left := workers.left(self.name)) is not None:
-            units = from_json(Wish, json.loads(left), lenient=True).units  # another release may have written it
+            units = from_json(DesiredUnits, json.loads(left), lenient=True).units  # another release may have written it
             self._owners = {desired.unit: (desired.owner, False) for desired in units}
         self._configured: set[str] = set()
         """All instances and sync groups of the configuration."""
@@ -106,17 +106,17 @@ class UnitsProcess(StateFollower):
         self._owners = owners
         self.status_changed()
 
-    def undo(self, desired: Wish) -> Wish:
-        return Wish(units=tuple(replace(unit, state="a crash", runs=False) for unit in desired.units))
+    def undo(self, desired: DesiredUnits) -> DesiredUnits:
+        return DesiredUnits(units=tuple(replace(unit, state="a crash", runs=False) for unit in desired.units))
 
-    def desired(self, status: dict[str, Any] | None) -> Wish:
+    def desired(self, status: dict[str, Any] | None) -> DesiredUnits:
         found: dict[str, Any] = status or {"instances": (), "sync_groups": ()}
         instances = {instance["name"]: instance for instance in found["instances"]}
         groups = {group["name"]: group for group in found["sync_groups"]}
         units = []
         for unit, (owner, is_group) in self._owners.items():
             if owner not in self._configured:
-                units.append(UnitWish(unit=unit, owner=owner, state="a reload", runs=False))
+                units.append(DesiredUnit(unit=unit, owner=owner, state="a reload", runs=False))
                 continue
             owner_status = (groups if is_group else instances).get(owner)
             members = (
@@ -126,8 +126,8 @@ class UnitsProcess(StateFollower):
             )
             state = "" if owner_status is None else owner_status["state"]
             runs = None if owner_status is None else _should_run(state, [member for member in members if member])
-            units.append(UnitWish(unit=unit, owner=owner, state=state, runs=runs))
-        return Wish(units=tuple(units))
+            units.append(DesiredUnit(unit=unit, owner=owner, state=state, runs=runs))
+        return DesiredUnits(units=tuple(units))
 
     def reported(self, snapshot: UnitSnapshot) -> None:
         self._states[snapshot.unit] = snapshot

@@ -1,6 +1,6 @@
 """Starts and stops units of systemd: python -m pyvrrp.extensions.run_unit.program
 
-The supervisor sends frames with the units that should run (`Wish`). One task for each unit compares this with systemd:
+The supervisor sends frames with `DesiredUnits`. One task for each unit compares this with systemd:
 after each frame, after each change of the unit, and once a minute. If the supervisor ends, the units are stopped.
 
 A unit that starts others, such as a timer or a socket, is stopped together with what it has started.
@@ -20,7 +20,7 @@ from dbus_fast.errors import DBusFastError
 
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.extensions.run_unit import FINISHED, RUNS, SHOULD_RUN, STOPPED, UnitWish, Wish
+from pyvrrp.extensions.run_unit import FINISHED, RUNS, SHOULD_RUN, STOPPED, DesiredUnit, DesiredUnits
 from pyvrrp.kernel.rights import give_up_all
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.others import UnitPhase
@@ -54,7 +54,7 @@ class Runner:
     def __init__(self, unit: str, systemd: Systemd) -> None:
         self._unit = unit
         self._systemd = systemd
-        self._desired: UnitWish | None = None
+        self._desired: DesiredUnit | None = None
         self._should_run: bool | None = None
         """The last desired state other than "no change"."""
         self.must_stop = False
@@ -74,7 +74,7 @@ class Runner:
         self._reported: UnitSnapshot | None = None
         self._task = asyncio.create_task(self._run())
 
-    def update(self, desired: UnitWish) -> None:
+    def update(self, desired: DesiredUnit) -> None:
         if desired.runs is not None and desired.runs != self._should_run:
             self._backoff, self._start_at, self._asked, self._was_up = 1.0, 0.0, False, False
             self._should_run, self.must_stop, self._has_failed = desired.runs, not desired.runs, False
@@ -256,7 +256,7 @@ async def _main() -> None:
     systemd = Systemd()
     runners = systemd.runners
     async for frame in frames():
-        state = from_json(Wish, json.loads(frame))
+        state = from_json(DesiredUnits, json.loads(frame))
         wanted = {desired.unit: desired for desired in state.units}
         for unit in runners.keys() - wanted.keys():
             if not runners[unit].must_stop:

@@ -15,7 +15,7 @@ from pyvrrp.model.tracked import Tracker, program_name, unit_name
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import OWNER_PRIORITY, Address, Network
 from pyvrrp.sentences import listing
-from pyvrrp.site.gateways import Gateway, find_gateways
+from pyvrrp.site.gateways import GatewayLikelihood, find_gateways
 from pyvrrp.time_units import SECOND, format_seconds
 from pyvrrp.tools.diagnosis.addresses import PRIORITY_MAX
 from pyvrrp.tools.diagnosis.case import Case
@@ -184,7 +184,7 @@ def _sides_of_nat_pools(case: Case) -> Iterator[ConfigProblem]:
 def _forwarded_families(case: Case) -> Iterator[tuple[VrrpInstance, int]]:
     """Yields each instance that may be a gateway, with each of its IP versions that this machine forwards."""
     gateways = find_gateways(case.config, case.host.devices, lambda: case.host.listeners)
-    for instance in (instance for instance in case.instances if gateways[instance.name] is not Gateway.NO):
+    for instance in (instance for instance in case.instances if gateways[instance.name] is not GatewayLikelihood.NO):
         # Excluded VIPs can have the other version.
         families = {instance.family} | {vip.address.version for vip in instance.addresses}
         for family in sorted(families):

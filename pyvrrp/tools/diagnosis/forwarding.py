@@ -8,7 +8,7 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.kernel.forwarding import disabled_sysctl
 from pyvrrp.model.vrrp import VrrpInstance
-from pyvrrp.site.gateways import Gateway, find_gateways, has_uplink
+from pyvrrp.site.gateways import GatewayLikelihood, find_gateways, has_uplink
 from pyvrrp.site.master_actions import master_actions
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
@@ -37,11 +37,11 @@ def gateway_forwarding(case: Case) -> Iterator[ConfigProblem]:
             yield finding("forwarding", message, _EFFECT, command, hint=_ADVICE, is_guess=True)
 
 
-def gateways_of(case: Case) -> dict[str, Gateway]:
+def gateways_of(case: Case) -> dict[str, GatewayLikelihood]:
     return find_gateways(case.config, case.host.devices, lambda: case.host.listeners)
 
 
-def permanent_gateways(case: Case, at_least: Gateway) -> list[VrrpInstance]:
+def permanent_gateways(case: Case, at_least: GatewayLikelihood) -> list[VrrpInstance]:
     """Return the gateways, except those whose scripts switch forwarding on at each takeover."""
     answers = gateways_of(case)
     gateways = [instance for instance in case.instances if answers[instance.name] >= at_least]
@@ -66,5 +66,5 @@ def _probable_gateways(case: Case, version: int) -> list[VrrpInstance]:
     reports = [instance.forwards for other in others for instance in other.instances if instance.forwards]
     if reports and not any(version in forwards for forwards in reports):  # they forward only the other version
         return []
-    gateways = permanent_gateways(case, at_least=Gateway.YES)
+    gateways = permanent_gateways(case, at_least=GatewayLikelihood.YES)
     return [instance for instance in gateways if not (has_uplink(instance) and version == 4)]  # see `internet`

@@ -9,7 +9,7 @@ from typing import Final
 
 from pyvrrp.errors import ConfigProblem
 from pyvrrp.model.real_server import Forwarding
-from pyvrrp.site.gateways import Gateway, has_uplink
+from pyvrrp.site.gateways import GatewayLikelihood, has_uplink
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import SYSCTL_FILE, edit, finding
 from pyvrrp.tools.diagnosis.forwarding import permanent_gateways
@@ -39,7 +39,7 @@ def lost_at_boot(case: Case, setting: str, effect: str) -> Iterator[ConfigProble
 def forwarding_at_boot(case: Case) -> Iterator[ConfigProblem]:
     """Yields only notices, because Docker, firewalld and network managers switch forwarding on, too."""
     versions = {real.endpoint.address.version for real in case.real_servers if real.forwarding is Forwarding.NAT}
-    for instance in permanent_gateways(case, at_least=Gateway.MAYBE):
+    for instance in permanent_gateways(case, at_least=GatewayLikelihood.MAYBE):
         versions |= {vip.address.version for vip in instance.addresses}
     if any(map(has_uplink, case.instances)):
         versions.add(4)

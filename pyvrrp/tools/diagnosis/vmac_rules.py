@@ -16,7 +16,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.sentences import listing
-from pyvrrp.site.gateways import Gateway
+from pyvrrp.site.gateways import GatewayLikelihood
 from pyvrrp.site.master_actions import master_actions
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import finding
@@ -28,7 +28,7 @@ VmacsByParent: TypeAlias = Mapping[str, list[str]]
 _ANY_DEVICE: Final = ""
 
 
-class Way(NamedTuple):
+class DevicePair(NamedTuple):
     """The devices on which a forwarded packet arrives and leaves."""
 
     iifname: str
@@ -46,7 +46,7 @@ class Way(NamedTuple):
 class _Site(NamedTuple):
     """What is known about the instances with `use_vmac`."""
 
-    gateway: Gateway
+    gateway: GatewayLikelihood
     may_start: bool
     """A takeover may start a service, which would show that this is a proxy."""
 
@@ -59,12 +59,12 @@ class ForwardChain:
     chain: Chain
     version: int
 
-    def packet(self, way: Way, state: str = "") -> dict[str, Value]:
-        return {"family": f"ipv{self.version}", **way.properties, **({"state": state} if state else {})}
+    def packet(self, pair: DevicePair, state: str = "") -> dict[str, Value]:
+        return {"family": f"ipv{self.version}", **pair.properties, **({"state": state} if state else {})}
 
-    def decisions(self, way: Way, state: str = "") -> list[Match]:
+    def decisions(self, pair: DevicePair, state: str = "") -> list[Match]:
         """Returns the rules that may accept or drop such a packet. The last one decides if no other one does."""
-        packet = self.firewall.as_seen_by(self.chain, "forward", self.packet(way, state))
+        packet = self.firewall.as_seen_by(self.chain, "forward", self.packet(pair, state))
         return [match for match in self.firewall.trace(self.chain, packet) if match.rule.verdict in ("accept", "drop")]
 
 
@@ -82,8 +82,8 @@ def bypassed_forward_rules(case: Case) -> Iterator[ConfigProblem]:
         for chain in firewall.chains:
             if entries and chain.hook == "forward" and chain.family in ("inet", family):
                 rules = ForwardChain(firewall, chain, version)
-                for named in _named_ways(rules, [*case.host.devices]):
-                    for used in _used_ways(named, entries, exits):
+                for named in _named_pairs(rules, [*case.host.devices]):
+                    for used in _used_pairs(named, entries, exits):
                         yield from _compare(rules, named, used, site)
 
 
@@ -105,13 +105,13 @@ def _used_vmacs(case: Case, version: int) -> tuple[VmacsByParent, VmacsByParent]
     return entries, exits
 
 
-def _named_ways(rules: ForwardChain, devices: list[str]) -> list[Way]:
+def _named_pairs(rules: ForwardChain, devices: list[str]) -> list[DevicePair]:
     """Returns the combinations of existing devices that the rules name."""
-    ways: list[Way] = []
-    for match in rules.decisions(Way(_ANY_DEVICE, _ANY_DEVICE)):
-        entries, exits = (_named_devices(match, key, devices) for key in Way._fields)
-        ways += [Way(*ends) for ends in product(entries, exits) if ends[0] != ends[1]]
-    return list(dict.fromkeys(ways))
+    pairs: list[DevicePair] = []
+    for match in rules.decisions(DevicePair(_ANY_DEVICE, _ANY_DEVICE)):
+        entries, exits = (_named_devices(match, key, devices) for key in DevicePair._fields)
+        pairs += [DevicePair(*ends) for ends in product(entries, exits) if ends[0] != ends[1]]
+    return list(dict.fromkeys(pairs))
 
 
 def _named_devices(match: Match, key: str, devices: list[str]) -> list[str]:
@@ -121,19 +121,19 @@ def _named_devices(match: Match, key: str, devices: list[str]) -> list[str]:
     return [device for device in devices if any(fnmatchcase(device, pattern) for pattern in patterns)]
 
 
-def _used_ways(named: Way, entries: VmacsByParent, exits: VmacsByParent) -> list[Way]:
-    """Returns the ways that the packets take instead."""
+def _used_pairs(named: DevicePair, entries: VmacsByParent, exits: VmacsByParent) -> list[DevicePair]:
+    """Returns the devices that the packets use instead."""
     ends = product(entries.get(named.iifname, [named.iifname]), exits.get(named.oifname, [named.oifname]))
-    return [way for way in map(Way._make, ends) if way != named]
+    return [pair for pair in map(DevicePair._make, ends) if pair != named]
 
 
-def _compare(rules: ForwardChain, named: Way, used: Way, site: _Site) -> Iterator[ConfigProblem]:
+def _compare(rules: ForwardChain, named: DevicePair, used: DevicePair, site: _Site) -> Iterator[ConfigProblem]:
     """On other machines than gateways, the answers usually go to an own address, and so they arrive on the parent."""
     chain = rules.chain
     place = f"chain {chain.name} of table {chain.family} {chain.table}"
     renamed = [f"{vmac} beside {parent}" for parent, vmac in zip(named, used, strict=True) if vmac != parent]
     hint = f"name {listing(renamed)} in the forward rules of both directors"
-    for state in ("new", "established") if site.gateway is not Gateway.NO else ("new",):
+    for state in ("new", "established") if site.gateway is not GatewayLikelihood.NO else ("new",):
         intended, actual = rules.decisions(named, state), rules.decisions(used, state)
         if _missed("accept", intended, actual):
             is_open = state == "new" and all(match.rule.verdict == "accept" for match in intended)
@@ -149,9 +149,9 @@ def _compare(rules: ForwardChain, named: Way, used: Way, site: _Site) -> Iterato
             return
 
 
-def _is_sure(chain: Chain, used: Way, site: _Site) -> bool:
+def _is_sure(chain: Chain, used: DevicePair, site: _Site) -> bool:
     """Whether clients need the rule. Otherwise it may be for containers or a VPN, or just a zone of firewalld."""
-    if site.gateway < Gateway.ONE_SIDE or is_guest_bridge(used.oifname):
+    if site.gateway < GatewayLikelihood.ONE_SIDE or is_guest_bridge(used.oifname):
         return False
     is_usual_on_a_proxy = chain.table == "firewalld" or is_vpn_device(used.oifname)
     return not (is_usual_on_a_proxy and site.may_start)
@@ -169,6 +169,6 @@ def _only_in(matches: Iterable[Match], others: Iterable[Match], verdict: str) ->
     return [match for match in matches if match.rule.verdict == verdict and match.rule not in other_rules]
 
 
-def _depends_on(match: Match, way: Way) -> bool:
-    """Whether the rule is for a device of this way, and not for all others."""
-    return any(condition.key in way.properties and not condition.negated for condition in match.conditions)
+def _depends_on(match: Match, pair: DevicePair) -> bool:
+    """Whether the rule is for a device of this pair, and not for all others."""
+    return any(condition.key in pair.properties and not condition.negated for condition in match.conditions)

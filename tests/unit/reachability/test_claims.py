@@ -35,7 +35,7 @@ class Clock:
 def network(monkeypatch: pytest.MonkeyPatch) -> FakeNetwork:
     made = FakeNetwork(MACS)
     monkeypatch.setattr(claims, "PacketSocket", made.open)
-    monkeypatch.setattr(claims, "Machine", lambda _: Mock(way_to=lambda _: Mock(device="eth0")))
+    monkeypatch.setattr(claims, "Machine", lambda _: Mock(access_to=lambda _: Mock(device="eth0")))
     monkeypatch.setattr(claims, "default_gateway", lambda _: Gateway(GATEWAY, "eth0"))
     monkeypatch.setattr(claims, "_is_here", lambda _: True)
     monkeypatch.setattr(claims, "time", Clock())

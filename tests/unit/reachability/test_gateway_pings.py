@@ -89,8 +89,8 @@ class PingedNetwork:
 @pytest.fixture(params=["192.0.2.", "2001:db8::"], ids=["IPv4", "IPv6"])
 def site(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> PingedNetwork:
     made = PingedNetwork(request.param)
-    way = Mock(device="eth0", source_device="eth0", source=ip_interface(made.own), local=[made.own, made.vip])
-    monkeypatch.setattr(gateway_pings, "Machine", lambda _: Mock(way_to=lambda _: way))
+    access = Mock(device="eth0", source_device="eth0", source=ip_interface(made.own), local=[made.own, made.vip])
+    monkeypatch.setattr(gateway_pings, "Machine", lambda _: Mock(access_to=lambda _: access))
     monkeypatch.setattr(gateway_pings, "PacketSocket", made.network.open)
     monkeypatch.setattr(gateway_pings, "_WAITS_SECONDS", (0, 0, 0))
     monkeypatch.setattr(gateway_pings, "_GAP_SECONDS", 0)

@@ -9,18 +9,18 @@ import pytest
 from pyvrrp.config import load
 from pyvrrp.kernel.forwarding import is_guest_bridge, is_vpn_device
 from pyvrrp.kernel.listeners import Listener
-from pyvrrp.site.gateways import Gateway, find_gateways
+from pyvrrp.site.gateways import GatewayLikelihood, find_gateways
 from tests.topology.helpers.lab import VIP, instance, sync_group
 from tests.unit.config.helpers.files import source
 
-NO, UNLIKELY, MAYBE, ONE_SIDE, YES = Gateway
+NO, UNLIKELY, MAYBE, ONE_SIDE, YES = GatewayLikelihood
 TWO_SIDES = "virtual_ipaddress_excluded {\n198.51.100.100/24 dev eth1\nfe80::1/64\n}"
 OUTSIDE = instance("out", vrid=52, device="eth1", vips=("198.51.100.100/24",))
 PROCESS = "vrrp_track_process p {\nprocess haproxy\n}\n"
 POOL = "virtual_server 192.0.2.100 80 {\nlvs_method DR\nreal_server 192.0.2.5 80 {\n}\n}\n"
 
 
-def answer(text: str, *devices: str, sockets: str = "") -> Gateway:
+def answer(text: str, *devices: str, sockets: str = "") -> GatewayLikelihood:
     """`sockets`: words such as tcp/0.0.0.0/80."""
     words = (socket.split("/") for socket in sockets.split())
     listeners = [Listener(protocol=kind, address=ip_address(address), port=int(port)) for kind, address, port in words]
@@ -44,7 +44,7 @@ def answer(text: str, *devices: str, sockets: str = "") -> Gateway:
     ],
     ids=range(11),
 )
-def test_the_configuration_of_a_gateway(text: str, alone: Gateway, with_docker: Gateway) -> None:
+def test_the_configuration_of_a_gateway(text: str, alone: GatewayLikelihood, with_docker: GatewayLikelihood) -> None:
     assert answer(text) is alone
     assert answer(text, "docker0") is with_docker
 
@@ -64,7 +64,9 @@ def test_the_configuration_of_a_gateway(text: str, alone: Gateway, with_docker: 
         ("tcp/127.0.0.1/25 tcp/192.0.2.1/80 tcp/0.0.0.0/3780", YES, YES),
     ],
 )
-def test_a_program_on_the_vips_may_be_a_proxy(sockets: str, alone: Gateway, beside_a_vpn: Gateway) -> None:
+def test_a_program_on_the_vips_may_be_a_proxy(
+    sockets: str, alone: GatewayLikelihood, beside_a_vpn: GatewayLikelihood
+) -> None:
     assert answer(instance(more=TWO_SIDES), sockets=sockets) is alone
     assert answer(instance(more=TWO_SIDES), "wg0", sockets=sockets) is beside_a_vpn
 

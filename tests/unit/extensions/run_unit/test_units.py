@@ -76,7 +76,7 @@ async def test_an_unexpected_answer_does_not_end_the_care_for_a_unit(
     monkeypatch.setattr(program, "_BUSY_POLL_SECONDS", 0)
     answers: list[tuple[str, ...]] = [("active", ""), ("active",)]
     runner = Runner("dhcpd.service", SimpleNamespace(state=AsyncMock(side_effect=lambda unit: answers.pop())))  # type: ignore[arg-type]
-    runner.update(units.UnitWish(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
+    runner.update(units.DesiredUnit(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
     await eventually(lambda: not answers)
     runner.stop()
     assert states[-1].text == "runs"
@@ -91,7 +91,7 @@ async def test_a_unit_is_not_started_after_the_end() -> None:
         return "active", ""
 
     runner = Runner("dhcpd.service", SimpleNamespace(state=state))  # type: ignore[arg-type]
-    runner.update(units.UnitWish(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
+    runner.update(units.DesiredUnit(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
     for _ in range(10):
         await asyncio.sleep(0)
     assert asked == ["dhcpd.service"]
@@ -119,7 +119,7 @@ async def test_a_failure_counts_until_an_attempt_succeeds(monkeypatch, failure, 
 
     runner = Runner("dhcpd.service", SimpleNamespace(state=state, start=AsyncMock()))
     monkeypatch.setattr(runner.changed, "wait", lambda: asyncio.sleep(0))
-    runner.update(units.UnitWish(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
+    runner.update(units.DesiredUnit(unit="dhcpd.service", owner="V", state="MASTER", runs=True))
     runner._backoff = 0
     await eventually(lambda: states and states[-1].text == "runs")
     runner.stop()
