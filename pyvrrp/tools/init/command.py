@@ -7,6 +7,8 @@ import re
 import sys
 from collections.abc import Sequence
 from dataclasses import replace
+from glob import escape, glob
+from pathlib import Path
 from secrets import token_bytes
 from textwrap import fill, indent
 from typing import Final
@@ -28,6 +30,8 @@ PRIORITIES: Final = (100, 90)
 _ALL_PRIORITIES: Final = (*PRIORITIES, 80, 70, 60)
 MODE: Final = 0o640
 """Permissions of the file, which can contain a password or a key."""
+_COPY_MODE: Final = 0o600
+"""Only a person reads the copy of a replaced file, whose password or key may still be in use."""
 _KEY_BYTES: Final = 32
 _BOOLEAN_WORDS: Final = ("yes", "no", "true", "false", "on", "off")
 _VIP_OR_SERVER: Final = re.compile(
@@ -58,7 +62,9 @@ def init(paths: Sequence[str], options: Options, *, force: bool) -> int:
     pair = replace(pair, tracks_pool=len(paths) > 1 and bool(pair.pools) and not is_unreachable)
     for path, priority in zip(paths, _ALL_PRIORITIES, strict=False):
         try:
-            _write(path, pair.text(priority), force=force)
+            if _has_content(path):
+                typer.echo(f"saved the former {path} as {_save_copy(path)}")
+            _write(path, pair.text(priority))
         except OSError as error:
             return _fail(f"{path} cannot be written: {error.strerror}")
     typer.echo(f"wrote {listing(paths)}")
@@ -120,20 +126,46 @@ def _why_not_writable(path: str, *, force: bool) -> str | None:
     if os.path.lexists(path):
         if not os.path.isfile(path):
             return f"{path} is not a regular file"
-        return None if force else f"{path} exists; --force replaces it"
+        if _has_content(path) and not force:
+            return f"{path} exists; --force replaces it, and keeps a copy"
+        return None
     above = os.path.dirname(os.path.dirname(os.path.abspath(path)))
     return None if os.path.isdir(above) else f"there is no directory {above}"
 
 
-def _write(path: str, text: str, *, force: bool) -> None:
-    """Create the file, and its directory if it is missing. A file is replaced atomically."""
+def _has_content(path: str) -> bool:
+    """An installation leaves an empty keepalived.conf, which nobody would miss."""
+    return os.path.isfile(path) and os.path.getsize(path) > 0
+
+
+def _save_copy(path: str) -> str:
+    """Copy a file to PATH.~1~ or the next number, as `cp --backup=numbered` does. Returns the path of the copy."""
+    content = Path(path).read_bytes()
+    numbered = (re.fullmatch(r"\.~(\d+)~", name.removeprefix(path)) for name in glob(f"{escape(path)}.~*~"))
+    last = max((int(found[1]) for found in numbered if found), default=0)
+    copy = f"{path}.~{last + 1}~"
+    _create(copy, content, _COPY_MODE)
+    return copy
+
+
+def _write(path: str, text: str) -> None:
+    """Create the file, and its directory if it is missing. An existing file is replaced, so it gets `MODE` too."""
     path = os.path.realpath(path)
     os.makedirs(os.path.dirname(path), exist_ok=True)
-    place = f"{path}.{os.getpid()}.new" if force else path
-    with open(os.open(place, os.O_WRONLY | os.O_CREAT | os.O_EXCL, MODE), "w", encoding="ascii") as file:
-        file.write(text)
-    if force:
-        os.replace(place, path)
+    new = f"{path}.{os.getpid()}.new"
+    _create(new, text.encode("ascii"), MODE)
+    try:
+        os.replace(new, path)
+    except OSError:
+        os.unlink(new)
+        raise
+
+
+def _create(path: str, content: bytes, mode: int) -> None:
+    with open(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
+        file.write(content)
+        file.flush()
+        os.fsync(file.fileno())
 
 
 def _fail(reason: str) -> int:

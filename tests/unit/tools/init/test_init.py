@@ -321,13 +321,53 @@ def test_an_existing_file_is_kept(tmp_path: Path) -> None:
     link.symlink_to("b.conf")
     for existing in (second, link):
         refused = init(first, existing, *VIP)
-        assert (refused.exit_code, refused.stderr) == (1, f"pyvrrp init: {existing} exists; --force replaces it\n")
+        assert refused.exit_code == 1
+        assert refused.stderr == f"pyvrrp init: {existing} exists; --force replaces it, and keeps a copy\n"
     assert not first.exists()
     assert second.read_text() == "mine"
     assert init(link, *VIP, "--force").exit_code == 0
     assert link.is_symlink()
     assert written(second).interface == "eth0"
-    assert sorted(path.name for path in tmp_path.iterdir()) == ["b.conf", "link.conf"]
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["b.conf", "link.conf", "link.conf.~1~"]
+
+
+@pytest.mark.parametrize("options", [(), ("--force",)])
+def test_an_empty_file_is_free_and_does_not_pass_on_its_mode(tmp_path: Path, options: tuple[str, ...]) -> None:
+    first, second = tmp_path / "a.conf", tmp_path / "b.conf"
+    for path in (first, second):
+        path.touch()
+        path.chmod(0o644)
+    assert init(first, second, *VIP, *options).exit_code == 0
+    assert [written(path).priority for path in (first, second)] == [100, 90]
+    assert [path.stat().st_mode & 0o777 for path in tmp_path.iterdir()] == [0o640, 0o640]
+
+
+def test_each_replaced_file_keeps_a_numbered_copy_that_only_its_owner_reads(tmp_path: Path) -> None:
+    first, second = tmp_path / "a[1].conf", tmp_path / "b.conf"
+    first.write_bytes(b"# caf\xe9\r\nauth_pass example")
+    first.chmod(0o644)
+    second.write_text("second")
+    (tmp_path / "b.conf.~9~").write_text("older")
+    said = init(first, second, *VIP, "--force").stdout
+    assert f"saved the former {second} as {second}.~10~\n" in said
+    from_init = first.read_bytes()
+    assert init(first, *VIP, "--force").exit_code == 0
+    copies = {
+        "a[1].conf.~1~": b"# caf\xe9\r\nauth_pass example",
+        "a[1].conf.~2~": from_init,
+        "b.conf.~10~": b"second",
+    }
+    for name, content in copies.items():
+        assert (tmp_path / name).read_bytes() == content
+        assert (tmp_path / name).stat().st_mode & 0o777 == 0o600
+    assert (tmp_path / "b.conf.~9~").read_text() == "older"
+
+
+def test_a_file_stays_if_its_copy_cannot_be_written(tmp_path: Path) -> None:
+    path = tmp_path / ("a" * 253)  # the name of its copy would be too long
+    path.write_text("mine")
+    assert init(path, *VIP, "--force").exit_code == 1
+    assert path.read_text() == "mine"
 
 
 @pytest.mark.slow
