@@ -92,7 +92,7 @@ class Receiver:
         if discriminators is None:
             bpf.detach(self._socket)
         else:
-            bpf.attach(self._socket, bpf.bfd_filter(discriminators))
+            bpf.attach_what_fits(self._socket, bpf.bfd_filter(discriminators), lambda: (bpf.KEEP,))
 
     def close(self) -> None:
         self._socket.close()

@@ -11,7 +11,6 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, NamedTuple
 
-from pyvrrp.errors import KernelError
 from pyvrrp.kernel import bpf
 from pyvrrp.kernel import route_messages as rm
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Monitor, attributes
@@ -29,11 +28,7 @@ class RouteMonitor(Monitor):
 
     def fit_filter(self, program: Callable[[int], Sequence[bpf.Instruction]]) -> None:
         """Set a filter that the kernel has room for. `program` gets the maximum number of address ranges."""
-        try:
-            self.filter(program(bpf.MAX_RANGES))
-        except KernelError:
-            bpf.detach(self._socket)  # the old filter counts towards the limit too
-            self.filter(program(_FEW_RANGES))
+        bpf.attach_what_fits(self._socket, program(bpf.MAX_RANGES), lambda: program(_FEW_RANGES))
 
 
 class NetworkChange(NamedTuple):

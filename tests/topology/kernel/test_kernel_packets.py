@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import select
 import socket
 import time
@@ -16,6 +17,7 @@ from pyvrrp.errors import KernelError, KernelFault
 from pyvrrp.kernel import raw_sockets
 from pyvrrp.kernel.bpf import Part
 from pyvrrp.kernel.packets import LinuxPackets
+from pyvrrp.kernel.socket_buffers import set_send_buffer
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.net import IPPROTO_AH, IPPROTO_VRRP, VRRP_GROUP4, VRRP_GROUP6, Address
 from pyvrrp.time_units import Micros
@@ -449,3 +451,51 @@ def test_ah_packets_of_other_virtual_routers_are_filtered(scene: Scene) -> None:
         scene.a.packets.send("eth0", A, [VRRP_GROUP4], payload, 1, protocol=IPPROTO_AH)
     scene.b.until(lambda: bool(scene.b.got))
     assert scene.b.got == [("eth0", A, VRRP_GROUP4, 255, wanted)]
+
+
+@pytest.mark.parametrize("vips", [700, 3000], ids=["fits alone", "never fits"])
+def test_a_filter_with_many_vips_is_replaced(scene: Scene, vips: int) -> None:
+    """net.core.optmem_max is 20,480 before Linux 6.9, and only since then each namespace has its own."""
+    carried(scene)
+    if tuple(map(int, os.uname().release.split(".")[:2])) >= (6, 9):
+        scene.b.host.set_sysctls("net.core.optmem_max=20480")
+    addresses = [IPv4Address("172.16.0.1") + number for number in range(vips)]
+    with inside(scene.b.host.namespace):
+        for ids in ({51}, {51, 52}, {53}):
+            scene.b.packets.open("eth0", scene.b.host.index("eth0"), VRRP_GROUP4, ids, addresses=addresses)
+    for vrid in (51, 53):
+        scene.a.packets.send("eth0", A, [VRRP_GROUP4], advert(vrid), 1)
+    scene.b.until(lambda: bool(scene.b.got))
+    assert [payload for *_, payload in scene.b.got] == [advert(53)]
+
+
+def test_dead_unicast_peers_do_not_block_the_live_one(scene: Scene) -> None:
+    carried(scene)
+    for station in (scene.a, scene.b):
+        station.open(51, group=IPv4Address(0))
+    dead = [IPv4Address("192.0.2.70") + number for number in range(3)]
+    for _ in range(1000):
+        scene.a.packets.send("eth0", A, dead, advert(51), 1)
+    scene.a.packets.send("eth0", A, [*dead, B], advert(51), 1)
+    scene.b.until(lambda: bool(scene.b.got))
+
+
+@pytest.mark.parametrize("group", [VRRP_GROUP4, VRRP_GROUP6])
+def test_advertisements_pass_a_full_transmit_queue(scene: Scene, group: Address) -> None:
+    carried(scene)
+    for station in (scene.a, scene.b):
+        station.open(51, group=group)
+    for command in (
+        "qdisc add dev eth0 root handle 1: htb default 1",
+        "class add dev eth0 parent 1: classid 1:1 htb rate 32kbit",
+        "qdisc add dev eth0 parent 1:1 pfifo_fast",
+    ):
+        scene.a.host.run("tc", *command.split())
+    scene.a.host.run_ip(f"neighbor replace {B} lladdr 02:00:00:00:00:0b dev eth0")
+    with inside(scene.a.host.namespace), socket.socket(type=socket.SOCK_DGRAM) as bulk:
+        set_send_buffer(bulk, 1 << 20)
+        for _ in range(200):  # for more than a minute
+            bulk.sendto(bytes(1400), (str(B), 9))
+    source = A if group.version == 4 else IPv6Address("fe80::a")
+    scene.a.packets.send("eth0", source, [group], advert(51), 1)
+    scene.b.until(lambda: bool(scene.b.got))
