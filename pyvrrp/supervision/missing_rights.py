@@ -106,8 +106,8 @@ def _capabilities(config: Config, confinement: Confinement, read: ReadSysctl) ->
         yield from need("CAP_SYS_ADMIN", effect="net_namespace_ipvs does not work")
     linked = config.linked_instance
     if linked is not None and linked.auth_hmac is None and read("net/ipv4/ip_unprivileged_port_start") != 0:
-        effect = "without auth_hmac, keep_connections can lose connections at the end of a split brain"
-        yield from need("CAP_NET_BIND_SERVICE", effect=effect, is_minor=True)
+        effect = "without auth_hmac, the master refuses this director, and keep_connections copies nothing"
+        yield from need("CAP_NET_BIND_SERVICE", effect=effect)
 
 
 def _other_users(users: Iterator[str | None]) -> list[str]:

@@ -184,7 +184,7 @@ class Backup:
     async def _follow(self, master: str) -> None:
         """Copy the connections of the master until it stops."""
         async with asyncio.timeout(HANDSHAKE_TIMEOUT_SECONDS):
-            link = await connect(self._place, master, self._messages, as_root=self.was_master)
+            link = await connect(self._place, master, self._messages)
         try:
             async with _timeout(HANDSHAKE_TIMEOUT_SECONDS):
                 await link.introduce(self._place.keys, was_master=self.was_master)

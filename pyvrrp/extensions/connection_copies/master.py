@@ -442,7 +442,7 @@ class Master:
         others = [link.peer for link in (*self._directors, *self._arrived)]
         if len(others) >= MAX_DIRECTORS or others.count(link.peer) >= _MAX_LINKS_PER_ADDRESS:
             raise RefusedError(f"{len(others)} others have connected already")
-        if link.was_master and (link.is_known or link.is_root):  # an unauthenticated peer could lie
+        if link.was_master:
             with suppress(KernelError):  # reported later
                 self._table.accept_any_sequence()
         self._arrived.append(link)

@@ -4,6 +4,7 @@ The master sends 8 bytes that name the protocol, and 16 random ones. The other d
 key for `auth_hmac` (0: none), a byte that says whether it was MASTER before, 8 random bytes, `_LARGE` and `_NEWER`
 (older releases: random bytes instead), and an HMAC of both. The master sends the number of the key with which it signs
 all frames (0: it signs none). So each side knows that the other one has the key, and nobody else can send a frame.
+Without a common key, the other director must connect from a privileged port: only root can send advertisements too.
 
 A frame has its length (4 bytes, big-endian), its content (`wire.connections`), and its signature. Only a director that
 has sent `_NEWER` gets frames that older releases do not know. The first one, `_MESSAGES`, says that the master is
@@ -50,6 +51,10 @@ HANDSHAKE_TIMEOUT_SECONDS: Final = 5.0
 
 FIRST_FREE_PORT: Final = 1024
 """Smaller numbers are for root."""
+_UNPRIVILEGED: Final = (
+    f"it has neither a key of auth_hmac nor a source port below {FIRST_FREE_PORT}."
+    " If it is a director, it needs pyvrrp 0.16 or newer, and CAP_NET_BIND_SERVICE"
+)
 PEER_TIMEOUT_SECONDS: Final = 15.0
 """Seconds after which a director that does not answer has failed. The kernel would wait for 15 minutes, and keep the
 network namespace of a stopped container this long."""
@@ -100,7 +105,9 @@ class DirectorLink:
         """Whether only the other machine's root can have connected. That user could also send advertisements."""
 
     async def admit(self, keys: Keys) -> None:
-        """As master, let the other director prove that it has a key. Raises RefusedError."""
+        """As master, let the other director prove that it has a key, or is root. Raises RefusedError."""
+        if not (keys.values or self.is_root):
+            raise RefusedError(_UNPRIVILEGED)
         mine = os.urandom(_RANDOM)
         self._writer.write(_PROTOCOL + mine)
         answer = await self._reader.readexactly(1 + _RANDOM + _SIGNATURE)
@@ -114,6 +121,8 @@ class DirectorLink:
             self._sent, self._received = (_Signatures(secret) for secret in _secrets(value, both))
         elif value is not None or keys.required:
             raise RefusedError(f"it does not have our key {keys.active} of auth_hmac")
+        elif not self.is_root:
+            raise RefusedError(_UNPRIVILEGED)
         self._writer.write(bytes((number if self.is_known else 0,)))
         self.is_master = True
         if self.is_newer:

@@ -9,12 +9,12 @@ from errno import EACCES, EADDRINUSE, ENODEV
 from random import sample
 from typing import Final
 
-from pyvrrp.extensions.link.director_link import FIRST_FREE_PORT, PEER_TIMEOUT_SECONDS, PORT, DirectorLink
+from pyvrrp.extensions.link.director_link import PEER_TIMEOUT_SECONDS, PORT, DirectorLink
 from pyvrrp.extensions.link.messages import Messages
 from pyvrrp.extensions.link.place import DirectorPlace
 
-_ROOT_PORTS: Final = range(600, FIRST_FREE_PORT)
-_ATTEMPTS: Final = 20
+_ROOT_PORTS: Final = (*range(914, 943), *range(954, 989))
+"""Privileged ports that IANA has not assigned, so that a service that starts later finds its own port free."""
 _MAX_SEGMENT: Final = 1200
 """Bytes. Segments of this size also pass a tunnel or switch that silently drops large frames."""
 _MAX_NAME_BYTES: Final = 16
@@ -27,13 +27,11 @@ _HOPS: Final = {
 (IP_MINTTL, IPV6_MINHOPCOUNT)."""
 
 
-async def connect(
-    place: DirectorPlace, master: str, messages: Messages | None = None, *, as_root: bool = False
-) -> DirectorLink:
-    """Connect to the master. `as_root`: from a port that only root can use, if one is free."""
+async def connect(place: DirectorPlace, master: str, messages: Messages | None = None) -> DirectorLink:
+    """Connect to the master."""
     sock = _socket(place, master)
     try:
-        _bind(place, sock, as_root=as_root)
+        _bind(place, sock)
         await asyncio.get_running_loop().sock_connect(sock, _address(place, master, PORT))
         _refuse_routed(place, sock)  # not earlier, because the kernel refuses a connection with fewer hops
         return DirectorLink(*await asyncio.open_connection(sock=sock), messages)
@@ -42,15 +40,18 @@ async def connect(
         raise
 
 
-def _bind(place: DirectorPlace, sock: socket.socket, *, as_root: bool) -> None:
-    """Choose the address and the port from which the master sees this director."""
+def _bind(place: DirectorPlace, sock: socket.socket) -> None:
+    """Choose the address and the port from which the master sees this director.
+
+    A master that shares no key with this director accepts only a privileged port.
+    """
     address = place.own_address or ("::" if sock.family == socket.AF_INET6 else "0.0.0.0")
-    root_ports = sample(_ROOT_PORTS, _ATTEMPTS) if as_root else []
+    root_ports = [] if place.keys.required else sample(_ROOT_PORTS, len(_ROOT_PORTS))
     for port in (*root_ports, 0):
         try:
             sock.bind(_address(place, address, port))
             return
-        except OSError as error:  # in a container without CAP_NET_BIND_SERVICE, any other port must do
+        except OSError as error:  # without CAP_NET_BIND_SERVICE, a key may still admit this director
             if port == 0 or error.errno not in (EACCES, EADDRINUSE):
                 raise
 

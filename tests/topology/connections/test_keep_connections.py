@@ -201,6 +201,27 @@ def test_strangers_get_no_connections(lab: Lab, gateways: Gateways) -> None:
     assert connect(254) is None, "it is behind a router"
 
 
+@pytest.mark.parametrize("kind", ["multicast", pytest.param("unicast", marks=pytest.mark.release)])
+def test_without_a_key_only_root_gets_anything(lab: Lab, gateways: Gateways, kind: str) -> None:
+    def greeting(source_port: int) -> bytes:
+        with inside(lab.hosts["d2"].namespace):
+            sender = socket.socket()
+        with sender:
+            sender.setsockopt(socket.IPPROTO_IP, socket.IP_TTL, 255)
+            sender.settimeout(WITHIN)
+            sender.bind(("0.0.0.0", source_port))
+            sender.connect((lab.address("d1"), director_link.PORT))
+            return sender.recv(99)
+
+    peers = [f"unicast_peer {{\n{lab.address('d2')}\n}}"] if kind == "unicast" else []
+    gateways.start("d1", *peers)
+    until_master(lab, "d1")
+    lab.until(lambda: f":{director_link.PORT}" in lab.hosts["d1"].run("ss", "-ltn"), what="d1 listens")
+    assert greeting(1024) == b""
+    lab.until_logged("d1", "refused to 192.0.2.2: it has neither a key of auth_hmac nor a source port below 1024")
+    assert greeting(1023).startswith(b"pyvrrp 1")
+
+
 def test_a_backup_without_power_has_no_copies(lab: Lab, gateways: Gateways) -> None:
     def directors() -> list[str]:
         state = lab.daemons["d1"].show()["connections"]

@@ -72,6 +72,12 @@ STATE_OF_V = {
 ESTABLISHED = bytes.fromhex(WAYS + STATUS + TIMEOUT + STATE)
 
 
+@pytest.fixture(autouse=True)
+def each_port_is_privileged(monkeypatch: pytest.MonkeyPatch) -> None:
+    """These tests also run without root."""
+    monkeypatch.setattr(director_link, "FIRST_FREE_PORT", 65536)
+
+
 class Pair:
     """Both ends of a connection between two directors, and what is on the wire."""
 
@@ -701,20 +707,35 @@ async def test_one_look_serves_all_who_connect(monkeypatch: pytest.MonkeyPatch) 
     await role.stop(taken_over=False)
 
 
-@pytest.mark.parametrize(
-    ("is_root", "keys", "believed"), [(False, NONE, False), (True, NONE, True), (False, SIGNED, True)]
-)
-async def test_only_a_director_can_say_that_it_was_master(
-    monkeypatch: pytest.MonkeyPatch, is_root: bool, keys: Keys, believed: bool
-) -> None:
+@pytest.mark.parametrize("was_master", [False, True])
+async def test_the_master_accepts_any_sequence_after_a_split_brain(was_master: bool) -> None:
     table = mock_table(read=Mock(return_value=[]))
     role = master.Master(replace(PLACE, peers=()), table, cast(Any, Supervisor()))
-    guest = Mock(was_master=True, is_known=keys is SIGNED, is_root=is_root, peer="192.0.2.2")
+    guest = Mock(was_master=was_master, peer="192.0.2.2")
     role._handshakes[guest] = None
     role._admit(guest)
     role._arrived.clear()
-    assert table.accept_any_sequence.called is believed
+    assert table.accept_any_sequence.called is was_master
     await role.stop(taken_over=False)
+
+
+@pytest.mark.parametrize(
+    ("master", "backup", "is_admitted"),
+    [
+        (NONE, NONE, False),
+        (NONE, PERMISSIVE, False),
+        (PERMISSIVE, NONE, False),
+        (PERMISSIVE, Keys(values=((2, SECOND),), active=2), False),
+        (PERMISSIVE, PERMISSIVE, True),
+        (SIGNED, SIGNED, True),
+    ],
+)
+async def test_a_port_that_each_user_can_open_needs_the_key(master: Keys, backup: Keys, is_admitted: bool) -> None:
+    async with Pair() as pair:
+        pair.master.is_root = False
+        refusal, _ = await pair.greet(master, backup)
+    assert (refusal is None) is is_admitted
+    assert is_admitted or "source port below 1024" in str(refusal)
 
 
 async def test_copies_of_connections_to_virtual_addresses_are_refused() -> None:

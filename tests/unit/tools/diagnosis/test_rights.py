@@ -40,7 +40,7 @@ def found(text: str, confinement: Confinement = CONTAINER, **facts) -> tuple[Con
         (file("", "startup_script /bin/true nobody"), "--cap-add SETUID", Severity.WARNING),
         (file("", "notify_fifo /run/fifo nobody"), "--cap-add CHOWN", Severity.WARNING),
         (file() + "net_namespace_ipvs other\n", "--cap-add SYS_ADMIN", Severity.WARNING),
-        (file("keep_connections"), "--cap-add NET_BIND_SERVICE", Severity.NOTICE),
+        (file("keep_connections"), "--cap-add NET_BIND_SERVICE", Severity.WARNING),
         (file("", "vrrp_priority -5"), "--cap-add SYS_NICE", Severity.NOTICE),
         (file("", "vrrp_rt_priority 5"), "--cap-add SYS_NICE", Severity.NOTICE),
         (file("", "vrrp_no_swap"), "--cap-add IPC_LOCK", Severity.NOTICE),
