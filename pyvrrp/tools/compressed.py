@@ -12,30 +12,23 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import IO, Any, Final
 
-_FORMATS: Final[dict[bytes, Callable[..., Any]]] = {
-    b"\x1f\x8b": gzip.open,
-    b"BZh": bz2.open,
-    b"\xfd7zXZ\0": lzma.open,
-}
-"""By magic number."""
-_OTHERS: Final = {
-    b"\x28\xb5\x2f\xfd": "zstd -d",
-    b"\x04\x22\x4d\x18": "lz4 -d",
-    b"PK\3\4": "unzip",
-    b"7z\xbc\xaf": "7z x",
-}
-"""The programs that decompress what Python cannot read, or what can contain several files."""
+from pyvrrp.wire.compression import find_compression
+
+_OPENERS: Final[dict[str, Callable[..., Any]]] = {"gzip": gzip.open, "bzip2": bz2.open, "xz": lzma.open}
+"""Python cannot read the other formats, or they can contain several files."""
 
 
 @contextmanager
 def open_input(path: str) -> Iterator[IO[bytes]]:
     """Open a file or standard input (``-``) of a command, and decompress it if necessary. Raises OSError."""
     with open(0 if path == "-" else path, "rb", closefd=path != "-") as file:
-        start = file.peek(6)
-        if program := _OTHERS.get(start[:4]):
-            raise OSError(errno.EINVAL, f"it is compressed: run {program} before", path)
-        found = next((kind for magic, kind in _FORMATS.items() if start.startswith(magic)), None)
-        yield file if found is None else io.BufferedReader(_Decompressed(found(file)))
+        compression = find_compression(file.peek(6))
+        if compression is None:
+            yield file
+        elif compression in _OPENERS:
+            yield io.BufferedReader(_Decompressed(_OPENERS[compression](file)))
+        else:
+            raise OSError(errno.EINVAL, f"it is compressed ({compression}): decompress it first", path)
 
 
 def read_input(path: str, limit: int) -> bytes:

@@ -1,42 +1,26 @@
-"""Decodes text files of any encoding."""
+"""Turns the bytes of a file that a user has saved into text."""
 
 from __future__ import annotations
 
-import codecs
+import re
 from typing import Final
 
-WIDE: Final = (
-    (codecs.BOM_UTF32_LE, "utf-32"),  # before UTF-16, because its mark begins with the one of UTF-16
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
-SEPARATORS: Final = "\u2028\u2029\u0085"
-"""Unusual line terminators. In a file with line feeds, they are ordinary characters."""
-SAMPLE: Final = 256
-"""Number of bytes from the start of a file that are searched for signs of UTF-16 without a byte-order mark."""
+_UTF_16_OR_32: Final = r"\0*(\udcff\udcfe|\udcfe\udcff|([^\0]\0+){2})"
+"""How such a file begins: with its byte order mark, or with NUL bytes between its letters."""
+_OTHER_LINE_ENDS: Final = {"\r": "a carriage return", "\x85": "U+0085", "\u2028": "U+2028", "\u2029": "U+2029"}
 
 
 def decode_file(content: bytes) -> str:
-    """Decode a file. The lines of the result end with ``\\n``. Bytes that are not UTF-8 become surrogates."""
-    text = _decode(content)
-    if text.count("\r") - text.count("\r\n") > text.count("\n"):
-        text = text.replace("\r\n", "\n").replace("\r", "\n")
-    return text
+    """Decode UTF-8. Other bytes become surrogates, so that a name in Latin-1 reaches the kernel unchanged."""
+    return content.decode("utf-8-sig", "surrogateescape")
 
 
-def find_separator(text: str) -> str | None:
-    """The character between the lines of a text, if it is one of `SEPARATORS`."""
-    return None if text.isascii() else next((end for end in SEPARATORS if text.count(end) > text.count("\n")), None)
-
-
-def _decode(content: bytes) -> str:
-    for mark, encoding in WIDE:
-        if content.startswith(mark):
-            return content.decode(encoding, "replace")
-    start = content[:SAMPLE]
-    if b"\0" in start:
-        for zeros, others, encoding in ((start[1::2], start[::2], "utf-16-le"), (start[::2], start[1::2], "utf-16-be")):
-            if zeros.count(0) * 2 > len(zeros) and 0 not in others:
-                return content.decode(encoding, "replace")
-    return content.removeprefix(codecs.BOM_UTF8).decode("utf-8", "surrogateescape")
+def why_not_plain_text(text: str) -> str | None:
+    """Say why no line of a decoded file can be understood. None: it is plain text."""
+    if re.match(_UTF_16_OR_32, text):
+        return "it is saved as UTF-16 or UTF-32"
+    text = text.rstrip()
+    for end, name in _OTHER_LINE_ENDS.items():
+        if text.count(end) > 2 * text.count("\n"):  # a file that was converted for Windows twice has CR CR LF
+            return f"its lines end with {name} instead of a line feed"
+    return None

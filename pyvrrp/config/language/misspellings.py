@@ -7,41 +7,25 @@ from typing import Final
 
 from pyvrrp.config.language.arguments import PUNCTUATION
 
-DISTANCE_MAX: Final = 3
 COMPARED_MAX: Final = 10_000
 LONG: Final = 12
-"""Minimum length of a word for which three edits are allowed, in characters."""
-
-
-def distance(left: str, right: str, limit: int = DISTANCE_MAX) -> int:
-    """Number of edits between two words: insert, delete or replace a letter, or swap two. At most `limit` + 1."""
-    if abs(len(left) - len(right)) > limit:
-        return limit + 1
-    before: list[int] = []
-    row = list(range(len(right) + 1))
-    for i, a in enumerate(left, 1):
-        older, before, row = before, row, [i]
-        for j, b in enumerate(right, 1):
-            cost = min(before[j] + 1, row[j - 1] + 1, before[j - 1] + (a != b))
-            if i > 1 and j > 1 and a == right[j - 2] and left[i - 2] == b:
-                cost = min(cost, older[j - 2] + 1)
-            row.append(cost)
-        if min(row) > limit:
-            return limit + 1
-    return row[-1] if row[-1] <= limit else limit + 1
+"""Minimum length of a word for which three letters may be wrong."""
+_SUGGESTED_MAX: Final = 10
 
 
 def similar(word: str, candidates: Iterable[str]) -> list[str]:
     """The candidates of which a word may be a misspelling, the nearest first.
 
-    They are at most two edits (three for a long word) and less than half of the word away.
+    About two letters may be wrong (three of a long word), but less than half of the word.
     """
     if not 2 <= len(word) <= 40:
         return []
-    lowered = word.lower()
-    limit = DISTANCE_MAX if len(word) >= LONG else min(2, (len(word) - 1) // 2)
-    found = ((1 if lowered == other.lower() else distance(word, other, limit), other) for other in candidates)
-    return [other for edits, other in sorted(found) if edits <= limit]
+    from difflib import get_close_matches  # a correct file does not need it
+
+    wrong_letters = 3 if len(word) >= LONG else min(2, (len(word) - 1) // 2)
+    by_lowercase = {other.lower(): other for other in candidates if abs(len(other) - len(word)) <= wrong_letters}
+    cutoff = (len(word) - wrong_letters) / len(word)
+    return [by_lowercase[match] for match in get_close_matches(word.lower(), by_lowercase, _SUGGESTED_MAX, cutoff)]
 
 
 def nearest(word: str, candidates: Iterable[str]) -> str | None:

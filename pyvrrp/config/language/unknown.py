@@ -120,6 +120,8 @@ def _suggest(word: str, path: str) -> tuple[str | None, str]:
         return f"did you mean `{found}`?", found
     if place := place_of(word):
         return f"`{word}` belongs {place}", ""
+    if path.rpartition("/")[2] in SECRET_BLOCKS:  # a password such as s3cr3t can resemble any keyword
+        return None, ""
     if found := nearest(word, {other for table in schema().values() for other in table}):
         block = blocks_of(found)[0].rpartition("/")[2]
         return f"did you mean `{found}` ({f'in {block}' if block else 'outside of blocks'})?", found

@@ -95,7 +95,7 @@ def read_token(path: str) -> str:
         raise CloudError(f"{path} cannot be read: {reason_of(error)}; correct it, and reload") from error
     found = _TOKEN.fullmatch(text)
     if found is None:
-        raise CloudError(f"{path} must have one word, the token; correct it, and reload")
+        raise CloudError(f"{path} must have one word, the token, in UTF-8; correct it, and reload")
     return found[2]
 
 

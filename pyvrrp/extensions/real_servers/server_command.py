@@ -15,7 +15,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pyvrrp.config.expand import SERVERS_FILE
-from pyvrrp.config.language.decoding import decode_file
+from pyvrrp.config.language.decoding import decode_file, why_not_plain_text
 from pyvrrp.config.lvs.server_changes import (
     BLOCK,
     ChangeError,
@@ -197,12 +197,13 @@ class _Saved:
         """Return the content of the file with these changes. Raises BadRequestError if a line is in the way."""
         before = self._before or _HEAD
         mark = BOM_UTF8 if before.startswith(BOM_UTF8) else b""
-        lines = decode_file(before).split("\n")
-        if mark + _encode(lines) != before:
+        text = decode_file(before)
+        if why := why_not_plain_text(text):
             raise BadRequestError(
-                f"{self.path} is not saved as UTF-8 text with the line ends of Linux or Windows, so nothing was"
-                " changed. Save it so, and run the command again"
+                f"{self.path} cannot be read: {why}. Nothing was changed. Save it as UTF-8, with the line ends of"
+                " Linux, and run the command again"
             )
+        lines = text.split("\n")
         source = expand_pattern(self._config_file, self._running.config_id)
         known: dict[tuple[Endpoint, str], Line] = {}
         last: Line | None = None

@@ -12,12 +12,8 @@ from tests.unit.config.helpers.files import MAIN, MemoryFiles, lines, loaded, on
 
 
 @pytest.mark.parametrize("separator", ["\u2028", "\u2029", "\u0085"])
-def test_other_line_ends(separator: str) -> None:
-    """In a comment, they would hide the rest of the file."""
-    expanded = source("# title\nglobal_defs {\nrouter_id a\n}\n".replace("\n", separator))
-    assert [line.text for line in expanded.lines] == ["global_defs", "{", "router_id a", "}"]
-    assert f"U+{ord(separator):04X}" in only(expanded.problems).message
-    assert source(f"router_id a{separator}b\n").lines[0].text == f"router_id a{separator}b"
+def test_an_unusual_line_end_within_a_line_is_an_ordinary_character(separator: str) -> None:
+    assert source(f"# title\nrouter_id a{separator}b\n").lines[0].text == f"router_id a{separator}b"
 
 
 def test_lines_have_their_places() -> None:

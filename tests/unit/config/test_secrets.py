@@ -264,3 +264,10 @@ def secret_helo_name(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 @pytest.mark.usefixtures("secret_helo_name")
 def test_the_option_alone_hides_another_keyword() -> None:
     assert_hidden_change(PLACES[f"{SERVER}/SMTP_CHECK"], f"helo_name {secret(1)}", f"helo_name {secret(2)}")
+
+
+@pytest.mark.parametrize("password", ["scr1pt", "pr1ority", "We1ght"])
+def test_a_password_without_its_keyword_is_hidden_although_it_resembles_a_keyword(password: str) -> None:
+    problems = loaded(PLACES["vrrp_instance"] % f"authentication {{\nauth_pass\n{password}\n}}").problems
+    assert problems
+    assert password not in repr(problems)

@@ -5,26 +5,17 @@ import codecs
 import pytest
 
 from pyvrrp.config.language.decoding import decode_file
-from pyvrrp.config.language.misspellings import distance, nearest
+from pyvrrp.config.language.misspellings import nearest
 from pyvrrp.config.language.schema import schema
 from pyvrrp.errors import ConfigProblem, Severity
 from tests.unit.config.helpers.files import loaded, only, source
 
 
 @pytest.mark.parametrize(
-    ("left", "right", "edits"),
-    [
-        ("fail", "fall", 1),
-        ("grap", "garp", 1),
-        ("abc", "abc", 0),
-        ("abc", "ab", 1),
-        ("abc", "xyz", 3),
-        ("a", "abcdef", 4),
-    ],
+    ("wrong", "right"), [("VPI", "VIP"), ("vip", "VIP"), ("VI", None), ("GW", None), ("ROUTRE_ID", "ROUTER_ID")]
 )
-def test_distance(left: str, right: str, edits: int) -> None:
-    assert distance(left, right, 3) == edits
-    assert distance(right, left, 3) == edits
+def test_misspelled_names(wrong: str, right: str | None) -> None:
+    assert nearest(wrong, ["VIP", "ROUTER_ID"]) == right
 
 
 @pytest.mark.parametrize(
@@ -50,19 +41,13 @@ def test_common_misspellings(block: str, wrong: str, right: str | None) -> None:
     assert nearest(wrong, schema()[block]) == right
 
 
-# ---- Files in all encodings that editors write, and characters that come from typing and pasting.
+# ---- Files as editors write them, and characters that come from typing and pasting.
 
 TEXT = "# für Zürich\nglobal_defs {\n  router_id lb1\n}\n"
 FORMS = {
     "UTF-8 with a mark": codecs.BOM_UTF8 + TEXT.encode(),
-    "UTF-16": TEXT.encode("utf-16"),
-    "UTF-16, big end first": codecs.BOM_UTF16_BE + TEXT.encode("utf-16-be"),
-    "UTF-16 without a mark": TEXT.encode("utf-16-le"),
-    "UTF-16 without a mark, big end first": TEXT.encode("utf-16-be"),
-    "UTF-32": TEXT.encode("utf-32"),
     "line ends of Windows": TEXT.replace("\n", "\r\n").encode(),
-    "line ends of old Macs": TEXT.replace("\n", "\r").encode(),
-    "UTF-16 of Windows": TEXT.replace("\n", "\r\n").encode("utf-16"),
+    "converted for Windows twice": TEXT.replace("\n", "\r\r\n").encode(),
     "Latin-1": TEXT.encode("latin-1"),
 }
 
@@ -77,6 +62,34 @@ def test_encodings_and_line_ends(form: str) -> None:
             (3, "router_id lb1"),
             (4, "}"),
         ]
+
+
+@pytest.mark.parametrize(
+    ("content", "cause"),
+    [
+        *(
+            (f"{mark}{start}{TEXT}".encode(f"utf-{width}-{order}"), "it is saved as UTF-16 or UTF-32")
+            for mark, start in (("", ""), ("", "\n"), ("\ufeff", ""), ("\ufeff", "#\u4e2d\u6587\n"))
+            for width in (16, 32)
+            for order in ("le", "be")
+        ),
+        (TEXT.replace("\n", "\r").encode(), "its lines end with a carriage return"),
+        (b"# a comment that would hide the rest\rinclude more.conf\n", "its lines end with a carriage return"),
+        *((TEXT.replace("\n", end).encode(), f"its lines end with U+{ord(end):04X}") for end in "\u2028\u2029\x85"),
+    ],
+)
+def test_a_file_that_is_not_plain_text_is_refused_with_the_cause(content: bytes, cause: str) -> None:
+    """The daemon would run without its instances or pools, also if the file is only included."""
+    for text in (source(content), source("include part.conf\n", part=content)):
+        problem = only(text.problems)
+        assert problem.severity is Severity.FATAL
+        assert cause in problem.message
+
+
+def test_an_included_file_that_a_crash_has_filled_with_nul_bytes_does_not_prevent_the_start() -> None:
+    problems = source("include part.conf\n", part=bytes(100)).problems
+    assert problems
+    assert Severity.FATAL not in {problem.severity for problem in problems}
 
 
 @pytest.mark.parametrize(

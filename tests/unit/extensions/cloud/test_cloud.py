@@ -155,7 +155,7 @@ async def test_new_credentials_are_read_before_the_old_ones_expire(monkeypatch: 
     ("text", "answer", "message"),
     [
         (None, (200, {}), "No such file or directory; correct it, and reload"),
-        ("two words", (200, {}), "must have one word, the token; correct it, and reload"),
+        ("two words", (200, {}), "must have one word, the token, in UTF-8; correct it, and reload"),
         ("t", (401, {"error": {"code": "unauthorized", "message": "no"}}), "the token is not valid"),
         ("t", (403, {"error": {"code": "token_readonly", "message": "no"}}), "the token may only read"),
         ("t", (429, {"error": {"code": "rate_limit_exceeded", "message": "wait"}}), "wait (rate_limit_exceeded)"),
@@ -240,7 +240,6 @@ async def test_all_pages_of_an_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     [
         b"secret\r\n",
         b"\xef\xbb\xbfsecret\r\n",
-        "\ufeffsecret\r\n".encode("utf-16-le"),
         b'"secret"\n',
         b"HCLOUD_TOKEN=secret\n",
         b"export HCLOUD_TOKEN='secret'\n",
@@ -253,7 +252,7 @@ def test_files_with_a_token(content: bytes, tmp_path: Path) -> None:
     assert read_token(str(tmp_path / "token")) == "secret"
 
 
-@pytest.mark.parametrize("content", [b"", b"two words", b"TOKEN=", b"'secret\"", b"a=b=c d", b"\xff\xfe"])
+@pytest.mark.parametrize("content", [b"", b"two words", b"TOKEN=", b"'secret\"", b"a=b=c d", "secret".encode("utf-16")])
 def test_files_without_a_token(content: bytes, tmp_path: Path) -> None:
     (tmp_path / "token").write_bytes(content)
     with pytest.raises(CloudError, match="must have one word, the token"):

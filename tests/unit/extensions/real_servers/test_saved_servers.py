@@ -76,8 +76,8 @@ server_changes {{
     [
         (f"server_changes {{\n${{TEN}}.1:80 weight 2 {HTTP}\n}}\n".encode(), "", "pyvrrp-servers.conf:2 has a setting"),
         (b"", f"server_changes {{\n10.0.0.1:80 weight 2 {HTTP}\n}}\n", "keepalived.conf:12 has a setting"),
-        ("# Müller\n".encode("utf-16"), "", "is not saved as UTF-8"),
-        (b"# one\r# two\r", "", "is not saved as UTF-8"),
+        ("# Müller\n".encode("utf-16"), "", "it is saved as UTF-16"),
+        (b"# one\r# two\r", "", "its lines end with a carriage return"),
         (b"virtual_server {\n", "", "a reload would be refused"),
     ],
 )

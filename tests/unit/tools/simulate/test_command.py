@@ -95,14 +95,16 @@ def test_scenario_from_a_file(files: list[str], tmp_path: Path, capsys: pytest.C
     assert "partition a | b" in capsys.readouterr().out
 
 
-@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_scenario_from_an_editor_of_windows(
-    files: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str], encoding: str
+    files: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     scenario = tmp_path / "s.txt"
-    scenario.write_bytes("at 10s stop a\r\n".encode(encoding))
+    scenario.write_bytes("at 10s stop a\r\n".encode("utf-8-sig"))
     assert simulate(Options(files=files, scenario=str(scenario))) == 0
     assert "* stop a" in capsys.readouterr().out
+    scenario.write_bytes("at 10s stop a\r\n".encode("utf-16"))
+    assert simulate(Options(files=files, scenario=str(scenario))) == 2
+    assert "it is saved as UTF-16" in capsys.readouterr().err
 
 
 def test_an_empty_scenario_has_no_steps(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:

@@ -133,13 +133,13 @@ def test_compressed_captures(
         assert " v2     89 " in capsys.readouterr().out
 
 
-@pytest.mark.parametrize(("start", "program"), [(b"\x28\xb5\x2f\xfd", "zstd -d"), (b"PK\3\4", "unzip")])
-def test_another_compression_names_the_command(
+@pytest.mark.parametrize(("start", "program"), [(b"\x28\xb5\x2f\xfd", "zstd"), (b"PK\3\4", "zip")])
+def test_another_compression_is_named(
     start: bytes, program: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "x").write_bytes(start + b"0000")
     assert sniff(None, file=str(tmp_path / "x")) == 2
-    assert f"run {program} before" in capsys.readouterr().err
+    assert f"it is compressed ({program}): decompress it first" in capsys.readouterr().err
 
 
 def test_carp_is_no_master(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
