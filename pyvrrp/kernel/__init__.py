@@ -3,7 +3,6 @@
 | topic | modules |
 |---|---|
 | **Basics** | |
-| the protocols that the daemon uses and that tests fake | `api` |
 | errno to `KernelError`; calls that some builds of Python or musl lack | `errors`, `libc` |
 | the netlink socket; messages about devices and addresses | `netlink`, `rtnetlink` |
 | the clock and timers; arrival times of packets | `timer`, `timestamps` |

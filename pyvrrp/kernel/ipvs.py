@@ -138,7 +138,7 @@ _SBIN: Final = "/usr/sbin:/sbin:/usr/bin:/bin"
 
 
 class LinuxIpvs:
-    """Implements `kernel.api.Ipvs` for the network namespace `place` (a path), or for that of the first call of
+    """Reads and changes the IPVS table of the network namespace `place` (a path), or of that of the first call of
     `ready`."""
 
     def __init__(self, place: str | None = None, patience: float = 10.0) -> None:
@@ -147,6 +147,7 @@ class LinuxIpvs:
         self._modprobe_timeout = patience
         self._changes = Changes()
         self.packets: Mapping[ServiceKey, tuple[int, int]] = {}
+        """Numbers of packets from clients and to clients, of the services that `changes` has read last."""
         self._reader = ip_vs.DestinationReader()
         self._netlink: Netlink | None = None
         self._monitor: Monitor | None = None
@@ -170,14 +171,18 @@ class LinuxIpvs:
                 raise KernelError(error.errno, "initialize ipvs", KernelFault.UNSUPPORTED, _ABSENT) from error
 
     def watch(self, changed: Callable[[KernelError | None], None]) -> int:
-        """See `kernel.api.Ipvs`. The kernel reports modules in all network namespaces."""
+        """Call `changed` when IPVS becomes available (None) or unavailable (the reason).
+
+        Returns a file descriptor that becomes readable when `read` must be called. `changed(None)` may also be called
+        if IPVS was available all the time. The kernel reports modules in all network namespaces.
+        """
         self._changed = changed
         with visit(self._place):
             self._monitor = Monitor(NETLINK_GENERIC, _CTRL_GROUP)
         return self._monitor.fileno()
 
     def read(self) -> None:
-        """See `kernel.api.Ipvs`."""
+        """Handle the waiting messages for `watch`."""
         if self._monitor is None:
             return
         announced, lost = self._monitor.read()
@@ -192,7 +197,10 @@ class LinuxIpvs:
             self._changed(None)
 
     def apply(self, operations: Sequence[Operation]) -> list[tuple[Operation, KernelError]]:
-        """See `kernel.api.Ipvs`. Removing an entry that does not exist succeeds; adding one that exists changes it."""
+        """Perform the operations in order, in large batches. Returns those that were refused, and why.
+
+        Removing an entry that does not exist succeeds; adding one that exists changes it.
+        """
         if any(isinstance(operation, StartSync) and operation.daemon.interface != "lo" for operation in operations):
             with suppress(OSError, KernelError):  # lvs_sync_daemon cannot wait until the connections helper does this
                 restore_sync_sysctls(read_saved(SYNC))
@@ -230,7 +238,10 @@ class LinuxIpvs:
         ]
 
     def dump(self, wanted: Table) -> Dump:
-        """See `kernel.api.Ipvs`."""
+        """Those services of `wanted` that exist, with their destinations and statistics.
+
+        A destination that is as wanted is the same object: this saves time, also for a comparison.
+        """
         found: dict[ServiceKey, tuple[ServiceState, dict[Endpoint, DestinationState]]] = {}
         for (key, (_, known)), body in zip(wanted.items(), self._services(wanted), strict=True):
             if body is None or (state := ip_vs.decode_service(_inner(body, ip_vs.SERVICE), key)) is None:
@@ -242,7 +253,7 @@ class LinuxIpvs:
         return found
 
     def table(self, keys: Iterable[ServiceKey] | None = None) -> Table:
-        """See `kernel.api.Ipvs`."""
+        """The existing services of `keys` (None: all), without statistics, for a comparison with the wanted table."""
         services = self._list_services() if keys is None else _decode_services(self._services(keys))
         return {
             service.key: (service, self._decode(service.key, self._destinations(service.key))) for service in services
@@ -257,7 +268,10 @@ class LinuxIpvs:
         return services
 
     def changes(self, keys: Iterable[ServiceKey]) -> tuple[Table, tuple[ServiceKey, ...]]:
-        """See `kernel.api.Ipvs`."""
+        """Those services of `keys`, as in `table`, and their keys, that have changed since the last call or `apply`.
+
+        Others may be among them.
+        """
         found: dict[ServiceKey, tuple[Service, Mapping[Endpoint, Destination]]] = {}
         changed = []
         keys = tuple(keys)
@@ -273,7 +287,7 @@ class LinuxIpvs:
         return found, tuple(changed)
 
     def settings(self) -> Settings:
-        """See `kernel.api.Ipvs`."""
+        """Timeouts and running synchronization daemons."""
         (answer,) = self._get(ip_vs.GET_CONFIG, b"", "read the timeouts of IPVS")
         daemons = dict(ip_vs.decode_sync(_inner(body, ip_vs.DAEMON)) for body in self._dump(ip_vs.GET_DAEMON, b""))
         return Settings(timeouts=ip_vs.decode_timeouts(attributes(answer, ip_vs.GENL_HEADER.size)), daemons=daemons)

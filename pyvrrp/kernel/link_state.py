@@ -35,7 +35,7 @@ class Method(StrEnum):
 
 
 class LinkQuery:
-    """Implements `kernel.api.LinkBeats`."""
+    """Reads the link state from the driver of a device, instead of from netlink."""
 
     def __init__(self) -> None:
         with translated("open a socket"):

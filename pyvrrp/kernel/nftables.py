@@ -37,7 +37,7 @@ there."""
 
 
 class LinuxFirewall:
-    """Implements `kernel.api.Firewall` for the network namespace in which it is created.
+    """Changes the packet filter with nftables commands, in the network namespace in which it is created.
 
     Raises KernelError(UNSUPPORTED) without the library.
     """

@@ -10,7 +10,6 @@ from typing import Final
 from pyvrrp.core.nft import removal
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.api import Firewall
 from pyvrrp.kernel.netns import visit
 from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.kernel.saved_settings import TABLES, SavedSettings, read_saved
@@ -26,7 +25,7 @@ class NftTables:
     """Tables with the same name, one for each IP version. Without nftables, all methods do nothing."""
 
     def __init__(
-        self, make: Callable[[], Firewall], log: Log, role: str, effect: str, namespace: str | None = None
+        self, make: Callable[[], LinuxFirewall], log: Log, role: str, effect: str, namespace: str | None = None
     ) -> None:
         """`make` opens nftables in the network namespace with this path. `effect`: what happens if it fails."""
         self._log = log
@@ -38,7 +37,7 @@ class NftTables:
         self._repaired_at: Micros = -_REPAIR_INTERVAL
         self._repair_timer: asyncio.TimerHandle | None = None
         self._descriptor: int | None = None
-        self._firewall: Firewall | None = None
+        self._firewall: LinuxFirewall | None = None
         try:
             with visit(namespace):
                 self._firewall = make()
@@ -93,7 +92,7 @@ class NftTables:
             self._repair_timer.cancel()
             self._repair_timer = None
 
-    def _rules_changed(self, firewall: Firewall, create: Callable[[], None]) -> None:
+    def _rules_changed(self, firewall: LinuxFirewall, create: Callable[[], None]) -> None:
         # Read the socket even if there is no table: otherwise the event loop would call this function again at once.
         if firewall.read(self._name) and self._tables and self._repair_timer is None:
             wait = max(0, self._repaired_at + _REPAIR_INTERVAL - monotonic())

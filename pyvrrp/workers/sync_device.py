@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 from pyvrrp.core.lvs.ipvs_settings import SyncRole, plan_sync
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.api import Ipvs
+from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.netns import visit
 from pyvrrp.kernel.rtnetlink import dump_addresses
@@ -35,7 +35,7 @@ def _interfaces(daemons: Mapping[SyncRole, SyncDaemon]) -> set[str]:
 
 
 class SyncDeviceWatch:
-    def __init__(self, ipvs: Ipvs, namespace: str | None, log: Callable[[Level, str], None]) -> None:
+    def __init__(self, ipvs: LinuxIpvs, namespace: str | None, log: Callable[[Level, str], None]) -> None:
         """`namespace`: the path of the network namespace of IPVS."""
         self._ipvs = ipvs
         self._namespace = namespace

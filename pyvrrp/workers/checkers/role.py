@@ -53,7 +53,6 @@ from pyvrrp.core.lvs.snapshot import LvsSnapshot
 from pyvrrp.core.lvs.virtual_server import could_balance_twice
 from pyvrrp.core.notes import Level, Log
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.api import Ipvs
 from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.kernel.netns import namespace_path, visit
 from pyvrrp.kernel.saved_settings import ANNOUNCED, saved_files
@@ -104,9 +103,9 @@ class CheckersRole(Role[LvsSnapshot]):
 
     snapshot_class = LvsSnapshot
 
-    def __init__(self, worker: Worker, ipvs: Ipvs | None = None, seed: int | None = None) -> None:
+    def __init__(self, worker: Worker, ipvs: LinuxIpvs | None = None, seed: int | None = None) -> None:
         self._worker = worker
-        self._ipvs: Ipvs = ipvs or LinuxIpvs()
+        self._ipvs = ipvs or LinuxIpvs()
         self._ipvs_is_given = ipvs is not None
         self._ipvs_is_watched = False
         """The kernel reports when IPVS becomes available or unavailable."""

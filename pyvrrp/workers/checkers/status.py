@@ -42,7 +42,7 @@ _BATCH_SIZE: Final = 4
 """Number of virtual servers whose services are read together."""
 
 ReadCounters = Callable[[Table], Dump | None]
-"""Reads the entries of these services from IPVS (`kernel.api.Ipvs.dump`); None if that fails."""
+"""Reads the entries of these services from IPVS (`LinuxIpvs.dump`); None if that fails."""
 
 
 MANY: Final = 100

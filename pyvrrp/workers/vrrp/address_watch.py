@@ -14,8 +14,7 @@ from pyvrrp.core.vrrp.own_addresses import DeviceAddress
 from pyvrrp.core.vrrp.own_or_virtual import present_addresses, static_addresses
 from pyvrrp.core.vrrp.router import Router
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.addresses import promoting
-from pyvrrp.kernel.api import Addresses
+from pyvrrp.kernel.addresses import LinuxAddresses, promoting
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.model.vrrp import VrrpInstance
@@ -30,7 +29,7 @@ class AddressWatch:
     def __init__(
         self,
         router: Router,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         links: LinkReader,
         devices: Mapping[str, InterfaceFacts],
         log: WriteLog,

@@ -22,7 +22,7 @@ from pyvrrp.core.vrrp.firewall import (
     ruleset,
     same_rules,
 )
-from pyvrrp.kernel.api import Firewall
+from pyvrrp.kernel.nftables import LinuxFirewall
 from pyvrrp.model.config import Config
 from pyvrrp.model.vmac import DeviceKind
 from pyvrrp.workers.nft_tables import NftTables
@@ -39,7 +39,7 @@ _WITHOUT: Final = ": packets to addresses with no_accept are accepted, and VMACs
 class VrrpFirewall:
     """Updates the nftables tables when addresses and devices change."""
 
-    def __init__(self, make: Callable[[], Firewall], worker: Worker) -> None:
+    def __init__(self, make: Callable[[], LinuxFirewall], worker: Worker) -> None:
         """`make` opens the connection to nftables. It may raise KernelError."""
         self._config = Config()
         self._no_accept: frozenset[DeviceAddress] = frozenset()

@@ -14,7 +14,7 @@ from dataclasses import replace
 from pyvrrp.core.lvs.ipvs_settings import SyncRole, plan_sync
 from pyvrrp.core.notes import Level
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.api import Ipvs
+from pyvrrp.kernel.ipvs import LinuxIpvs
 from pyvrrp.model.config import Config
 from pyvrrp.model.globals import SyncDaemon
 from pyvrrp.model.vrrp import State
@@ -33,7 +33,7 @@ def sync_daemon_of(config: Config) -> SyncDaemon | None:
 
 
 class IpvsSync:
-    def __init__(self, ipvs: Ipvs, log: Callable[[Level, str], None]) -> None:
+    def __init__(self, ipvs: LinuxIpvs, log: Callable[[Level, str], None]) -> None:
         self._ipvs = ipvs
         self._log = log
         self._daemon: SyncDaemon | None = None

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp.core.vrrp.own_addresses import DeviceAddress
 from pyvrrp.core.vrrp.resources import addresses_of
 from pyvrrp.errors import KernelError
-from pyvrrp.kernel.api import Addresses
+from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.rtnetlink import FOREVER
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.addresses import VirtualAddress
@@ -41,7 +41,7 @@ class Lifetimes:
 
     def __init__(
         self,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         machines: Callable[[], Iterable[Machine]],
         time_left: Callable[[], Micros],
         before_renewal: Callable[[], None],
@@ -77,14 +77,14 @@ class Lifetimes:
         self._interval = min((instance.renewal_interval for instance in instances if instance.vip_lifetime), default=0)
 
     def add(self, addresses: Sequence[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
-        """Like `Addresses.add`."""
+        """Like `LinuxAddresses.add`."""
         if not self._lifetimes:
             return self._addresses.add(addresses)
         groups = groupby(addresses, self._lifetime)  # in order: the first address of a subnet is the primary one
         return [refusal for lifetime, group in groups for refusal in self._addresses.add(list(group), lifetime)]
 
     def update(self, addresses: Iterable[VirtualAddress]) -> list[tuple[VirtualAddress, KernelError]]:
-        """Like `Addresses.update`."""
+        """Like `LinuxAddresses.update`."""
         return self._addresses.update({address: self._lifetime(address) for address in addresses})
 
     def start(self, *, handed_over: bool = False) -> None:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
 from pyvrrp.core.vrrp.messages import InterfaceFacts
-from pyvrrp.kernel.api import Links
+from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.net import Address
 
 RETRY_SECONDS: Final = 0.005
@@ -22,7 +22,7 @@ _MAX_READS: Final = 8
 class LinkReader:
     """Reads what is urgent at once, and the rest when no deadline is due."""
 
-    def __init__(self, links: Links, is_deadline_due: Callable[[], bool], arm: Callable[[], None]) -> None:
+    def __init__(self, links: LinuxLinks, is_deadline_due: Callable[[], bool], arm: Callable[[], None]) -> None:
         """`arm` is called when nothing is left, to set the timer to the next deadline."""
         self._links = links
         self._is_deadline_due = is_deadline_due
@@ -37,7 +37,7 @@ class LinkReader:
     def watch(
         self, changed: Callable[[str, InterfaceFacts | None], None], removed: Callable[[str, Address], None]
     ) -> None:
-        """Call these functions from now on (`Links.watch`)."""
+        """Call these functions from now on (`LinuxLinks.watch`)."""
         descriptor = self._links.watch(changed, removed)
         asyncio.get_running_loop().add_reader(descriptor, self.read)
         self._poll.register(descriptor, select.POLLIN)

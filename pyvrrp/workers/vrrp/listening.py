@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     import asyncio
 
     from pyvrrp.core.vrrp.snapshot import Transition
-    from pyvrrp.kernel.api import Packets, Received
+    from pyvrrp.kernel.packets import LinuxPackets, Received
     from pyvrrp.workers.worker import Worker
 
 
@@ -168,7 +168,7 @@ _OUT_OF_FILES: Final = frozenset((errno.EMFILE, errno.ENFILE))
 
 
 class Listening:
-    def __init__(self, packets: Packets, worker: Worker, received: Received) -> None:
+    def __init__(self, packets: LinuxPackets, worker: Worker, received: Received) -> None:
         self.next_read_at: Micros | None = None
         self.surplus = False
         """Whether sockets are open that are only needed for last advertisements."""

@@ -31,8 +31,9 @@ from pyvrrp.core.vrrp.messages import (
 from pyvrrp.core.vrrp.resources import addresses_of, resources_of, routing_of, static_entries, wanted_resources
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Transition, VrrpSnapshot
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.api import Addresses, Packets
+from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.netlink import Message
+from pyvrrp.kernel.packets import LinuxPackets
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.model.config import Config
@@ -88,9 +89,9 @@ class Performer:
     def __init__(
         self,
         worker: Worker,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         lifetimes: Lifetimes,
-        packets: Packets,
+        packets: LinuxPackets,
         interfaces: Mapping[str, InterfaceFacts],
         reports: Reports,
         addresses_added: Callable[[Iterable[str]], None],

@@ -17,7 +17,7 @@ from pyvrrp.core.notes import Level
 from pyvrrp.core.vrrp.messages import AddAddresses, Change, RemoveAddresses
 from pyvrrp.core.vrrp.resources import addresses_of, identity, routing_of
 from pyvrrp.errors import KernelError, KernelFault
-from pyvrrp.kernel.api import Addresses
+from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.model.addresses import VirtualAddress
 from pyvrrp.workers.vrrp.link_reader import RETRY_SECONDS
 
@@ -38,7 +38,7 @@ class Reconciler:
 
     def __init__(
         self,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         lifetimes: Lifetimes,
         routing: Callable[[], LinuxRouting],
         record: Callable[[Iterable[Change]], None],
@@ -237,7 +237,7 @@ class Audit:
 
     def __init__(
         self,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         routing: Callable[[], LinuxRouting],
         is_deadline_due: Callable[[], bool],
         repair: Callable[[Collection[Resource]], None],

@@ -9,7 +9,7 @@ from pyvrrp.core.notes import Kind, Level, Note
 from pyvrrp.core.vrrp.messages import Action, AddRouting, KernelRefused, NetworkAppeared, RemoveRouting
 from pyvrrp.core.vrrp.resources import actions_to_add, routing_of, text_of
 from pyvrrp.core.vrrp.snapshot import ReloadRepairs
-from pyvrrp.kernel.api import Addresses
+from pyvrrp.kernel.addresses import LinuxAddresses
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.config import Config
 from pyvrrp.time_units import Micros
@@ -30,7 +30,7 @@ class Repairs:
     def __init__(
         self,
         worker: Worker,
-        addresses: Addresses,
+        addresses: LinuxAddresses,
         routing: Callable[[], LinuxRouting],
         wanted: Callable[[], Sequence[tuple[str, Sequence[Resource]]]],
         perform: Callable[[list[Action], bool], list[KernelRefused]],

@@ -40,7 +40,6 @@ from pyvrrp.core.vrrp.router import Router
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, VrrpSnapshot
 from pyvrrp.core.vrrp.timing import earliest
 from pyvrrp.kernel.addresses import LinuxAddresses
-from pyvrrp.kernel.api import Addresses, Links, Packets
 from pyvrrp.kernel.links import LinuxLinks
 from pyvrrp.kernel.packets import LinuxPackets
 from pyvrrp.kernel.timer import Timer, monotonic
@@ -95,9 +94,9 @@ class VrrpRole(Role[VrrpSnapshot]):
     def __init__(
         self,
         worker: Worker,
-        links: Links | None = None,
-        addresses: Addresses | None = None,
-        packets: Packets | None = None,
+        links: LinuxLinks | None = None,
+        addresses: LinuxAddresses | None = None,
+        packets: LinuxPackets | None = None,
     ) -> None:
         self._worker = worker
         address_removal = None
@@ -106,7 +105,7 @@ class VrrpRole(Role[VrrpSnapshot]):
             links = links or LinuxLinks(linux.port)
             address_removal = linux.removal
         self._links = LinkReader(LinuxLinks() if links is None else links, self._is_deadline_due, self._arm)
-        self._packets: Packets = LinuxPackets() if packets is None else packets
+        self._packets = LinuxPackets() if packets is None else packets
         self._devices = KnownDevices(worker, self._interface_changed)
         self._timer = Timer()
         self._timer_set_to: Micros | None = None
