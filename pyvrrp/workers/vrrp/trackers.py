@@ -47,8 +47,8 @@ class Follower(Protocol):
     known: dict[str, tuple[bool, str]]
     """The last state of each object, by name."""
 
-    def watch(self, objects: Iterable[Any]) -> None:
-        """Follow these objects and no others."""
+    def watch(self, objects: Iterable[Any], previous: Mapping[str, tuple[bool, str]]) -> None:
+        """Follow these objects and no others. The states in `previous` count until there are new ones."""
 
     def close(self) -> None: ...
 
@@ -100,7 +100,7 @@ class Trackers:
         for kind, about in TRACKER_KINDS.items():
             if about.follower:
                 self._continue(kind, previous)
-                self._follow(kind, about, config)
+                self._follow(kind, about, config, previous)
         self._run_scripts(config.vrrp_scripts, self._continue(Tracker.SCRIPT, previous))
 
     def stop(self) -> None:
@@ -251,7 +251,7 @@ class Trackers:
         if self._processes is not None:
             self._processes.watch(wanted, results)
 
-    def _follow(self, kind: Tracker, about: TrackerKind, config: Config) -> None:
+    def _follow(self, kind: Tracker, about: TrackerKind, config: Config, previous: Iterable[TrackerSnapshot]) -> None:
         names = self._tracked(kind)
         wanted = [definition for definition in getattr(config, about.definitions) if definition.name in names]
         if kind not in self._followers and wanted:
@@ -267,7 +267,9 @@ class Trackers:
                 return
             self._followers[kind] = make(self._log, partial(self._report, kind))
         if kind in self._followers:
-            self._followers[kind].watch(wanted)
+            of_kind = (tracker for tracker in previous if tracker.kind == kind.value)
+            states = {tracker.name: (tracker.state == about.up, tracker.detail) for tracker in of_kind}
+            self._followers[kind].watch(wanted, states)
 
     def _open_process_events(self) -> ProcessEvents:
         from pyvrrp.kernel.processlist import ProcessEvents

@@ -68,6 +68,10 @@ class Bus:
             self._daemon = None
             self.socket.unlink(missing_ok=True)
 
+    def send_signal(self, number: int) -> None:
+        assert self._daemon is not None
+        self._daemon.send_signal(number)
+
     def close(self) -> None:
         self.unwatch()
         self.stop()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import signal
 from contextlib import closing
 from pathlib import Path
 
@@ -11,7 +12,7 @@ import pytest
 
 from pyvrrp.trackers.bus import MessageBus
 from pyvrrp.trackers.systemd_units import call
-from tests.topology.helpers.daemons import OURS
+from tests.topology.helpers.daemons import OURS, pyvrrp
 from tests.topology.helpers.fake_systemd import Systemd, bus
 from tests.topology.helpers.lab import Lab, instance
 from tests.topology.helpers.private_bus import Bus
@@ -41,6 +42,28 @@ def test_an_instance_follows_a_unit(lab: Lab, bus: Bus, tmp_path: Path) -> None:
     text = "systemd does not report the states of tracked units: the connection has ended"
     lab.until(lambda: text in lab.daemons["d1"].log(), what="the end of the connection is logged")
     assert lab.holders() == ["d1"]
+
+
+def test_a_restart_changes_no_state_while_the_bus_hangs(lab: Lab, bus: Bus, tmp_path: Path) -> None:
+    bus.start()
+    systemd = Systemd(bus, tmp_path / "units")
+    try:
+        lab.until(lambda: bus.has("org.freedesktop.systemd1"), what="the states are on the bus")
+        lab.start("d1", OURS, CONF)
+        lab.until_master("d1")
+        daemon = lab.daemons["d1"]
+        faults = daemon.log().count("Entering FAULT STATE")
+        bus.send_signal(signal.SIGSTOP)
+        result = pyvrrp("restart", "--socket", f"/run/pyvrrp/{daemon.pid}.sock")
+        assert result.returncode == 0, result
+        lab.until(lambda: "states of tracked units: no answer" in daemon.log(), what="the new worker gives up")
+        assert daemon.instance("VI_1")["state"] == "MASTER"
+        assert daemon.log().count("Entering FAULT STATE") == faults
+        bus.send_signal(signal.SIGCONT)
+        systemd.set("failed")
+        lab.until(lambda: lab.holders() == [], what="the failure of the unit removes the VIP")
+    finally:
+        systemd.stop()
 
 
 def test_only_systemd_counts(lab: Lab, bus: Bus, tmp_path: Path) -> None:

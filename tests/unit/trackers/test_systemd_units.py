@@ -139,6 +139,33 @@ async def test_a_restart_of_a_unit_has_no_effect(monkeypatch: pytest.MonkeyPatch
     tracker.close()
 
 
+class Absent(Bus):
+    """systemd leaves the bus after the login, as in `systemctl daemon-reexec`."""
+
+    async def call(self, asked: Message) -> Message:
+        if asked.member != "LoadUnit":
+            return await super().call(asked)
+        error, sender = "org.freedesktop.DBus.Error.NoReply", "org.freedesktop.DBus"
+        return Message(message_type=MessageType.ERROR, error_name=error, sender=sender, reply_serial=1)
+
+
+@pytest.mark.parametrize("is_active", [True, False])
+async def test_earlier_states_count_while_systemd_is_silent(monkeypatch: pytest.MonkeyPatch, is_active: bool) -> None:
+    monkeypatch.setattr(systemd_units, "MessageBus", Absent)
+    log, report, earlier = Mock(), Mock(), (is_active, "as before")
+    tracker = UnitTracker(log, report)
+    tracker.watch([TrackUnit(name="u", unit="u.service")], {"u": earlier, "removed": earlier})
+    await eventually(lambda: log.called)
+    assert tracker.known == {"u": earlier}
+    report.assert_not_called()
+
+    tracker.watch([TrackUnit(name="renamed", unit="u.service")])
+    await eventually(lambda: log.call_count == 2)
+    assert tracker.known == {"renamed": earlier}
+    report.assert_called_once_with("renamed", *earlier)
+    tracker.close()
+
+
 async def test_a_bus_that_ends_the_login_is_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
     attempts: list[int] = []
 

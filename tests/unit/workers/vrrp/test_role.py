@@ -463,7 +463,7 @@ async def test_a_new_worker_does_not_shorten_fall_and_terminate_delay(tmp_path: 
 
 
 async def test_a_new_worker_has_the_states_of_units(monkeypatch: pytest.MonkeyPatch) -> None:
-    follower = SimpleNamespace(known={"web": (True, "web.service")}, watch=lambda _: None, close=lambda: None)
+    follower = SimpleNamespace(known={"web": (True, "web.service")}, watch=lambda *_: None, close=lambda: None)
     monkeypatch.setattr("pyvrrp.trackers.systemd_units.UnitTracker", lambda *_: follower)
     tracking = replace(FAST, track_unit=(Tracked(name="web", weight=20),))
     first, second = (Hosted(Segment(), 1, tracking) for _ in range(2))
