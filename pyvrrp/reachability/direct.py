@@ -21,13 +21,13 @@ from pyvrrp.kernel.packet_socket import PacketSocket
 from pyvrrp.net import Address
 from pyvrrp.reachability.answers import Port, PortAnswer, Result
 from pyvrrp.reachability.sockets import Datagrams
-from pyvrrp.reachability.turns import Turns
+from pyvrrp.reachability.turns import ATTEMPTS, Turns
 from pyvrrp.wire import neighbors, probes
 from pyvrrp.wire.probes import ACK, RST, SYN, Path, Segment, Unreachable
 
 _FIRST_PORT: Final = 0xF000
 """Source ports are from here to 65535. Linux gives few of them to connections."""
-_ATTEMPTS: Final = 3
+_SYNS: Final = 3
 _OTHERS_SECONDS: Final = 0.02
 """How long to wait for more machines after the first has answered ARP."""
 _BUFFER_BYTES: Final = 1 << 20
@@ -121,7 +121,10 @@ class Direct:
     async def owners(
         self, device: str, mac: bytes, source: Address | None, vip: Address, seconds: float
     ) -> list[bytes] | None:
-        """The MAC addresses that answer ARP or neighbor discovery for the VIP. None if the question got no turn."""
+        """The MAC addresses that answer ARP or neighbor discovery for the VIP.
+
+        None if the question or one of its retries got no turn: a single request can be lost.
+        """
         if not await self._turns.wait(device, vip, unless_announced=True):
             self._introduce(device, mac, source, vip)
             return None
@@ -134,10 +137,11 @@ class Direct:
             answered.set()
 
         self._owners.setdefault((device, vip), []).append(note)
-        for attempt in range(_ATTEMPTS):
-            if attempt == 0 or await self._turns.wait(device, vip):
-                self._socket.try_send(device, neighbors.question(mac, vip, source))
-            if await self._wait(answered, seconds / _ATTEMPTS):
+        for attempt in range(ATTEMPTS):
+            if attempt and not await self._turns.wait(device, vip, attempt=attempt):
+                return list(found) or None
+            self._socket.try_send(device, neighbors.question(mac, vip, source))
+            if await self._wait(answered, seconds / ATTEMPTS):
                 await asyncio.sleep(_OTHERS_SECONDS)
                 break
         return list(found)
@@ -173,7 +177,7 @@ class Direct:
         """
         send = tunnel or partial(self._socket.try_send, device)
         probe = _Probe(path, port)
-        payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _ATTEMPTS
+        payloads: list[bytes | None] = [*probe.datagrams] if port.protocol == "udp" else [None] * _SYNS
         used = [next(self._ports)] * len(payloads) if as_one_client else [next(self._ports) for _ in payloads]
         sinks = ExitStack()
         try:

@@ -24,7 +24,7 @@ from pyvrrp.wire.frames import Announcement, decode
 ASKING_SECONDS: Final = 5.0
 """How long one step of a command waits for its turns. Then it leaves out the remaining addresses, and says so."""
 _QUIET_INTERVALS: Final = 2
-_POLL_SECONDS: Final = 0.01
+POLL_SECONDS: Final = 0.01
 """A packet counts from the time when it is read, so it must be read soon."""
 _SHORT_SECONDS: Final = 0.001
 """An event loop cannot wait for less than this time."""
@@ -71,7 +71,7 @@ class ArpPace:
             return 0.0
         left = self.time_to_turn(key)
         if left > _SHORT_SECONDS:
-            return min(left, _POLL_SECONDS)
+            return min(left, POLL_SECONDS)
         time.sleep(max(0.0, left))
         self._busy_until[key] = time.monotonic() + (packets - 1) * pause
         return 0.0

@@ -175,3 +175,29 @@ def test_a_search_names_the_addresses_for_which_it_had_no_time(lab: Lab) -> None
     assert list(neighborhood.answers) == places[:1]
     assert len(asked) <= 20
     assert [("eth0", address) for address in asked] + neighborhood.unasked == places
+
+
+MANY = tuple(f"192.0.2.{number}/24" for number in range(100, 127))
+
+
+@pytest.mark.parametrize(
+    ("dropped", "is_found"),
+    [
+        pytest.param("arp daddr ip 192.0.2.103-192.0.2.104 numgen inc mod 1000 < 2", False, id="lost requests"),
+        pytest.param("", True, id="no ARP at all"),
+        pytest.param("arp daddr ip 192.0.2.103", True, id="one silent VIP", marks=pytest.mark.release),
+    ],
+)
+def test_doctor_asks_again_although_the_vips_use_up_the_time(lab: Lab, dropped: str, is_found: bool) -> None:
+    options = {"interval": CALM, "vips": MANY, "more": "garp_master_repeat 1\n garp_master_delay 0"}
+    lab.start("d1", OURS, LIMITS, instance(priority=150, **options))
+    lab.until_master("d1")
+    lab.start("d2", OURS, LIMITS, instance(**options))
+    lab.until_backup("d2")
+    lab.until(lambda: lab.garps("d1", "192.0.2.126"), what="the announcements have ended")
+    # The search for other owners asks from the address 0.0.0.0.
+    rule = f"arp saddr ip {lab.address('d2')} {dropped} counter drop"
+    lab.hosts["d1"].run("nft", f"table arp f {{ chain i {{ type filter hook input priority 0; {rule}; }}; }}")
+    findings = report(lab.hosts["d2"])["findings"]
+    assert "counter packets 0 " not in lab.hosts["d1"].run("nft", "list table arp f")
+    assert bool(of(findings, "vip-unreachable")) == is_found

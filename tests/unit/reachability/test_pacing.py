@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from dataclasses import replace
 from ipaddress import IPv4Address, IPv6Address
 from unittest.mock import Mock
@@ -115,3 +116,22 @@ async def test_a_busy_machine_does_not_wait_longer_for_a_turn(
     monkeypatch.setattr("asyncio.sleep", sleep_during_announcements)
     assert not await waiting.wait("eth0", VIP)
     assert clock.now == pytest.approx(ASKING_SECONDS, abs=lateness + 0.02)
+
+
+async def test_a_retry_goes_first_and_has_its_own_time(clock: Mock, monkeypatch: pytest.MonkeyPatch) -> None:
+    waiting, order, real_sleep = Turns(LIMITS), [], asyncio.sleep
+
+    async def sleep(seconds: float) -> None:
+        clock.now += seconds
+        await real_sleep(0)
+
+    async def ask(name: str, attempts: int) -> None:
+        for attempt in range(attempts):
+            if not await waiting.wait("eth0", VIP, attempt=attempt):
+                return
+            order.append(name)
+
+    monkeypatch.setattr("asyncio.sleep", sleep)
+    await asyncio.gather(ask("silent", 3), ask("other", 1))
+    assert order == ["silent"] * 3
+    assert clock.now > ASKING_SECONDS
