@@ -265,8 +265,8 @@ def _check_ports(pool: Pool) -> None:
         raise typer.BadParameter(f"{reason}: use --method NAT", param_hint="--port")
     raise typer.BadParameter(
         f"{reason}, but the ports {listing(map(str, pool.server_ports))} would form one pool. For that, use"
-        " --method NAT. If they are different services, write only one of them, and copy its block in the files",
-        param_hint="--server",
+        " --method NAT. If they are different services, leave out --port",
+        param_hint="--port",
     )
 
 

@@ -1,16 +1,18 @@
 """``pyvrrp init --server``: decides which ports of the real servers form one pool.
 
-The machines come first: two ports of one machine are two services, unless their numbers are neighbors.
+Each port is a service, unless --port joins them. The numbers cannot tell: 8080 and 8081 can be two processes of one
+application, but 9000 and 9001 are MinIO and its console.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
-from pyvrrp.data_classes import frozen, mutable
+from pyvrrp.data_classes import frozen
 from pyvrrp.model.endpoint import Endpoint
 from pyvrrp.net import Address
+from pyvrrp.sentences import listing
 from pyvrrp.tools.init.ports import HTTP_PORTS, HTTPS_PORTS, PROFILES
 
 _WITHOUT_PROFILE: Final = {
@@ -56,8 +58,6 @@ _WITHOUT_PROFILE: Final = {
     27017: "MongoDB",
 }
 """Well-known ports that need no settings of their own."""
-_NEIGHBORS: Final = 20
-"""Further processes of a service usually listen on the next ports, such as 8081 after 8080."""
 _WEB_ENDINGS: Final = {80: "HTTP", 443: "HTTPS"}
 """The last three digits of ports such as 30080 and 9443."""
 
@@ -66,21 +66,6 @@ _WEB_ENDINGS: Final = {80: "HTTP", 443: "HTTPS"}
 class PortGroup:
     vip_port: int
     server_ports: tuple[int, ...]
-
-
-@mutable
-class _Service:
-    """Ports that seem to have the same service."""
-
-    name: str | None
-    """None if it is unknown."""
-    ports: set[int]
-    machines: set[Address]
-
-    def add(self, other: _Service) -> None:
-        self.name = self.name or other.name
-        self.ports |= other.ports
-        self.machines |= other.machines
 
 
 def service_of(port: int) -> str | None:
@@ -103,70 +88,58 @@ def group_ports(servers: Sequence[Endpoint], vip_ports: Sequence[int]) -> list[P
 
     Raises ValueError, with a message for the operator.
     """
-    vip_ports = list(dict.fromkeys(vip_ports))
     ports = list(dict.fromkeys(server.port for server in servers))
-    services = _join_neighbors(servers, _known_services(ports))
-    machines = [machine for service in services for machine in service.machines]
-    each_has_one_service = len(machines) == len(set(machines))
-    names = {service.name for service in services} - {None}
-    if each_has_one_service and len(vip_ports) == 1:
-        return [PortGroup(vip_port=vip_ports[0], server_ports=tuple(ports))]
-    if each_has_one_service and not vip_ports and len(names) <= 1:
-        return [PortGroup(vip_port=ports[0], server_ports=tuple(ports))]
-    services = _join_machines(services)
-    chosen = _assign(vip_ports, services)
-    groups = []
-    for index, service in enumerate(services):
-        own = tuple(port for port in ports if port in service.ports)
-        groups.append(PortGroup(vip_port=chosen.get(index, own[0]), server_ports=own))
-    return sorted(groups, key=lambda group: ports.index(group.server_ports[0]))
+    if not vip_ports:
+        chosen = {port: port for port in ports}
+    elif len(set(vip_ports)) == 1:
+        if len(vip_ports) < len(ports):
+            _refuse_two_services(servers, ports)
+        chosen = dict.fromkeys(ports, vip_ports[0])
+    else:
+        chosen = _assign(vip_ports, ports)
+        _refuse_wrong_order(chosen)
+    return [
+        PortGroup(vip_port=vip_port, server_ports=tuple(port for port in ports if chosen[port] == vip_port))
+        for vip_port in dict.fromkeys(chosen[port] for port in ports)
+    ]
 
 
-def _join_neighbors(servers: Iterable[Endpoint], names: Mapping[int, str]) -> list[_Service]:
-    """Join each port with the one just below it, unless they are known to have different services."""
-    services: list[_Service] = []
-    for server in sorted(servers, key=lambda server: server.port):
-        new = _Service(names.get(server.port), {server.port}, {server.address})
-        is_near = bool(services) and server.port - max(services[-1].ports) <= _NEIGHBORS
-        if is_near and len({services[-1].name, new.name} - {None}) <= 1:
-            services[-1].add(new)
-        else:
-            services.append(new)
-    return services
+def _assign(vip_ports: Sequence[int], ports: Sequence[int]) -> dict[int, int]:
+    """Return the port of the VIP for each port of the servers: that with the same number, or else the next one."""
+    if len(vip_ports) != len(ports):
+        raise ValueError(f"it is unclear which servers belong to which port. {_one_for_each(ports)}")
+    same = set(ports) & set(vip_ports)
+    free = list(vip_ports)
+    for port in same:
+        free.remove(port)
+    return {port: port if port in same else free.pop(0) for port in ports}
 
 
-def _join_machines(services: Iterable[_Service]) -> list[_Service]:
-    """Join the services that have the same name, or none, and run on different machines."""
-    joined: list[_Service] = []
-    for new in services:
-        same = [old for old in joined if old.name == new.name and old.machines.isdisjoint(new.machines)]
-        if same:
-            same[0].add(new)
-        else:
-            joined.append(new)
-    return joined
+def _refuse_two_services(servers: Sequence[Endpoint], ports: Sequence[int]) -> None:
+    """A single --port does not join two well-known services of one machine, such as HTTP and HTTPS."""
+    first_ports: dict[Address, int] = {}
+    for server in (server for server in servers if service_of(server.port)):
+        first = first_ports.setdefault(server.address, server.port)
+        if service_of(first) != service_of(server.port):
+            raise ValueError(f"the ports {first} and {server.port} are different services. {_one_for_each(ports)}")
 
 
-def _assign(vip_ports: Iterable[int], services: Sequence[_Service]) -> dict[int, int]:
-    """Return the values of --port by the index of their service. Raises ValueError."""
-    chosen: dict[int, int] = {}
-    for port in vip_ports:
-        with_port = [index for index, service in enumerate(services) if port in service.ports]
-        with_name = [index for index, service in enumerate(services) if service.name == service_of(port)]
-        found = with_port or with_name
-        if len(found) != 1 or found[0] in chosen:
-            raise ValueError(
-                f"it is unclear which servers belong to port {port}. Write one --port for each service"
-                " of the servers, such as --port 80 --port 443 for servers on the ports 8080 and 8443."
-                " For unusual ports, write only one port of each server, and add the others in the files"
-            )
-        chosen[found[0]] = port
-    return chosen
+def _refuse_wrong_order(chosen: Mapping[int, int]) -> None:
+    """With --port 443 --port 80 for 8080 and 8443, each client would get the other protocol."""
+    served = {_usual_service(port) for port in chosen} - {None}
+    for port, vip_port in chosen.items():
+        wanted = _usual_service(vip_port)
+        if wanted in served and _usual_service(port) not in (None, wanted):
+            ports = list(chosen)
+            raise ValueError(f"port {vip_port} would lead to port {port}, another service. {_one_for_each(ports)}")
 
 
-def _known_services(ports: Sequence[int]) -> dict[int, str]:
-    """The last digits of a port count only on a web site: beside 5060, the port 5080 is for SIP too."""
-    known = {port: service for port in ports if (service := service_of(port))}
-    if not set(known.values()) <= set(_WEB_ENDINGS.values()):
-        return known
-    return {port: _WEB_ENDINGS[port % 1000] for port in ports if ends_like_web_port(port)} | known
+def _usual_service(port: int) -> str | None:
+    return service_of(port) or _WEB_ENDINGS.get(port % 1000)
+
+
+def _one_for_each(ports: Sequence[int]) -> str:
+    return (
+        f"Write one --port for each port of the servers, in this order: {listing(map(str, ports))}."
+        " Equal values join ports in one pool"
+    )
