@@ -2,6 +2,7 @@
 
 | question | module | helpers |
 |---|---|---|
+| What is known about a program with this name? | `programs` | |
 | Which ports does it serve? | `ports` | `tracked_programs`; `vips` has the list of VIPs to test |
 | Would a port be closed here after a takeover? | `port_comparison` | `program_settings` |
 | Is it a gateway? | `gateways` | `nat_sides` finds the instances that a NAT pool needs together |

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
-from pyvrrp.site.program_settings import Binding
+from pyvrrp.site.programs import Binding
 from pyvrrp.site.script_texts import SHELLS, Read, enables_forwarding, texts_of, with_called_scripts
 
 _HARMLESS: Final = frozenset(

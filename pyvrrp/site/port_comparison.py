@@ -18,7 +18,8 @@ from pyvrrp.net import Address
 from pyvrrp.observe.others import ClosedPort
 from pyvrrp.site.master_actions import MasterActions, Start, master_actions
 from pyvrrp.site.ports import DHCP_PORTS, Origin, Port, find_ports, owners_of, virtual_server_ports
-from pyvrrp.site.program_settings import DNSMASQ, Binding, binding
+from pyvrrp.site.program_settings import DNSMASQ, binding
+from pyvrrp.site.programs import Binding
 from pyvrrp.site.script_texts import Read
 from pyvrrp.site.temporary_ports import by_program
 

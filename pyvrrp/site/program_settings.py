@@ -6,7 +6,6 @@ import os
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from contextlib import suppress
-from enum import Enum
 from fnmatch import fnmatch
 from glob import iglob
 from itertools import islice
@@ -14,34 +13,14 @@ from pathlib import Path
 from typing import Final
 
 from pyvrrp.kernel.listeners import Process
+from pyvrrp.site.programs import Binding, by_process
 
 DNSMASQ: Final = "dnsmasq"
 """The only program for which the result of `binding` depends on the configuration files."""
-_BIND_DYNAMICALLY: Final = frozenset({"named", "ntpd"})
-_BIND_ONCE: Final = frozenset(
-    {
-        *("haproxy", "nginx", "apache2", "httpd", "lighttpd", "varnishd", "squid", "stunnel", "stunnel4", "sshd"),
-        *("unbound", "dnsdist", "postgres", "pgbouncer", "mysqld", "mariadbd", "proxysql", "redis-server"),
-    }
-)
-_OTHER_NAMES: Final = {
-    **dict.fromkeys(("postgres", "postmaster"), ("postgresql",)),
-    **dict.fromkeys(("mysqld", "mariadbd"), ("mysql", "my", "my.cnf")),
-    "redis-server": ("redis",),
-}
-"""The files and folders below /etc of programs that have another name, on Debian and on RHEL."""
 _UNUSED_FILES: Final = r"-available/|~$|\.(bak|old|orig|dpkg-\w+|rpm\w+|disabled|pem|key)$"
 _MAX_FILES: Final = 500
 _MAX_CHARACTERS: Final = 1 << 20
 """Limits for the configuration of one program: the number of files, and the length of each."""
-
-
-class Binding(Enum):
-    """When a program opens its sockets."""
-
-    ONCE = "only when it starts or reloads"
-    DYNAMIC = "for each address, as soon as the machine gets it"
-    UNKNOWN = "unknown"
 
 
 def binding(program: str, processes: Iterable[Process], settings: Mapping[str, str]) -> Binding:
@@ -53,9 +32,7 @@ def binding(program: str, processes: Iterable[Process], settings: Mapping[str, s
         if "bind-dynamic" in options:
             return Binding.DYNAMIC
         return Binding.UNKNOWN if options.isdisjoint(("bind-interfaces", "-z")) else Binding.ONCE
-    if program in _BIND_DYNAMICALLY:
-        return Binding.DYNAMIC
-    return Binding.ONCE if program in _BIND_ONCE else Binding.UNKNOWN
+    return by_process(program).binding
 
 
 def read_settings(program: str, processes: Collection[Process] = ()) -> dict[str, str]:
@@ -67,7 +44,7 @@ def read_settings(program: str, processes: Collection[Process] = ()) -> dict[str
         return _dnsmasq_settings(processes)
     if not re.fullmatch(r"\w[\w-]*", program):
         return {}
-    names = _OTHER_NAMES.get(program, (program,))
+    names = by_process(program).settings or (program,)
     patterns = [pattern for name in names for pattern in (f"{name}.c*", f"{name}.d/*", f"{name}/**/*")]
     paths = (path for root in ("/etc", "/usr/local/etc") for pattern in patterns for path in Path(root).glob(pattern))
     used = (path for path in map(str, paths) if not re.search(_UNUSED_FILES, path) and os.path.isfile(path))

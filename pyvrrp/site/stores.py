@@ -1,15 +1,14 @@
 """Finds signs that the VIPs of an instance are in front of data on this machine, which a test or a drain could lose.
 
-A store is a database or a file server. It counts if it is bound to a VIP, has clients there, or is tracked as the
-service. A notify script that changes the role of a database or of a DRBD disk counts too. A store that only runs on the
-same machine is no sign, and neither is a pool behind IPVS or a proxy.
+A store is a database, a file server or a message broker. It counts if it is bound to a VIP, has clients there, or is
+tracked as the service. A notify script that changes the role of a database or of a DRBD disk counts too. A store that
+only runs on the same machine is no sign, and neither is a pool behind IPVS or a proxy.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
-from enum import StrEnum
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -21,18 +20,12 @@ from pyvrrp.model.scripts import Command
 from pyvrrp.model.vrrp import SyncGroup, VrrpInstance
 from pyvrrp.net import Address
 from pyvrrp.site.ports import ServiceSockets, owners_of, program_of, virtual_server_ports
+from pyvrrp.site.programs import REDIS, Program, Role, by_name, by_process, store_behind
+from pyvrrp.site.programs import Kind as Kind  # noqa: PLC0414
 from pyvrrp.site.script_texts import Read, with_called_scripts, without_comments
 from pyvrrp.site.tracked_programs import Target
 
 MANUAL: Final = 'see "Programs that store data" in daily-use.md'
-
-
-class Kind(StrEnum):
-    """What keeps the data, in the words of messages."""
-
-    DATABASE = "database"
-    FILE_SERVER = "file server"
-    DISK = "replicated disk"
 
 
 class Sign(NamedTuple):
@@ -45,41 +38,6 @@ class Sign(NamedTuple):
     """Whether the database seems to be a node of Galera, so that each director may take writes."""
 
 
-class _Store(NamedTuple):
-    kind: Kind
-    port: int
-    """An unknown program on this port counts too. It may publish the port of a container, or its name may be hidden."""
-    programs: tuple[str, ...]
-    other_names: tuple[str, ...] = ()
-    """Those of its units, and of the programs that manage it."""
-    status_port: int | None = None
-    """Here a check asks for its role: Patroni, clustercheck of Galera, or Sentinel."""
-
-    def has_name(self, name: str) -> bool:
-        """The name can have an instance or a version, as postgresql@15-main and redis_6379 do."""
-        family = re.sub(r"@.*|[-_][\d.]+$", "", name.lower().removesuffix(".service"))
-        return family in self.programs or family in self.other_names
-
-
-_REDIS: Final = _Store(
-    Kind.DATABASE, 6379, ("redis-server", "valkey-server", "keydb-server"), ("redis", "valkey", "keydb"), 26379
-)
-_NFS_NAMES: Final = ("nfs", "nfsd", "nfs-server", "nfs-kernel-server", "nfs-mountd", "rpc.mountd", "nfs-ganesha")
-_STORES: Final = (
-    _REDIS,
-    _Store(Kind.DATABASE, 5432, ("postgres", "postmaster"), ("postgresql", "patroni"), 8008),
-    _Store(Kind.DATABASE, 3306, ("mysqld", "mariadbd"), ("mysql", "mariadb"), 9200),
-    _Store(Kind.DATABASE, 27017, ("mongod",), ("mongodb",)),
-    _Store(Kind.DATABASE, 1433, ("sqlservr",), ("mssql-server",)),
-    _Store(Kind.DATABASE, 1521, ("tnslsnr",)),
-    _Store(Kind.FILE_SERVER, 445, ("smbd",), ("smb", "samba", "samba-ad-dc", "ksmbd")),
-    _Store(Kind.FILE_SERVER, 2049, ("ganesha.nfsd",), _NFS_NAMES),
-)
-_POOL_PROXIES: Final = frozenset(
-    {"haproxy", "proxysql", "maxscale", "mysqlrouter", "pgbouncer", "pgpool", "pgcat", "nutcracker"}
-)
-"""These are usual in front of a pool of databases."""
-_PROXIES: Final = _POOL_PROXIES | {"nginx", "openresty", "apache2", "httpd", "caddy", "envoy", "traefik"}
 _WEB_PORTS: Final = frozenset({80, 443})
 _GALERA_PORT: Final = 4567
 
@@ -139,11 +97,6 @@ def find_signs(
     return signs
 
 
-def kind_of_service(name: str) -> Kind | None:
-    """Returns what `find_signs` finds if the program or unit with this name is tracked. `init` has only that name."""
-    return next((store.kind for store in _STORES if store.has_name(name)), None)
-
-
 def read_ports_in_use(vips: Collection[Address]) -> set[tuple[Address, int]]:
     """Returns the VIPs and ports on which local programs have clients, or have just closed a connection."""
     try:
@@ -159,10 +112,10 @@ class _StoreSockets:
         self._sockets, self._in_use = sockets, in_use
         tcp = [listener for listener in sockets.all if listener.protocol == "tcp"]
         self._ports = {listener.port for listener in tcp}
-        self._by_address: dict[Address | None, list[tuple[Listener, _Store]]] = {}
+        self._by_address: dict[Address | None, list[tuple[Listener, Program]]] = {}
         """Those on a wildcard address have the key None."""
         for listener in tcp:
-            if store := _store_of(listener):
+            if store := store_behind(program_of(listener), listener.port):
                 address = None if listener.address.is_unspecified else listener.address
                 self._by_address.setdefault(address, []).append((listener, store))
         self._galera_programs = {program_of(listener) for listener in tcp if listener.port == _GALERA_PORT} - {""}
@@ -171,57 +124,62 @@ class _StoreSockets:
     def signs(self, instance: VrrpInstance, units: Collection[str]) -> Iterator[Sign]:
         """Yields a sign for each socket with which a store serves a VIP. `units`: those of `run_unit`."""
         targets = self._sockets.targets(instance)
-        tracks_proxy = any(target.name in _POOL_PROXIES for target in targets)
+        tracks_proxy = any(by_name(target.name).role is Role.DATABASE_PROXY for target in targets)
         for vip in (vip.address for vip in instance.addresses if not vip.address.is_link_local):
             for listener, store in self._reached_through(vip):
                 program = program_of(listener)
-                is_service = any(map(store.has_name, units)) or self._is_tracked_service(listener, store, vip, targets)
+                is_started = any(_is_name_of(store, unit) for unit in units)
+                is_service = is_started or self._is_tracked_service(listener, store, vip, targets)
                 if tracks_proxy and not program and not is_service:
                     continue  # a confined daemon sees no owners of sockets, so this one may belong to the proxy
                 is_intended = is_service or listener.address == vip
                 if is_intended or (vip, listener.port) in self._in_use:
+                    assert store.store is not None
                     yield Sign(
-                        store.kind,
+                        store.store,
                         f"{program or 'a program'} serves port {listener.port} of {vip}",
-                        is_guess=not (is_intended and program in store.programs),
+                        is_guess=not (is_intended and program in store.processes),
                         is_galera=program in self._galera_programs,
                     )
 
-    def _reached_through(self, vip: Address) -> Iterator[tuple[Listener, _Store]]:
+    def _reached_through(self, vip: Address) -> Iterator[tuple[Listener, Program]]:
         """Yields the sockets that get connections to a VIP. A virtual server on the same port would get them first."""
         for listener, store in (*self._by_address.get(vip, ()), *self._by_address.get(None, ())):
             if listener.accepts(vip) and self._balanced.isdisjoint({(vip, listener.port), (vip, 0)}):
                 yield listener, store
 
-    def _is_tracked_service(self, listener: Listener, store: _Store, vip: Address, targets: Collection[Target]) -> bool:
+    def _is_tracked_service(
+        self, listener: Listener, store: Program, vip: Address, targets: Collection[Target]
+    ) -> bool:
         """Decides whether the trackers make a store the service of the VIP.
 
         A web server or a proxy is the service instead, if the store can be its cache or only its status is tracked.
         """
         # A client program counts as a check of the default port, although its options or its socket can lead elsewhere.
-        has_other_port = store.port not in self._ports and any(target.port == store.port for target in targets)
+        usual_port = store.ports[0]
+        has_other_port = usual_port not in self._ports and any(target.port == usual_port for target in targets)
         if has_other_port or any(_finds(target, listener, store) for target in targets):
-            return store is not _REDIS or not self._has_frontend(vip, targets)
+            return store.ports != REDIS.ports or not self._has_frontend(vip, targets)
         return any(target.port == store.status_port for target in targets) and not self._has_frontend(vip, targets)
 
     def _has_frontend(self, vip: Address, targets: Collection[Target]) -> bool:
         """Whether a web server or a proxy is tracked, or is bound to the VIP."""
-        if any(target.name in _PROXIES or target.port in _WEB_PORTS for target in targets):
+        if any(by_name(target.name).is_proxy or target.port in _WEB_PORTS for target in targets):
             return True
         served = (*self._sockets.tracked(targets), *self._sockets.bound(vip, targets))
-        return any(listener.port in _WEB_PORTS or program_of(listener) in _PROXIES for listener in served)
+        return any(listener.port in _WEB_PORTS or by_process(program_of(listener)).is_proxy for listener in served)
 
 
-def _store_of(listener: Listener) -> _Store | None:
-    program = program_of(listener)
-    by_name = (store for store in _STORES if program in store.programs)
-    by_port = (store for store in _STORES if listener.port == store.port and program not in _PROXIES)
-    return next(by_name, None) or next(by_port, None)
+def _is_name_of(store: Program, name: str) -> bool:
+    """Programs with the same ports stand for each other, such as MariaDB and MySQL, or Patroni and PostgreSQL."""
+    return by_name(name).ports == store.ports
 
 
-def _finds(target: Target, listener: Listener, store: _Store) -> bool:
+def _finds(target: Target, listener: Listener, store: Program) -> bool:
     """The name and the port count too, because the owner of the socket may be hidden, or may be the kernel."""
-    return store.has_name(target.name) or target.port == listener.port or any(map(target.finds, owners_of(listener)))
+    if _is_name_of(store, target.name) or target.port == listener.port:
+        return True
+    return any(map(target.finds, owners_of(listener)))
 
 
 def _script_signs(config: Config, read: Read) -> dict[str, Sign]:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from pyvrrp.site.programs import by_process
+
 EPHEMERAL: Final = 32768
 """From this port on, the kernel has probably chosen the number."""
 _FIRST_UNPRIVILEGED: Final = 1024
@@ -19,8 +21,6 @@ _SERVICES: Final = frozenset({1194, 1701, 1812, 1813, _NFS, 3478, 4500, 4569, *r
 """OpenVPN, L2TP, RADIUS, NFS, STUN, IPsec, IAX and SIP. These ports are never temporary."""
 _ANNOUNCING_PORTS: Final = frozenset({21, 990, _NFS})
 """A server for FTP or NFS tells its clients which other ports it has."""
-_CONFIGURED: Final = frozenset({"haproxy", "nginx", "openresty", "envoy", "traefik", "docker-proxy", "openvpn"})
-"""If one of these programs binds an address, its configuration has named the port."""
 
 
 class ProgramPorts:
@@ -28,7 +28,7 @@ class ProgramPorts:
 
     def __init__(self, name: str, ports: Iterable[tuple[str, int]]) -> None:
         """`ports` has protocols and numbers. An empty `name` stands for all programs that this user may not see."""
-        self._name, self._ports = name, set(ports)
+        self._program, self._ports = by_process(name), set(ports)
         numbers = {number for _, number in self._ports}
         self._has_several = len(numbers) > 1
         self._has_low_port = min(numbers) < EPHEMERAL
@@ -38,7 +38,7 @@ class ProgramPorts:
         """Decides about one of the ports. `is_bound`: its socket does not have a wildcard address."""
         if number < _FIRST_UNPRIVILEGED or number in _SERVICES:
             return False
-        if self._name in _CONFIGURED:
+        if self._program.binds_only_configured_ports:
             if is_bound:
                 return False
         elif self._announces_ports:

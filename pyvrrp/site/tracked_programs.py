@@ -14,6 +14,7 @@ from pyvrrp.model.scripts import PROCESS_SEARCHES, Command
 from pyvrrp.model.tracked import Tracker, TrackProcess, program_name
 from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.net import Address
+from pyvrrp.site.programs import CLIENT_PORTS, POSTGRES
 from pyvrrp.site.script_texts import Read, command_text
 
 _PROBES: Final = rf"{PROCESS_SEARCHES}|systemctl|service|rc-service|supervisorctl|docker|podman|ss|netstat|lsof"
@@ -21,20 +22,6 @@ _QUERIES: Final = frozenset({"is-active", "is-failed", "status", "show", "inspec
 """Status queries to service managers. A script that starts or stops a unit need not track it."""
 _BY_FILE: Final = r"/([\w.-]+)\.pid\b|/init\.d/([\w.-]+) +status\b"
 _NOT_SERVICES: Final = frozenset({"keepalived", "pyvrrp", "pyvrrpd", "grep", "true", "running", "active", "listen"})
-_CLIENT_PORTS: Final = {
-    "pg_isready": 5432,
-    "psql": 5432,
-    "mariadb": 3306,
-    "mariadb-admin": 3306,
-    "mysql": 3306,
-    "mysqladmin": 3306,
-    "redis-cli": 6379,
-    "valkey-cli": 6379,
-    "dig": 53,
-    "smbclient": 445,
-    "showmount": 2049,
-}
-"""Clients that query a server on this machine by default, and its port."""
 _ASKS_PATRONI: Final = r":8008/(?:primary|master|leader|read-write)\b"
 """Its API often listens only on the address of the node, which a script then has in a variable."""
 _PATRONI_PORT: Final = 8008
@@ -84,13 +71,13 @@ class TrackedPrograms:
         text = command_text(command, self._read)
         yield from (target for target in _by_commands(text) if target.name.lower() not in _NOT_SERVICES)
         if _CHECK_OF_INIT in text:
-            yield Target("", _is_postgres, _CLIENT_PORTS["psql"])
+            yield Target("", _is_postgres, POSTGRES.ports[0])
         for port in _local_ports(text, self._hosts):
             yield Target("", self._owners.get(port, set()).__contains__, port)
 
 
 def _is_postgres(process: Process) -> bool:
-    return process.name in ("postgres", "postmaster")
+    return process.name in POSTGRES.processes
 
 
 def _by_process(tracked: TrackProcess) -> Target:
@@ -155,5 +142,5 @@ def _local_ports(text: str, own: Iterable[str]) -> set[int]:
     if re.search(_ASKS_PATRONI, text):
         ports.add(_PATRONI_PORT)
     listed = re.findall(r"\b(?:ss|netstat|lsof)\b.*?(?::|grep +(?:-\w+ +)*[\"']?)(\d{1,5})\b", text)
-    clients = (words[0] for words, *_ in pipelines(f"{text} ".replace("\n", " \n"), "|".join(_CLIENT_PORTS)))
-    return ports | {*map(int, listed)} | {_CLIENT_PORTS[client] for client in clients}
+    clients = (words[0] for words, *_ in pipelines(f"{text} ".replace("\n", " \n"), "|".join(CLIENT_PORTS)))
+    return ports | {*map(int, listed)} | {CLIENT_PORTS[client] for client in clients}

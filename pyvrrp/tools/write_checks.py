@@ -182,16 +182,8 @@ PATRONI: Final = WriteCheck(
 PATRONI_WITH_TLS: Final = "curl -k --proto-default https"
 """The request stays on this machine, and the certificate need not name the address on which the API listens."""
 
-BY_PROCESS: Final = {
-    "postgres": POSTGRESQL,
-    "postmaster": POSTGRESQL,
-    "mariadbd": MARIADB,
-    "mysqld": MYSQL,
-    "redis-server": REDIS,
-    "valkey-server": VALKEY,
-    "patroni": PATRONI,
-}
-"""The check for each name that the process of a database can have."""
+BY_DATABASE: Final = {check.database: check for check in (POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY, PATRONI)}
+"""The keys are the values of `Program.database_check`."""
 _DOWN_IN_0_14: Final = {MARIADB.down: "*ERROR?200[23]*", REDIS.down: "*Connection?refused*|*No?such?file*"}
 """The patterns that differed in release 0.14.0."""
 
@@ -199,7 +191,7 @@ _DOWN_IN_0_14: Final = {MARIADB.down: "*ERROR?200[23]*", REDIS.down: "*Connectio
 def find_write_check(command: Command) -> WrittenCheck | None:
     """The check from which a command comes, even if the operator has changed the command."""
     text = command.words[-1] if command.words else ""
-    checks = [check for check in BY_PROCESS.values() if f"{check.writable}) exit" in text]
+    checks = [check for check in BY_DATABASE.values() if f"{check.writable}) exit" in text]
     if not checks or "case $answer in" not in text:
         return None
     found = re.search(r"\baddress show (?:dev \S+ )?to ([\da-fA-F.:]+)", text)

@@ -36,7 +36,8 @@ def drained_databases(case: Case) -> Iterator[ConfigProblem]:
     groups = draining_groups(case.config)
     if not groups:
         return
-    from pyvrrp.site.stores import MANUAL, Kind, find_signs
+    from pyvrrp.site.programs import Kind
+    from pyvrrp.site.stores import MANUAL, find_signs
 
     config, host = case.written or case.config, case.host
     signs = find_signs(config, host.listeners, case.programs.read, host.own_addresses, host.ports_in_use(config.vips))
@@ -49,7 +50,7 @@ def drained_databases(case: Case) -> Iterator[ConfigProblem]:
         severity = Severity.NOTICE
         if sign.is_galera:
             fix = "keep this line only if the database is a node of Galera, as its port 4567 suggests"
-        elif sign.is_guess or sign.kind is Kind.FILE_SERVER:  # file servers often share their storage
+        elif sign.is_guess or sign.kind in (Kind.FILE_SERVER, Kind.BROKER):  # these often share their data
             fix = f"keep this line only if no write can be lost: {MANUAL}"
         else:
             fix, severity = f"delete this line on all directors: {MANUAL}", Severity.WARNING

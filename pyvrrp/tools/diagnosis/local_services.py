@@ -26,7 +26,8 @@ from pyvrrp.net import ADMIN_PORTS, Address
 from pyvrrp.sentences import listing
 from pyvrrp.site.master_actions import MasterActions, Start, master_actions
 from pyvrrp.site.ports import ServiceSockets, owners_of, program_of
-from pyvrrp.site.program_settings import DNSMASQ, Binding, binding
+from pyvrrp.site.program_settings import DNSMASQ, binding
+from pyvrrp.site.programs import Binding
 from pyvrrp.site.temporary_ports import EPHEMERAL
 from pyvrrp.site.tracked_programs import Container, Target
 from pyvrrp.tools.diagnosis.case import Case

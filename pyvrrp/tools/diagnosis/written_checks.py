@@ -11,10 +11,10 @@ from typing import Final
 from pyvrrp.errors import ConfigProblem, Severity, Span
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.scripts import VrrpScript
+from pyvrrp.site.programs import REDIS, by_process
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding
 from pyvrrp.tools.write_checks import (
-    BY_PROCESS,
     PAGE,
     PATRONI,
     POSTGRESQL,
@@ -24,7 +24,6 @@ from pyvrrp.tools.write_checks import (
 )
 
 CHECK: Final = "database-check"
-_SENTINEL_PORT: Final = 26379
 _OUTAGE: Final = "a burst of connections or a changed password takes the VIP away, and the outage can last for hours"
 _REPLACE: Final = (
     "on each director, run the sed command that `pyvrrp doctor` prints there, and then `pyvrrp reload`."
@@ -46,14 +45,13 @@ def listeners_of(case: Case, check: WriteCheck) -> list[Listener]:
         socket
         for socket in case.host.listeners
         if socket.protocol == "tcp"
-        and socket.port != _SENTINEL_PORT
+        and socket.port != REDIS.status_port
         and (socket.port == check.port or _belongs_to(socket, check))
     ]
 
 
 def _belongs_to(socket: Listener, check: WriteCheck) -> bool:
-    checks = (BY_PROCESS[owner.name] for owner in socket.owners if owner.name in BY_PROCESS)
-    return any(owner_check.database == check.database for owner_check in checks)
+    return any(by_process(owner.name).database_check == check.database for owner in socket.owners)
 
 
 def unsafe_checks(case: Case) -> Iterator[ConfigProblem]:

@@ -8,7 +8,6 @@ from typing import Final
 from pyvrrp.data_classes import frozen
 from pyvrrp.model.dhcp import DhcpAddress
 from pyvrrp.net import Interface
-from pyvrrp.site.stores import kind_of_service
 from pyvrrp.tools.init.pool import Pool
 from pyvrrp.tools.init.service import LocalService, global_lines
 
@@ -51,9 +50,9 @@ class Pair:
         return self.pools[0].gateway_device if self.pools else None
 
     @property
-    def stores_data(self) -> bool:
-        """A failover test or a drain could lose writes."""
-        return any(kind_of_service(service.name) for service in self.services)
+    def may_store_data(self) -> bool:
+        """A failover test or a drain could lose writes, because a service is not known to keep no data."""
+        return any(service.program.role is None for service in self.services)
 
     def text(self, priority: int) -> str:
         """Write the configuration for the director with this priority."""
@@ -99,7 +98,7 @@ class Pair:
             lines.append(("    track_virtual_servers", "fail over if only the backup reaches servers"))
         if self.gateway_device not in (None, "", self.interface):
             lines.append(("    track_gateway", "a director that is cut off leaves the gateway alone"))
-        if self.services and self.uplink is None and not self.stores_data:
+        if self.services and self.uplink is None and not self.may_store_data:
             lines.append(("    # drain_timeout 60", "a stop or reboot waits for open connections"))
         if not self.preempt:
             lines.append(("    nopreempt", "a director that comes back does not take over again"))

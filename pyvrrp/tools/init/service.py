@@ -22,51 +22,17 @@ from pyvrrp.data_classes import frozen
 from pyvrrp.kernel import processlist
 from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_own_container
 from pyvrrp.net import Address
-from pyvrrp.site.stores import Kind, kind_of_service
+from pyvrrp.site import programs
+from pyvrrp.site.programs import Kind, Program
 from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
 from pyvrrp.tools.init.patroni import read_api
-from pyvrrp.tools.write_checks import BY_PROCESS, MARIADB, MYSQL, PAGE, PATRONI, PATRONI_WITH_TLS, Result, WriteCheck
+from pyvrrp.tools.write_checks import BY_DATABASE, MARIADB, MYSQL, PAGE, PATRONI, PATRONI_WITH_TLS, Result, WriteCheck
 
-_PROXIES: Final = {
-    **{name: (name,) for name in ("haproxy", "nginx", "caddy", "traefik", "envoy", "squid", "pgbouncer", "proxysql")},
-    **dict.fromkeys(("apache", "apache2"), ("apache2", "httpd")),
-    "httpd": ("httpd", "apache2"),
-    "openresty": ("nginx", "openresty"),
-    "varnish": ("varnishd",),
-    "postfix": ("master",),
+PROCESSES: Final = {
+    name: program.processes for program in programs.PROGRAMS if not program.prefers_unit for name in program.names
 }
-_FILE_SERVERS: Final = dict.fromkeys(("samba", "smb", "smbd"), ("smbd",))
-_UDP_SERVERS: Final = {
-    **{name: (name,) for name in ("unbound", "dnsmasq", "dnsdist", "coredns", "kresd", "openvpn", "freeradius")},
-    **{name: (name,) for name in ("kamailio", "opensips", "asterisk")},
-    **dict.fromkeys(("bind", "bind9", "named"), ("named",)),
-    **dict.fromkeys(("pdns", "powerdns"), ("pdns_server",)),
-    **dict.fromkeys(("pihole", "pihole-ftl"), ("pihole-FTL",)),
-    "pdns-recursor": ("pdns_recursor",),
-    "knot": ("knotd",),
-    "knot-resolver": ("kresd",),
-}
-_DATABASES: Final = {
-    **dict.fromkeys(("postgres", "postgresql"), ("postgres", "postmaster")),
-    "patroni": ("patroni",),
-    **dict.fromkeys(("mysql", "mysqld"), ("mysqld", "mariadbd")),
-    **dict.fromkeys(("redis", "redis-server"), ("redis-server",)),
-    **dict.fromkeys(("valkey", "valkey-server"), ("valkey-server",)),
-    **dict.fromkeys(("mongod", "mongodb"), ("mongod",)),
-    **dict.fromkeys(("mariadb", "mariadbd"), ("mariadbd", "mysqld")),
-}
-PROCESSES: Final[dict[str, tuple[str, ...]]] = _PROXIES | _UDP_SERVERS | _FILE_SERVERS | _DATABASES
 """The names that the process of a well-known service can have, the most common one first."""
-_UNITS: Final = {
-    "bind": "named",
-    "bind9": "named",
-    "pihole": "pihole-FTL",
-    "pihole-ftl": "pihole-FTL",
-    "postgres": "postgresql",
-    "powerdns": "pdns",
-}
-"""The usual unit of a service that has several names."""
 _PROCESS_NAME_MAX: Final = 15
 """The kernel truncates a process name to this many bytes."""
 _PODMAN_FILES: Final = (".container", ".kube", ".pod")
@@ -92,9 +58,12 @@ class LocalService:
     """For a database. It also fails if the database is down, so the process need not be tracked."""
 
     @property
-    def is_database(self) -> bool:
-        """A restart, a failover test or a drain could lose its writes."""
-        return kind_of_service(self.name) is Kind.DATABASE
+    def program(self) -> Program:
+        return programs.by_name(self.name)
+
+    @property
+    def restart_loses_data(self) -> bool:
+        return self.program.store in (Kind.DATABASE, Kind.BROKER)
 
     @property
     def kind(self) -> str:
@@ -165,7 +134,7 @@ def global_lines(services: Sequence[LocalService]) -> list[tuple[str, str]]:
 
 def database_notes(services: Sequence[LocalService], *, preempt: bool) -> Iterator[str]:
     """What an operator must know before a VIP follows a database."""
-    if not any(service.is_database for service in services):
+    if not any(service.program.store is Kind.DATABASE for service in services):
         return
     yield (
         "pyvrrp promotes no database. While the primary is down, clients cannot write until it returns, or until"
@@ -181,17 +150,12 @@ def database_notes(services: Sequence[LocalService], *, preempt: bool) -> Iterat
 
 def _client(check: WriteCheck, unit: str) -> str:
     """The client program of this machine, with the options that select the database of the unit."""
-    if _family(unit) == "patroni" and (api := read_api(unit)) is not None and api.has_tls:
+    if programs.by_name(unit) is programs.PATRONI and (api := read_api(unit)) is not None and api.has_tls:
         return PATRONI_WITH_TLS
     program = next(filter(which, check.clients), check.clients[0])
     if cluster := re.fullmatch(_DEBIAN_CLUSTER, unit):
         return f"{program} --cluster {cluster['version']}/{cluster['name']}"
     return program
-
-
-def _family(name: str) -> str:
-    """The name without an instance or a version, as in postgresql@15-main, postgresql-15 and redis_6379."""
-    return re.sub(r"@.*|[-_][\d.]+$", "", name.lower())
 
 
 def parse_service(text: str) -> LocalService:
@@ -220,14 +184,14 @@ def parse_service(text: str) -> LocalService:
 def _usual_unit(known: str) -> str:
     if known == "apache":
         return this_distribution().apache
-    if known in _FILE_SERVERS:  # the unit `samba` is the domain controller
+    program = programs.by_name(known)
+    if program is programs.SAMBA:  # the unit `samba` is the domain controller
         return "smb" if _read_unit("smb") else "smbd"
-    return _UNITS.get(known, known)
+    return program.unit or known
 
 
 def _write_check(name: str) -> WriteCheck | None:
-    processes = _DATABASES.get(_family(name))
-    check = None if processes is None else BY_PROCESS.get(processes[0])
+    check = BY_DATABASE.get(programs.by_name(name).database_check)
     if check is PATRONI and (api := read_api(name)) is not None:
         return replace(check, port=api.port)
     return check
@@ -297,12 +261,12 @@ def _unit_warnings(name: str, unit: dict[str, str]) -> Iterator[str]:
 
 
 def _advice(name: str) -> Iterator[str]:
-    if _family(name) in _UDP_SERVERS:
+    if programs.by_name(name).uses_udp:
         yield (
             f"Let {name} listen on the shared address by name. If it listens on all addresses,"
             " its UDP answers can come from the director's own address, and clients drop them."
         )
-    if _family(name) in _DATABASES:
+    if programs.by_name(name).store is Kind.DATABASE:
         yield (
             f"The address can also move to a read-only replica of {name}."
             " To follow the primary, add a vrrp_script without a weight that succeeds only there."
@@ -310,7 +274,7 @@ def _advice(name: str) -> Iterator[str]:
 
 
 def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
-    if _family(name) == "patroni":
+    if programs.by_name(name) is programs.PATRONI:
         yield from _patroni_advice(name, check)
         return
     client = _client(check, name)

@@ -15,12 +15,13 @@ from pyvrrp.model.lvs import Protocol
 from pyvrrp.net import Interface
 from pyvrrp.runtime.options import Options as DaemonOptions
 from pyvrrp.sentences import listing
-from pyvrrp.site.stores import MANUAL, Kind, kind_of_service
+from pyvrrp.site.programs import Kind
+from pyvrrp.site.stores import MANUAL
 from pyvrrp.tools.diagnosis.finding import set_sysctls
 from pyvrrp.tools.diagnosis.own_network import read_network
 from pyvrrp.tools.init.pair import Pair
 from pyvrrp.tools.init.pool import Pool
-from pyvrrp.tools.init.service import database_notes
+from pyvrrp.tools.init.service import LocalService, database_notes
 
 CONFIG_FILE: Final = DaemonOptions().config_file
 _COMPOSE_RUN: Final = "docker compose run --rm --entrypoint pyvrrp pyvrrp"
@@ -41,19 +42,36 @@ def service_notes(pair: Pair) -> Iterator[str]:
     for service in pair.services:
         yield from service.warnings
     yield from database_notes(pair.services, preempt=pair.preempt)
-    if any(kind_of_service(service.name) is Kind.FILE_SERVER for service in pair.services):
-        yield (
-            "pyvrrp copies no files. Unless the directors share their storage, a failover loses the files that the"
-            f" backup does not have yet. The steps below have no failover test, which could lose more: {MANUAL}."
-        )
+    yield from _data_notes(pair.services)
     if len(pair.pools) > 1:
         ports = listing(str(pool.port) for pool in pair.pools)
         yield (
-            f"The ports {ports} of the VIP each have their own virtual server."
+            f"The ports {ports} of the VIP each have their own virtual server. To join ports of the servers in one"
+            " pool, give them the same --port."
             " In `pyvrrp drain` and `pyvrrp server`, an address without a port means all ports of that machine."
         )
     yield from dict.fromkeys(hint for pool in pair.pools for hint in pool.hints())
     yield from _web_notes([pool for pool in pair.pools if pool.profile.is_web])
+
+
+def _data_notes(services: Sequence[LocalService]) -> Iterator[str]:
+    """Say why the steps have no failover test. A database has its own notes."""
+    kinds = {service.program.store for service in services}
+    if Kind.FILE_SERVER in kinds:
+        yield (
+            "pyvrrp copies no files. Unless the directors share their storage, a failover loses the files that the"
+            f" backup does not have yet. The steps below have no failover test, which could lose more: {MANUAL}."
+        )
+    if Kind.BROKER in kinds:
+        yield (
+            "pyvrrp copies no messages. Unless the brokers form a cluster, a failover loses the messages that wait on"
+            f" the old master. The steps below neither restart nor test the broker, which could lose more: {MANUAL}."
+        )
+    if unknown := [service.name for service in services if not (service.program.store or service.program.role)]:
+        yield (
+            f"pyvrrp does not know whether clients store data in {listing(unknown)}. The steps below have no failover"
+            f" test, because it could lose such data: {MANUAL}."
+        )
 
 
 def _web_notes(pools: Sequence[Pool]) -> Iterator[str]:
@@ -94,7 +112,7 @@ def next_steps(paths: Sequence[str], pair: Pair) -> Iterator[str]:
     yield _container_start_step(where, pair) if is_in_image else _start_step(where, pair)
     pyvrrp = "docker exec pyvrrp pyvrrp" if is_in_image else "pyvrrp"
     yield _paragraph("After a few seconds, look at the result:", f"{pyvrrp} show")
-    if is_pair and not pair.stores_data:
+    if is_pair and not pair.may_store_data:
         yield _paragraph(
             "Test a real failover on the master. If you add notify scripts, the test runs them.",
             f"{pyvrrp} failover --test",
@@ -169,7 +187,7 @@ def _container_start_step(where: str, pair: Pair) -> str:
 
 def _start_step(where: str, pair: Pair) -> str:
     commands = _sysctl_commands(pair)
-    names = [service.name for service in pair.services if not (service.is_in_container or service.is_database)]
+    names = [service.name for service in pair.services if not (service.is_in_container or service.restart_loses_data)]
     if names:
         # A service that could not bind the address has failed, and one that runs has its former configuration.
         commands += (f"systemctl {verb} {join(names)}" for verb in ("enable", "restart"))

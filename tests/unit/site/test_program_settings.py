@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from pyvrrp.site.program_settings import Binding, binding, read_settings
+from pyvrrp.site.program_settings import binding, read_settings
+from pyvrrp.site.programs import Binding
 from tests.unit.observe.helpers.listeners import program
 
 ONCE, DYNAMIC = "bind-interfaces\n", "bind-dynamic\n"

@@ -7,7 +7,8 @@ from ipaddress import ip_address
 import pytest
 
 from pyvrrp.config import load
-from pyvrrp.site.stores import Kind, Sign, find_signs
+from pyvrrp.site.programs import Kind
+from pyvrrp.site.stores import Sign, find_signs
 from tests.unit.config.helpers.files import source
 from tests.unit.site.helpers.sockets import listener
 from tests.unit.tools.diagnosis.helpers.hosts import web
@@ -119,6 +120,32 @@ def test_a_file_server_that_serves_the_vip(check: str, sockets: str) -> None:
     sign = find_socket_sign(check, sockets)
     assert sign is not None
     assert sign.kind is Kind.FILE_SERVER
+
+
+@pytest.mark.parametrize(
+    ("check", "sockets", "in_use"),
+    [
+        ("pidof mosquitto", "mosquitto 1883", 0),
+        ("pidof mosquitto", "mosquitto :: 11883", 0),
+        ("pidof nginx", f"nginx 80, mosquitto {VIP} 8883", 0),
+        ("pidof nginx", "nginx 80, nats-server 4222", 4222),
+        ("systemctl is-active rabbitmq-server", "beam.smp 5672, beam.smp 15672", 0),
+        ("rabbitmq-diagnostics -q ping", "beam.smp 5671", 0),
+        ("systemctl is-active emqx", "? 1883", 0),
+        ("systemctl is-active kafka", "java 9092", 0),
+    ],
+)
+def test_a_broker_that_serves_the_vip(check: str, sockets: str, in_use: int) -> None:
+    sign = find_socket_sign(check, sockets, in_use=in_use)
+    assert sign is not None
+    assert sign.kind is Kind.BROKER
+
+
+@pytest.mark.parametrize(
+    "sockets", [f"nginx {VIP} 1883, mosquitto 127.0.0.1 1884", "nginx 5672", "nginx 1883, java 9092"]
+)
+def test_a_proxy_in_front_of_brokers_is_no_sign(sockets: str) -> None:
+    assert socket_sign("pidof nginx", sockets, in_use=1883) == ""
 
 
 def test_a_store_that_run_unit_starts_is_the_service() -> None:

@@ -10,7 +10,7 @@ import pytest
 from pyvrrp.config.language.source import LINE_MAX
 from pyvrrp.model.scripts import Command
 from pyvrrp.tools.write_checks import (
-    BY_PROCESS,
+    BY_DATABASE,
     MARIADB,
     MYSQL,
     PATRONI,
@@ -105,7 +105,7 @@ def test_patroni_is_asked_where_it_listens(tmp_path: Path, listens: str, asked: 
     assert (tmp_path / "client.arguments").read_text().endswith(f" --noproxy * {asked}/primary\n")
 
 
-@pytest.mark.parametrize("check", BY_PROCESS.values(), ids=BY_PROCESS)
+@pytest.mark.parametrize("check", BY_DATABASE.values(), ids=BY_DATABASE)
 def test_each_version_of_keepalived_reads_the_line_alike(check: WriteCheck) -> None:
     text = check.shell_text(check.clients[0], "2001:db8::10")
     assert set(text).isdisjoint("'\"\\#!{}")

@@ -113,7 +113,7 @@ def test_it_names_what_the_check_lacks_if_the_database_is_in_a_container(
 ) -> None:
     monkeypatch.setattr(init_service, "which", lambda program, **_: program if has_client else None)
     check = replace(POSTGRESQL, user="root" if has_user else "no-such-user")
-    monkeypatch.setitem(init_service.BY_PROCESS, "postgres", check)
+    monkeypatch.setitem(init_service.BY_DATABASE, "PostgreSQL", check)
     said = " ".join(init_service.parse_service("postgresql").warnings)
     assert ("This machine has no `psql`" in said) == (not has_client)
     assert ("write `user root` in each file" in said) == (not has_user)

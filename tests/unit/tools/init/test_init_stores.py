@@ -29,6 +29,8 @@ STORE_PORTS = {
     "sqlservr": 1433,
     "smbd": 445,
     "ganesha.nfsd": 2049,
+    "mosquitto": 1883,
+    "beam.smp": 5672,
     "?": 2049,
 }
 """By program. The last one is the NFS server of the kernel."""
@@ -41,8 +43,12 @@ PROGRAMS = {name: programs[0] for name, programs in PROCESSES.items()} | {
     "nfs-server": "?",
     "nfs-ganesha": "ganesha.nfsd",
     "mysqlrouter": "mysqlrouter",
+    "mosquitto": "mosquitto",
+    "rabbitmq-server": "beam.smp",
+    "shop": "shop",
 }
 """The program that serves the clients of each service."""
+MAY_STORE_DATA = {"shop", "postfix", "asterisk"}
 PROXY_PORTS = {"haproxy": 5432, "pgbouncer": 5432, "proxysql": 3306, "mysqlrouter": 3306}
 """These have the port of the database behind them."""
 
@@ -79,7 +85,7 @@ def signs(pair: Pair, names: Sequence[str], *, has_clients: bool) -> list[Sign |
 @pytest.mark.parametrize("name", PROGRAMS)
 def test_init_and_the_daemon_agree_about_a_service(name: str) -> None:
     pair, is_store = pair_with([name]), PROGRAMS[name] in STORE_PORTS
-    assert offers_test_or_drain(pair) is not is_store
+    assert offers_test_or_drain(pair) is not (is_store or name in MAY_STORE_DATA)
     assert [sign is not None for sign in signs(pair, [name], has_clients=not is_store)] == [is_store, is_store]
 
 
@@ -94,6 +100,17 @@ def test_no_step_for_two_services_is_refused() -> None:
     assert ("haproxy", "pgbouncer") in tried
 
 
-def test_init_says_why_a_file_server_gets_no_test() -> None:
-    assert any("pyvrrp copies no files" in note for note in service_notes(pair_with(["smbd"])))
-    assert not any("files" in note for note in service_notes(pair_with(["nginx"])))
+@pytest.mark.parametrize(
+    ("name", "words"),
+    [("smbd", "copies no files"), ("mosquitto", "copies no messages"), ("shop", "whether clients store data in shop")],
+)
+def test_init_says_why_a_service_gets_no_test(name: str, words: str) -> None:
+    assert any(words in note for note in service_notes(pair_with([name, "nginx"])))
+    assert not offers_test_or_drain(pair_with([name, "nginx"]))
+    assert not any("data" in note for note in service_notes(pair_with(["nginx"])))
+
+
+def test_the_steps_do_not_restart_a_broker() -> None:
+    steps = "".join(next_steps(["a.conf", "b.conf"], pair_with(["mosquitto", "nginx"])))
+    assert "systemctl restart nginx\n" in steps
+    assert "mosquitto" not in steps
