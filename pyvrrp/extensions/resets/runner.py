@@ -21,7 +21,7 @@ from pyvrrp.extensions.resets.core.machine import Resets
 from pyvrrp.extensions.resets.core.messages import Report
 from pyvrrp.extensions.resets.core.schedule import BATCH_INTERVAL, BATCH_SIZE
 from pyvrrp.extensions.resets.core.situation import Situation
-from pyvrrp.extensions.resets.sender import Sender
+from pyvrrp.extensions.resets.sender import Sender, send_probes
 from pyvrrp.kernel import tcp_sockets
 from pyvrrp.kernel.netlink import NETLINK_ROUTE, Netlink
 from pyvrrp.kernel.rtnetlink import dump_addresses
@@ -45,7 +45,7 @@ _POLL_SECONDS: Final = 0.05
 _SAME_TAKEOVER: Final[Micros] = 15 * SECOND
 """The newest connections of the old master can arrive this much later than the others."""
 _NEWS_TIME: Final[Micros] = 10 * MINUTE
-_READ, _LIST, _CLOSE, _SEND = "read", "list", "close", "send"
+_READ, _LIST, _CLOSE, _SEND, _PROBE = "read", "list", "close", "send", "probe"
 """The operations that the kernel can refuse."""
 
 
@@ -67,6 +67,8 @@ class ResetRunner:
         self._retry_close_at: Micros = 0
         self._closing: list[Way] = []
         """The sockets that wait for their turn."""
+        self._closes_as_master = False
+        """Whether the last sockets were closed because of a pause."""
         self._newly_told = self._newly_closed = 0
         """The numbers of connections that are not in the log yet."""
         self._told = 0
@@ -147,15 +149,21 @@ class ResetRunner:
             self._closing, self._close_at = self._closing[BATCH_SIZE:], at + BATCH_INTERVAL
             if _CLOSE in self._problems:
                 self._closing, self._retry_close_at = [], at + _CLOSE_RETRY_TIME
+            elif not self._closing and self._closes_as_master:  # a client gets no tickle while its socket is listed
+                self._survey_at = self._list_at = at
         if not self._closing:
             self._close_local_clients()
             self._log_closed()
         self._send_tickles(at)
+        if probes := machine.take_probes(at):
+            with self._attempt(_PROBE):
+                send_probes(probes, self._devices)
         self._report_state(at)
         times = (
             self._survey_at,
             machine.settles_at,
             machine.schedule.due_at,
+            machine.probes.due_at,
             self._close_at if self._closing else None,
         )
         return min(time for time in times if time is not None)
@@ -221,6 +229,7 @@ class ResetRunner:
             tcp_sockets.destroy([self._socket_ids[way] for way in connections if way in self._socket_ids])
             self._machine.note_closed(at, connections)
             self._newly_closed += len(connections)
+            self._closes_as_master = connections[-1].destination in self._machine.situation.held
 
     def _close_local_clients(self) -> None:
         if connections := self._machine.take_local_clients():
@@ -234,7 +243,8 @@ class ResetRunner:
     def _log_closed(self) -> None:
         if count := self._newly_closed:
             self._newly_closed = 0
-            text = f"closed {count:,} socket{'' if count == 1 else 's'} of local programs, because the VIP is gone"
+            reason = "another director had the VIP" if self._closes_as_master else "the VIP is gone"
+            text = f"closed {count:,} socket{'' if count == 1 else 's'} of local programs, because {reason}"
             self._supervisor.event(Level.INFO, text)
 
     def _send_tickles(self, at: Micros) -> None:
@@ -242,9 +252,11 @@ class ResetRunner:
             errors = self._sender.send(at, tickles, self._devices)
             firsts = [tickle.connection for tickle in tickles if tickle.is_first]
             self._newly_told += sum(way not in errors for way in firsts)
-            error = next((errors[way] for way in firsts if way in errors), None)
-            if error is not None and error.errno != errno.EADDRNOTAVAIL:  # otherwise the VIP has just moved on
-                self._fail(_SEND, error)
+            if failed := next((way for way in firsts if way in errors), None):
+                if errors[failed].errno == errno.EADDRNOTAVAIL:  # the VIP may just have moved on
+                    self._survey(at)
+                if failed.destination in self._machine.situation.held:
+                    self._fail(_SEND, errors[failed])
         if self._newly_told and not self._machine.schedule.has_untold:
             self._supervisor.event(Level.INFO, describe_told(self._newly_told))
             is_same_takeover = self._told_at is not None and at - self._told_at < _SAME_TAKEOVER

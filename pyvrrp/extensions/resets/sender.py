@@ -7,24 +7,29 @@ connection gets an entry in conntrack first. The reset of the kernel ends that e
 from __future__ import annotations
 
 import errno
+import os
 import socket
 from collections.abc import Container, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from ipaddress import ip_address
 from typing import Final
 
 from pyvrrp.errors import KernelError, KernelFault, reason_of
 from pyvrrp.extensions.resets.core.schedule import Tickle
-from pyvrrp.extensions.resets.core.tickles import encode_tickle
+from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
 from pyvrrp.kernel import bpf, conntrack
 from pyvrrp.kernel.errors import translated
 from pyvrrp.kernel.rtnetlink import device_index
+from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.wire.connections import Connection, Way
 
 _ENTRY_SECONDS: Final = 10
 """How long an entry stays after the last tickle."""
 _SO_SNDBUFFORCE: Final = 32
+_IP_PKTINFO: Final = 8
+_TRANSPARENT: Final = {4: (socket.IPPROTO_IP, 19), 16: (socket.IPPROTO_IPV6, 75)}
+"""IP_TRANSPARENT and IPV6_TRANSPARENT, by the length of an address. They allow any source."""
 _BUFFER_BYTES: Final = 16 << 20
 """A packet for a client that answers no ARP request stays in the buffer for seconds."""
 
@@ -75,6 +80,24 @@ def _entry(way: Way) -> Connection:
     return Connection(conntrack.TCP, 0, 0, way, way.reverse(), conntrack.OPEN, (0, 0), 0)
 
 
+def send_probes(connections: Sequence[Way], devices: Mapping[bytes, str]) -> None:
+    """Send each socket of this machine a SYN from the address of its client. Raises KernelError."""
+    for vip in {way.destination for way in connections}:
+        with _open(vip, devices[vip]) as sock, translated(f"probe the connections to {ip_address(vip)}"):
+            target = sock.getsockname()
+            sock.setsockopt(*_TRANSPARENT[len(vip)], 1)
+            for way in connections:
+                if way.destination == vip:
+                    sock.sendmsg([encode_probe(way)], [_source_option(way.source)], 0, (target[0], 0, *target[2:]))
+
+
+def _source_option(address: bytes) -> tuple[int, int, bytes]:
+    """Return struct in_pktinfo or in6_pktinfo with only the source address."""
+    if len(address) == 4:
+        return socket.IPPROTO_IP, _IP_PKTINFO, bytes(4) + address + bytes(4)
+    return socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, address + bytes(4)
+
+
 def _open(vip: bytes, device: str) -> socket.socket:
     """Return a socket that sends from the VIP, and receives nothing. Raises KernelError."""
     address = ip_address(vip)
@@ -85,11 +108,20 @@ def _open(vip: bytes, device: str) -> socket.socket:
             bpf.attach(sock, bpf.DROP_ALL)
             with suppress(PermissionError):  # in a rootless container
                 sock.setsockopt(socket.SOL_SOCKET, _SO_SNDBUFFORCE, _BUFFER_BYTES)
+            if vrf := _find_vrf(device):
+                sock.setsockopt(socket.SOL_SOCKET, socket.SO_BINDTODEVICE, os.fsencode(socket.if_indextoname(vrf)))
             sock.bind((str(address), 0) if address.version == 4 else (str(address), 0, 0, device_index(device)))
         except BaseException:
             sock.close()
             raise
     return sock
+
+
+def _find_vrf(device: str) -> int:
+    """Return the index of the VRF of a device; 0 for none. Only its routing table has the VIP and the clients."""
+    with closing(LinuxVmacs()) as devices:
+        found = devices.find(device_index(device))
+        return 0 if found is None else devices.vrf_of(found)
 
 
 def _send(sock: socket.socket, tickles: Sequence[Tickle]) -> dict[Way, KernelError]:

@@ -110,10 +110,15 @@ class WaitingSite:
             host.run("nft", _DIRECTOR_RULES)
             host.set_sysctls("net.netfilter.nf_conntrack_tcp_loose=0")
 
-    def connect(self, vip: str = VIP, *, server: str = "d1", client: Host | None = None, port: int = PORT) -> Waiter:
+    def connect(
+        self, vip: str = VIP, *, server: str = "d1", client: Host | None = None, port: int = PORT, client_port: int = 0
+    ) -> Waiter:
         with inside((client or self.network.client).namespace):
             line = self._stack.enter_context(socket.socket(socket.AF_INET6 if ":" in vip else socket.AF_INET))
         line.settimeout(20)
+        if client_port:
+            line.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            line.bind(("", client_port))
         address, _, scope = vip.partition("%")
         line.connect((address, port, 0, int(scope)) if scope else (address, port))
         accepted = self._stack.enter_context(self._listeners[server].accept()[0])

@@ -11,6 +11,8 @@ A connection is a `Way`: the addresses and ports of the packets from the client.
 - `messages`: the lists, and what each director reports about itself
 - `own`: which connections this director lists, and when it closes them
 - `others`: the lists of the other directors, and which of their connections are broken
+- `pauses`: whether another director was master while this one kept its sockets
+- `tickles`: the packets
 - `schedule`: when each client gets which tickle
 - `machine`: combines them
 """

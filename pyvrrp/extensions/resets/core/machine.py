@@ -9,14 +9,17 @@ from pyvrrp.extensions.resets.core.connection_list import ConnectionList
 from pyvrrp.extensions.resets.core.messages import Report, SharedList
 from pyvrrp.extensions.resets.core.others import OtherLists
 from pyvrrp.extensions.resets.core.own import OwnConnections
+from pyvrrp.extensions.resets.core.pauses import Pause, Pauses
 from pyvrrp.extensions.resets.core.schedule import Schedule, Tickle
 from pyvrrp.extensions.resets.core.situation import Situation
-from pyvrrp.time_units import MILLISECOND, Micros
+from pyvrrp.time_units import MILLISECOND, MINUTE, Micros
 from pyvrrp.wire.connections import Way
 
 SETTLE_TIME: Final[Micros] = 700 * MILLISECOND
 """Nothing is reset until a VIP has stayed here, or stayed away, for this long. Meanwhile, the gratuitous ARP arrives,
 and an old master that still has the VIP can say so."""
+_RELEASE_NEWS: Final[Micros] = MINUTE
+"""How long a director reports that it has given up a VIP. The link returns within seconds."""
 
 
 class Resets:
@@ -28,6 +31,10 @@ class Resets:
         self.others = OtherLists()
         self.shared = SharedList()
         self.schedule = Schedule()
+        self.probes = Schedule()
+        """The sockets here that must ask their clients whether the connection still exists."""
+        self._pauses = Pauses()
+        self._released: dict[bytes, Micros] = {}
         self._held_since: dict[bytes, Micros] = {}
         """Since when this director is the master of each VIP, without a drain."""
         self._settled: frozenset[bytes] = frozenset()
@@ -38,8 +45,13 @@ class Resets:
 
     @property
     def report(self) -> Report:
-        held, is_testing = self.situation.held, self.situation.is_testing
-        return Report(held=held, listed=self.shared.vips, in_fault=self.situation.in_fault, is_testing=is_testing)
+        return Report(
+            held=self.situation.held,
+            listed=self.shared.vips,
+            in_fault=self.situation.in_fault,
+            released=frozenset(self._released.items()),
+            is_testing=self.situation.is_testing,
+        )
 
     @property
     def may_have_sockets(self) -> bool:
@@ -47,6 +59,8 @@ class Resets:
         return bool(self.situation.held or len(self.shared))
 
     def update(self, at: Micros, situation: Situation) -> None:
+        self._released = {vip: since for vip, since in self._released.items() if at - since < _RELEASE_NEWS}
+        self._released |= dict.fromkeys(self.situation.held - situation.held, at)
         if situation != self.situation:
             if self.settles_at is None or situation.held != self.situation.held:
                 self.settles_at = at + SETTLE_TIME
@@ -58,11 +72,27 @@ class Resets:
         stable = frozenset(vip for vip, since in self._held_since.items() if at - since >= SETTLE_TIME)
         before, self._settled = self._settled, stable - self.others.contested(at, self._held_since)
         if not before <= self._settled:
-            self.schedule.keep(lambda way: way.destination in self._settled)
+            for schedule in (self.schedule, self.probes):
+                schedule.keep(lambda way: way.destination in self._settled)
+        self._pauses.follow(situation.held, self.own.open, self.others.directors)
+        for pause in self._pauses.take(self._settled, self.others.directors):
+            self._recover(at, pause)
         broken = self.own.take_closed(self._settled) + self.others.take_broken(at, self._settled)
         self.schedule.add(at, broken)
         self._note_local_clients(broken)
         self.others.expire(at, situation.followed | self._settled)
+
+    def _recover(self, at: Micros, pause: Pause) -> None:
+        """Let each connection either work, or end on both sides."""
+        if pause.replaced:
+            self.own.replaced |= pause.replaced.intersection(self.own.open.ranked())
+        remote = (way for way in self.own.open if way.source not in self.situation.addresses)
+        self.probes.add(at, (way for way in remote if way.destination in pause.vips))
+
+    def take_probes(self, at: Micros) -> list[Way]:
+        """Return the next batch. Only a SYN passes a firewall that knows the sequence numbers."""
+        batch = self.probes.take_batch(at)
+        return [connection for connection, has_syn, _ in batch if has_syn and connection in self.own.open]
 
     def list_sockets(self, at: Micros, sockets: ConnectionList) -> dict[int, str]:
         """Take the kernel's sockets. Returns the parts of the list that must be sent."""

@@ -7,13 +7,14 @@ from __future__ import annotations
 
 import json
 from base64 import b64decode, b64encode
-from collections.abc import Collection
+from collections.abc import Collection, Container, Iterable
 from math import inf
 from struct import error
 from typing import Final
 
 from pyvrrp.data_classes import frozen
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS, ConnectionList
+from pyvrrp.time_units import Micros
 from pyvrrp.wire.connections import Way
 
 PART_SIZE: Final = 2000
@@ -38,6 +39,11 @@ def decode_part(text: str) -> list[Way]:
     return connections[:PART_SIZE]
 
 
+def decode_parts(texts: Iterable[str], vips: Container[bytes]) -> list[Way]:
+    """Return the connections to these VIPs."""
+    return [way for text in texts for way in decode_part(text) if way.destination in vips]
+
+
 @frozen(kw_only=True)
 class Report:
     """A director sends it every second."""
@@ -48,13 +54,16 @@ class Report:
     """The VIPs that have connections in its list."""
     in_fault: frozenset[bytes] = frozenset()
     """The VIPs that it cannot take over."""
+    released: frozenset[tuple[bytes, Micros]] = frozenset()
+    """The VIPs that it has given up recently, and when, by its own clock. Release 0.15.0 does not send them."""
     is_testing: bool = False
 
     def encode(self, number: int) -> str:
         """The link sends only a text that differs from the last one, so each has another `number`."""
         held, listed, in_fault = (sorted(vip.hex() for vip in vips) for vips in (self.held, self.listed, self.in_fault))
         fields = {"held": held, "listed": listed, "in_fault": in_fault, "is_testing": self.is_testing}
-        return json.dumps({"number": number, **fields})
+        released = {vip.hex(): at for vip, at in sorted(self.released)}
+        return json.dumps({"number": number, **fields, "released": released})
 
     @classmethod
     def decode(cls, text: str) -> Report | None:
@@ -65,6 +74,7 @@ class Report:
                 held=frozenset(map(bytes.fromhex, fields["held"])),
                 listed=frozenset(map(bytes.fromhex, fields["listed"])),
                 in_fault=frozenset(map(bytes.fromhex, fields["in_fault"])),
+                released=frozenset((bytes.fromhex(vip), at) for vip, at in dict(fields.get("released", {})).items()),
                 is_testing=bool(fields["is_testing"]),
             )
         except (ValueError, TypeError, KeyError, RecursionError):

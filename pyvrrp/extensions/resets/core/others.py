@@ -7,7 +7,7 @@ from dataclasses import field
 from typing import Final
 
 from pyvrrp.data_classes import mutable
-from pyvrrp.extensions.resets.core.messages import Report, decode_part
+from pyvrrp.extensions.resets.core.messages import Report, decode_parts
 from pyvrrp.time_units import MINUTE, SECOND, Micros
 from pyvrrp.wire.connections import Way
 
@@ -21,11 +21,11 @@ TEST_TIME: Final[Micros] = 30 * SECOND
 OUTDATED: Final[Micros] = MINUTE
 """The list of a silent director is kept for this long while a VIP has a master. Without one, it is kept until the
 takeover."""
-_MAX_DIRECTORS: Final = 32
+MAX_DIRECTORS: Final = 32
 
 
 @mutable
-class _Director:
+class Director:
     heard_at: Micros
     report: Report = field(default_factory=Report)
     parts: dict[int, str] = field(default_factory=dict)
@@ -40,15 +40,14 @@ class _Director:
         """Return the connections to these VIPs, except those that the last call has found too."""
         if vips == self.examined:
             return []
-        texts = self.parts.values() if vips else ()
-        found = [way for text in texts for way in decode_part(text) if way.destination in vips]
+        found = decode_parts(self.parts.values(), vips) if vips else []
         before, self.broken, self.examined = self.broken, set(found), vips
         return [way for way in found if way not in before]
 
 
 class OtherLists:
     def __init__(self) -> None:
-        self._directors: dict[str, _Director] = {}
+        self.directors: dict[str, Director] = {}
 
     def receive_part(self, at: Micros, peer: str, number: int, text: str) -> None:
         director = self._find(at, peer)
@@ -62,16 +61,16 @@ class OtherLists:
         director.outdated.clear()
         return is_news
 
-    def _find(self, at: Micros, peer: str) -> _Director:
-        if peer not in self._directors:
-            if len(self._directors) == _MAX_DIRECTORS:  # directors can change their addresses
-                del self._directors[min(self._directors, key=lambda known: self._directors[known].heard_at)]
-            self._directors[peer] = _Director(at)
-        return self._directors[peer]
+    def _find(self, at: Micros, peer: str) -> Director:
+        if peer not in self.directors:
+            if len(self.directors) == MAX_DIRECTORS:  # directors can change their addresses
+                del self.directors[min(self.directors, key=lambda known: self.directors[known].heard_at)]
+            self.directors[peer] = Director(at)
+        return self.directors[peer]
 
     def _recent_reports(self, at: Micros) -> list[Report]:
         """Return the reports of the connected directors."""
-        return [director.report for director in self._directors.values() if at - director.heard_at < RECENT]
+        return [director.report for director in self.directors.values() if at - director.heard_at < RECENT]
 
     def has_connected(self, at: Micros) -> bool:
         return bool(self._recent_reports(at))
@@ -88,7 +87,7 @@ class OtherLists:
         """Return the VIPs that another director still had after this one had taken them."""
         return {
             vip
-            for director in self._directors.values()
+            for director in self.directors.values()
             if at - director.heard_at < SPLIT_BRAIN_TIME
             for vip in director.report.held
             if vip in held_since and director.heard_at > held_since[vip]
@@ -96,16 +95,16 @@ class OtherLists:
 
     def expire(self, at: Micros, served: frozenset[bytes]) -> None:
         """Forget the old lists for VIPs that have a master. Their clients were told, or the link has failed."""
-        for peer, director in list(self._directors.items()):
+        for peer, director in list(self.directors.items()):
             if at - director.heard_at >= OUTDATED:
                 director.outdated |= served
                 if director.report.listed <= director.outdated:
-                    del self._directors[peer]
+                    del self.directors[peer]
 
     def take_broken(self, at: Micros, vips: frozenset[bytes]) -> list[Way]:
         """Return the listed connections to these VIPs of this master, each once in a takeover."""
         broken = []
-        for director in self._directors.values():
+        for director in self.directors.values():
             is_testing = director.report.is_testing and at - director.heard_at < TEST_TIME
             listed = frozenset() if is_testing else director.report.listed - director.outdated
             broken += director.take_broken(listed & vips)

@@ -30,6 +30,8 @@ class OwnConnections:
         """Since when each VIP is gone, and neither a drain nor a test keeps its connections."""
         self._taken_at: dict[bytes, Micros] = {}
         """Since when another director reports, without a break, that it is the master of a lost VIP."""
+        self.replaced: set[tuple[int, Way]] = set()
+        """See `Pause.replaced`. They stay here until they are closed."""
 
     @property
     def all(self) -> ConnectionList:
@@ -48,7 +50,9 @@ class OwnConnections:
 
     def follow(self, at: Micros, situation: Situation, taken: Container[bytes]) -> None:
         """Note which VIPs are gone. Other directors are the masters of those in `taken`."""
-        lost = () if situation.is_testing else situation.vips - situation.held - situation.drained
+        gone = () if situation.is_testing else situation.vips - situation.held - situation.drained
+        # The connections to a VIP on lo work until another director attracts their packets.
+        lost = [vip for vip in gone if vip in taken or vip not in situation.permanent]
         self._lost_at = {vip: self._lost_at.get(vip, at) for vip in lost}
         self._taken_at = {vip: self._taken_at.get(vip, at) for vip in lost if vip in taken}
 
@@ -68,6 +72,8 @@ class OwnConnections:
 
         has_exceptions = situation.permanent or situation.balanced_ports
         self.open = sockets.filtered(breaks_in_a_takeover) if has_exceptions else sockets
+        if self.replaced:
+            self.replaced.intersection_update(self.open.ranked())
         self._closed = {
             way: closed_at
             for way, closed_at in self._closed.items()
@@ -84,7 +90,8 @@ class OwnConnections:
             for vip, lost_at in self._lost_at.items()
             if at - lost_at >= (settle_time if vip in self._taken_at else GRACE_TIME)
         }
-        return [way for way in self._open_to(vips) if way not in self._closed]
+        broken = [*self._open_to(vips), *(way for _, way in self.replaced if way.destination not in vips)]
+        return [way for way in broken if way not in self._closed]
 
     def _open_to(self, vips: AbstractSet[bytes]) -> list[Way]:
         if self.open.vips.isdisjoint(vips):
@@ -93,6 +100,7 @@ class OwnConnections:
 
     def note_closed(self, at: Micros, connections: Collection[Way]) -> None:
         self._closed |= dict.fromkeys(connections, at)
+        self.replaced = {(rank, way) for rank, way in self.replaced if way not in self._closed}
 
     def take_closed(self, vips: Container[bytes]) -> list[Way]:
         """Return the closed connections of VIPs that have come back, and forget them."""

@@ -22,6 +22,18 @@ _PSEUDO_HEADER_END: Final = bytes((0, _TCP, 0, _HEADER.size))
 
 def encode_tickle(connection: Way, *, has_syn: bool) -> bytes:
     """Return the segment for the client. `connection` has the addresses and ports of the client's packets."""
-    client, vip, client_port, port = connection
-    fields = port, client_port, _SEQUENCE, _SEQUENCE, _HEADER.size << 2, _ACK | (_SYN if has_syn else 0), _WINDOW
-    return _HEADER.pack(*fields, checksum(vip + client + _PSEUDO_HEADER_END + _HEADER.pack(*fields, 0)))
+    return _encode(connection.reverse(), _ACK | (_SYN if has_syn else 0))
+
+
+def encode_probe(connection: Way) -> bytes:
+    """Return a SYN in the name of the client. The server's socket answers with an ACK (RFC 5961, section 4.2).
+
+    That ACK has the right numbers. A client ignores it, or resets the socket if it no longer has the connection.
+    """
+    return _encode(connection, _SYN)
+
+
+def _encode(way: Way, flags: int) -> bytes:
+    fields = way.source_port, way.destination_port, _SEQUENCE, _SEQUENCE, _HEADER.size << 2, flags, _WINDOW
+    pseudo_header = way.source + way.destination + _PSEUDO_HEADER_END
+    return _HEADER.pack(*fields, checksum(pseudo_header + _HEADER.pack(*fields, 0)))

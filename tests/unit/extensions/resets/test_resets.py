@@ -15,7 +15,7 @@ from pyvrrp.extensions.link.messages import MAX_MESSAGE_LENGTH, RESET_LISTS, RES
 from pyvrrp.extensions.link.place import resets_connections
 from pyvrrp.extensions.resets.core.connection_list import PARTS, RECORDS
 from pyvrrp.extensions.resets.core.messages import PART_SIZE, Report, decode_part, encode_part
-from pyvrrp.extensions.resets.core.tickles import encode_tickle
+from pyvrrp.extensions.resets.core.tickles import encode_probe, encode_tickle
 from pyvrrp.observe.status import ResetsSnapshot
 from pyvrrp.wire.connections import Way
 from tests.unit.config.helpers.files import loaded
@@ -78,6 +78,14 @@ def test_damaged_messages_mean_nothing(text: str) -> None:
 def test_a_tickle_is_what_scapy_builds(layer: type, client: str, vip: str, has_syn: bool, flags: str) -> None:
     packet = layer(src=vip, dst=client) / TCP(sport=443, dport=40000, seq=1, ack=1, flags=flags, window=1024)
     assert encode_tickle(way(client, vip), has_syn=has_syn) == bytes(packet)[-20:]
+
+
+@pytest.mark.parametrize(
+    ("layer", "client", "vip"), [(IP, "10.0.0.1", "192.0.2.10"), (IPv6, "2001:db8::1", "2001:db8::a")]
+)
+def test_a_probe_is_what_scapy_builds(layer: type, client: str, vip: str) -> None:
+    packet = layer(src=client, dst=vip) / TCP(sport=40000, dport=443, seq=1, ack=1, flags="S", window=1024)
+    assert encode_probe(way(client, vip)) == bytes(packet)[-20:]
 
 
 def test_show_warns_beyond_the_limit() -> None:

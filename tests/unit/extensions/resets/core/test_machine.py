@@ -43,6 +43,7 @@ class ResettingDirector:
         self.is_running = self.is_connected = True
         self.tickles: list[tuple[int, Tickle]] = []
         self.closed: list[Way] = []
+        self.probed: list[Way] = []
 
     def set(self, **changes: object) -> None:
         self.situation = replace(self.situation, **changes)
@@ -62,6 +63,7 @@ class ResettingDirector:
         for way in broken:
             del self.sockets[way]
         self.tickles += [(at, tickle) for tickle in self.machine.take_tickles(at)]
+        self.probed += self.machine.take_probes(at)
 
 
 class ResettingSite:
@@ -100,7 +102,7 @@ class ResettingSite:
             director.set(held=ONLY_VIP if director is to else NOTHING)
 
     def is_quiet(self) -> bool:
-        return not any(director.tickles or director.closed for director in self.directors)
+        return not any(director.tickles or director.closed or director.probed for director in self.directors)
 
 
 @pytest.fixture
@@ -311,6 +313,92 @@ def test_a_reload_that_removes_the_vip_resets_nothing(site: ResettingSite) -> No
     site.a.sockets.clear()  # the listing has only the VIPs
     site.run(12)
     assert (site.is_quiet(), len(site.a.machine.shared)) == (True, 0)
+
+
+def test_a_vip_on_lo_keeps_its_connections_until_another_director_takes_over(site: ResettingSite) -> None:
+    site.a.set(permanent=ONLY_VIP)
+    site.move(None)
+    site.run(15)
+    assert site.is_quiet()
+    site.move(site.b)
+    site.run(2)
+    assert site.b.told == site.a.closed == [WAITER]
+
+
+def pause(site: ResettingSite, *accepted: Way) -> None:
+    """a stands still, while b is master and accepts these connections. Then b gives way."""
+    site.run(3)
+    site.a.is_running = False
+    site.run(3)
+    site.b.set(held=ONLY_VIP)
+    site.run(1)
+    site.b.sockets |= dict.fromkeys(accepted)
+    site.run(2)
+    site.a.is_running = True
+    site.b.set(held=NOTHING)
+
+
+def test_after_each_pause_the_master_probes_its_sockets_and_closes_none(site: ResettingSite) -> None:
+    for count in (3, 6):
+        pause(site)
+        site.run(12)
+        assert (site.a.probed, site.a.closed, site.a.told) == ([WAITER] * count, [], [])
+    assert site.b.probed == []
+
+
+def test_a_client_that_came_to_the_backup_from_the_same_port_is_reset_on_both_sides(site: ResettingSite) -> None:
+    site.a.sockets[WAITER._replace(source_port=40001)] = None
+    pause(site, WAITER)
+    site.run(12)
+    assert site.a.closed == site.b.closed == [WAITER]
+    assert {tickle.connection for _, tickle in site.a.tickles if tickle.has_syn} == {WAITER}
+
+
+@pytest.mark.parametrize("has_late_report", [False, True])
+def test_a_connection_from_after_the_pause_stays_although_the_backup_lists_its_port(
+    site: ResettingSite, has_late_report: bool
+) -> None:
+    returner = WAITER._replace(source_port=900)
+    pause(site, returner)
+    site.b.is_connected = False
+    site.a.sockets[returner] = None
+    site.run(2)
+    if has_late_report:  # TCP repeats what b had sent before its takeover
+        for _ in range(2):
+            site.a.machine.others.receive_report(site.at, "b", Report())
+            site.run(0.1)
+    site.b.is_connected = True
+    site.run(12)
+    assert site.a.closed == []
+
+
+def test_a_socket_that_the_backup_has_listed_before_the_pause_proves_nothing(site: ResettingSite) -> None:
+    """Its kernel could not close it after an earlier failover."""
+    site.b.machine.broken_sockets = lambda _: []
+    site.b.sockets[WAITER] = None
+    site.b.machine.shared.update(listing([WAITER]))
+    site.b.parts |= Resets().list_sockets(site.at, listing([WAITER]))
+    pause(site)
+    site.run(12)
+    assert (site.a.closed, set(site.a.probed)) == ([], {WAITER})
+
+
+def test_an_ordinary_failover_is_no_pause(site: ResettingSite) -> None:
+    site.a.set(held=frozenset({VIP, OTHER_VIP}))
+    site.run(2)
+    site.a.set(held=frozenset({OTHER_VIP}))
+    site.b.set(held=ONLY_VIP)
+    site.run(1)
+    site.b.sockets[WAITER] = None
+    site.run(4)
+    site.a.set(held=NOTHING)
+    site.run(12)
+    assert (site.b.closed, site.b.probed) == ([], [])
+
+
+def test_a_report_of_release_0_15_is_understood() -> None:
+    text = '{"number": 7, "held": ["c000020a"], "listed": [], "in_fault": [], "is_testing": false}'
+    assert Report.decode(text) == Report(held=ONLY_VIP)
 
 
 def many(count: int) -> list[Way]:
