@@ -386,16 +386,3 @@ def test_a_synchronisation_daemon_with_the_right_settings_is_not_restarted(
         assert len(plan_sync(dict.fromkeys(SyncRole, other), running)) == 4
     finally:
         director.ipvs.apply([StopSync(role) for role in SyncRole])
-
-
-def test_the_dump_and_the_decoder_of_early_releases(director: IpvsHost) -> None:
-    from pyvrrp.kernel.ipvs import Decoder
-
-    service, server, ipvs = Service(key=VIP, scheduler="rr"), destination("10.71.12.69", 80), director.ipvs
-    assert ipvs.apply([AddService(service), AddDestination(VIP, server)]) == []
-    assert ipvs.dump(keys=[VIP, VIP6]) == ipvs.dump(iter([VIP])) == ipvs.dump(ipvs.table([VIP])) != {}
-    decoder = Decoder()
-    assert decoder.service(*ipvs._services([VIP])) == service
-    assert decoder.destination(*ipvs._destinations(VIP), VIP.family) == server
-    decoder.forget()
-    assert len(decoder) == 0

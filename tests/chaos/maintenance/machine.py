@@ -31,7 +31,7 @@ REPEATED = re.compile("Sending (gratuitous ARP|unsolicited Neighbour Advert) on"
 PROGRAMS_OF_A_MACHINE = {
     OURS: f"""#!{sys.executable}
 from pyvrrp.cli.compat import main
-from pyvrrp.daemon import service_unit
+from pyvrrp.supervision import service_unit
 service_unit.unit_name = lambda: "pyvrrp.service"  # it would read the control group
 main()
 """,

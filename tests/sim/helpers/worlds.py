@@ -107,7 +107,7 @@ class Checked(World):
         settle = self.monitor.settle
 
         def check_and_settle() -> None:
-            if self.monitor.is_dirty:
+            if self.monitor._dirty:
                 self.check()
             settle()
 

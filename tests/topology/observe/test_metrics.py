@@ -45,7 +45,7 @@ def test_a_master_and_many_idle_clients(lab: Lab) -> None:
 
 
 SLOW_COPY = """import os
-from pyvrrp.supervision.processes import own_program
+from pyvrrp.runtime import own_program
 write = own_program._write
 def write_slowly():
     while not os.path.exists({!r}):

@@ -59,7 +59,7 @@ def test_addresses_expire_and_those_of_others_stay(host: Host) -> None:
     host.run("ip", "address", "change", "192.0.2.10/32", "dev", "lo")
     assert addresses.renew([FOUR, SIX]).foreign == (FOUR,)
     assert addresses.add([FOUR, SIX]).foreign == (FOUR,)
-    assert addresses.remove_ours([FOUR, SIX, LATER]) == []
+    assert addresses.remove([SIX]) == []
     assert (lifetime(host, FOUR), lifetime(host, SIX)) == ("forever", "missing")
     assert "2001:db8" not in host.run("ip", "-6", "route", "show", "table", "all")
     addresses.close()

@@ -35,14 +35,14 @@ pytestmark = pytest.mark.root
 ASK = """
 import os, sys
 import pyvrrp.observe.status
-from pyvrrp.observe.control import ControlError, RecordRequest, ask, order_recording, run_command
+from pyvrrp.observe.control import ControlError, RecordRequest, read_status, request_recording, run_command
 path, user, group = sys.argv[1], int(sys.argv[2]), int(sys.argv[3])
 os.setgroups([])
 os.setgid(group)
 os.setuid(user)
 for request in (
-    lambda: type(ask(path)).__name__,
-    lambda: order_recording(path, RecordRequest(role="vrrp", wish=None)),
+    lambda: type(read_status(path)).__name__,
+    lambda: request_recording(path, RecordRequest(role="vrrp", wish=None)),
     lambda: run_command(path, "resume"),
 ):
     try:

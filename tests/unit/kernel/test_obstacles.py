@@ -105,7 +105,7 @@ def test_a_disk_without_programs(tmp_path: Path) -> None:
 import os, sys
 from pathlib import Path
 from tests.unit.kernel.test_obstacles import problem_of
-from pyvrrp.kernel.config_files import ScriptFiles
+from pyvrrp.kernel.scripts import ScriptFiles
 script = Path({str(tmp_path)!r}, "check")
 script.write_text("#!/bin/sh\\n")
 script.chmod(0o755)

@@ -17,7 +17,7 @@ from pyvrrp.runtime import own_program
 PROGRAM = """
 import os, subprocess, sys, shutil
 sys.path.insert(0, sys.argv[1])
-from pyvrrp.supervision.processes import own_program
+from pyvrrp.runtime import own_program
 assert own_program.__file__.startswith(sys.argv[1])
 command = (sys.executable, "-P", "-m", "pyvrrp.workers.vrrp.role")
 assert own_program.command(command) == command, "there is no copy yet"
@@ -44,7 +44,7 @@ program.insert(1, "-Ximporttime")
 imports = subprocess.run(program, check=True, pass_fds=own_program.descriptors(), capture_output=True).stderr
 assert b"pyvrrp.kernel" in imports and b"released" not in imports, "it is only for other programs"
 from pyvrrp.kernel.child import wait_for
-assert wait_for(lambda: __import__("pyvrrp.time_units").units.SECOND, 60) == 1000000, "a child process has no copy"
+assert wait_for(lambda: __import__("pyvrrp.time_units").time_units.SECOND, 60) == 1000000, "a child process has no copy"
 from pyvrrp.wire import neighbors
 import pyvrrp.record.object_json
 assert pyvrrp.record.stored_names.CLASSES
@@ -80,7 +80,7 @@ def test_the_copy_has_no_outdated_bytecode(
 
 SLOW_MACHINE = """
 import os, sys
-from pyvrrp.supervision.processes import own_program
+from pyvrrp.runtime import own_program
 from tests.waiting import until
 write = own_program._write
 def write_slowly():
