@@ -81,9 +81,13 @@ class Ping:
     """Order: answer with Alive. A worker that does not answer is replaced."""
 
 
+PING: Final = b"ping"
+"""Its frame. It names no module, so that a supervisor of a later release can send it, too."""
 FORMER_PING: Final = b"cpyvrrp.daemon.channel\nPing\n)\x81."
-"""The same order for workers of all releases, pickled with the name that it had in the first ones. Helpers of all
-releases know the present name."""
+"""The same order for the processes of the program before this one, as 0.15.0 sends and expects it."""
+_FORMER_HELPER_PING: Final = b"pyvrrp.daemon.processes.messages\x94\x8c\x04Ping"
+"""A part of the pickled Ping that 0.15.0 sends to our helpers after a downgrade."""
+_PING_BYTES: Final = 64
 
 
 @frozen
@@ -304,6 +308,8 @@ class Report:
 
 
 def order_frame(order: Order) -> bytes:
+    if isinstance(order, Ping):
+        return PING
     if not isinstance(order, Start | Reload) or not order.config.virtual_servers:
         return pickle.dumps(order, pickle.HIGHEST_PROTOCOL)
     from pyvrrp.runtime.compact_pickle import compact_pickle  # it loads the classes for LVS
@@ -312,7 +318,7 @@ def order_frame(order: Order) -> bytes:
 
 
 def read_order(frame: bytes) -> Order:
-    if frame == FORMER_PING:  # pickle would import the former names, and a helper may not be allowed to read files
+    if frame in (PING, FORMER_PING) or _FORMER_HELPER_PING in frame[:_PING_BYTES]:
         return Ping()
     order = pickle.loads(frame)
     assert isinstance(order, Order)
