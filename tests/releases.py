@@ -36,8 +36,11 @@ VERSIONS = {
     "f364234e": "0.12.0",
     "585b7c90": "0.13.0",
     "d224d33a": "0.14.0",
+    "8075d320": "0.15.0",
 }
 """The version of each commit, from the oldest."""
+LAST_RELEASE = list(VERSIONS)[-1]
+"""The commit against which upgrades, downgrades and mixed pairs are tested."""
 
 
 def require_upgrade_in_place(commit: str | None) -> None:

@@ -55,10 +55,6 @@ class StateFollower(Part, ABC):
         """The desired state that cleans up after a killed helper. None: it leaves nothing."""
         return None
 
-    def encode_undo(self, undo: Any) -> str:
-        """The text is saved, so the helper of an earlier release can get it after a downgrade."""
-        return to_json_text(undo)
-
     def privileges(self, desired: Any) -> frozenset[str]:
         """The privileges that the helper can get only at its start."""
         return frozenset()
@@ -90,7 +86,7 @@ class StateFollower(Part, ABC):
         if again or (desired, privileges) != self._sent:
             self._sent = desired, privileges
             undo = self.undo(desired)
-            before = None if undo is None else self.encode_undo(undo).encode()
+            before = None if undo is None else to_json_text(undo).encode()
             task = Task(to_json_text(desired).encode(), before, privileges)
             self._workers.run_helper(self.name, task, self._received)
 

@@ -200,7 +200,7 @@ class Backup:
                     raise RefusedError("it does not read the status messages of this director")
                 if not is_trusted:
                     self._supervisor.state(self._state((link.peer,)))
-                elif kind in (Kind.PRESENT, Kind.WHOLE):
+                elif kind is Kind.PRESENT:
                     self._add(found)
                 elif kind is Kind.ENDED:
                     self._remove(map(key, found))
@@ -266,8 +266,7 @@ class Backup:
     def _add(self, found: list[bytes]) -> None:
         """Add copies to the kernel, but none of connections to this machine or its VIPs."""
         own = OwnAddresses.read(self._place)
-        valid = filterfalse(ipvs.is_void, filter(is_balanced, found))  # a master before 0.7.1 can send void templates
-        balanced = [record for record in valid if not own.stay(ipvs.virtual_address(record))]
+        balanced = [record for record in filter(is_balanced, found) if not own.stay(ipvs.virtual_address(record))]
         decoded = ((record, decode(record)) for record in found if not is_balanced(record))
         forwarded = {record: connection for record, connection in decoded if not own.end(connection)}
         new = {key(record): record for record in (*balanced, *forwarded)}

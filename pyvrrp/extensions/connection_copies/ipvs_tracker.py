@@ -65,11 +65,6 @@ class IpvsTracker:
         return self._polls.coverage is Coverage.COMPLETE
 
     @property
-    def has_polled(self) -> bool:
-        """Whether no quick poll is left that would complete the list."""
-        return self.is_complete or (self._polls.coverage is Coverage.LISTED and self._polls.is_late)
-
-    @property
     def warnings(self) -> list[str]:
         """The problems that need an operator."""
         texts = [self._error] if self._error else []

@@ -229,11 +229,6 @@ class Master:
         problems = [_OVERFLOW] if self._is_full else []
         if self._denial:
             problems.append(self._denial)
-        problems += [
-            f"{link.peer} gets only {MAX_CONNECTIONS:,} of them, because it runs an older release; upgrade it"
-            for link, feed in self._directors.items()
-            if feed.withheld
-        ]
         if self._tracker is not None:
             problems += self._tracker.warnings
         for problem in problems:
@@ -277,9 +272,7 @@ class Master:
     def _send_heartbeat(self) -> None:
         self._sent_at, tracker = monotonic(), self._tracker
         for feed in self._directors.values():
-            feed.send_heartbeat(
-                is_complete=tracker is None or tracker.is_complete, has_polled=tracker is None or tracker.has_polled
-            )
+            feed.send_heartbeat(is_complete=tracker is None or tracker.is_complete)
 
     def _tracked(self) -> list[bytes]:
         return [entry.record for entry in self._known.values() if entry.record]

@@ -17,7 +17,7 @@ from pyvrrp.wire.connections import Connection, Way
 COPY_TIMEOUT_SECONDS: Final = 300
 """Seconds that a copy remains in a kernel without an update from the master."""
 MAX_CONNECTIONS: Final = 50_000
-"""Maximum number of copied conntrack entries. For a backup before 0.7.0, it includes those of IPVS."""
+"""Maximum number of copied conntrack entries."""
 MAX_IPVS_CONNECTIONS: Final = 200_000
 """Maximum number of copied IPVS connections and persistence templates."""
 STAYS: Final = attribute(1000, b"")

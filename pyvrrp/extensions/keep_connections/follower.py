@@ -287,12 +287,6 @@ class ConnectionsProcess(StateFollower):
             binding_pools=(),
         )
 
-    def encode_undo(self, undo: DirectorPlace) -> str:
-        """The cleanup needs no `resets`, and the helper of 0.14.0 refuses a field that it does not know."""
-        fields = json.loads(super().encode_undo(undo))
-        del fields["resets"]
-        return json.dumps(fields)
-
     def privileges(self, desired: DirectorPlace) -> frozenset[str]:
         """Both keywords need CAP_NET_RAW, and modules that the helper can import only at its start."""
         needs = {"dhcp_address": desired.dhcp_address, "reset_broken_connections": desired.resets}
@@ -359,7 +353,7 @@ class ConnectionsProcess(StateFollower):
     def publish(self, texts: Mapping[str, str]) -> None:
         """Send messages to all other directors, now and when they connect. Each replaces the last one of its topic.
 
-        `texts` has a text for each topic, a word that an older release does not need to know. Raises ValueError if a
+        `texts` has a text for each topic, a word that another release does not need to know. Raises ValueError if a
         text is too long.
         """
         if any(len(text.encode()) > _MAX_TEXT_BYTES for text in texts.values()):

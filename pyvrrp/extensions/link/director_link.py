@@ -1,14 +1,13 @@
 """A TCP connection between two directors with `keep_connections`: who may use it, and its frames.
 
 The master sends 8 bytes that name the protocol, and 16 random ones. The other director answers with the number of its
-key for `auth_hmac` (0: none), a byte that says whether it was MASTER before, 8 random bytes, `_LARGE` and `_NEWER`
-(older releases: random bytes instead), and an HMAC of both. The master sends the number of the key with which it signs
-all frames (0: it signs none). So each side knows that the other one has the key, and nobody else can send a frame.
+key for `auth_hmac` (0: none), a byte that says whether it was MASTER before, 8 random bytes, `_MARK`, and an HMAC of
+both. The master sends the number of the key with which it signs all frames (0: it signs none). So each side knows that
+the other one has the key, and nobody else can send a frame.
 Without a common key, the other director must connect from a privileged port: only root can send advertisements too.
 
-A frame has its length (4 bytes, big-endian), its content (`wire.connections`), and its signature. Only a director that
-has sent `_NEWER` gets frames that older releases do not know. The first one, `_MESSAGES`, says that the master is
-newer, too. Then both can send messages (`messages`) at any time.
+A frame has its length (4 bytes, big-endian), its content (`wire.connections`), and its signature. After the first one,
+`_MESSAGES`, both directors can send messages (`messages`) at any time.
 
 To send other data to the other directors, call `ConnectionsProcess.publish` in the supervisor with texts by topic,
 and put a function for the messages of this topic into `ConnectionsProcess.listeners`. This file does not change for it.
@@ -35,8 +34,9 @@ _SIGNATURE: Final = sha256().digest_size
 _LENGTH: Final = 4
 _MAX_FRAME_BYTES: Final = (1 << 20) - 1
 """Maximum length of a frame in bytes."""
-_LARGE: Final = b"big"
-_NEWER: Final = b"more"
+_MARK: Final = b"bigmore"
+"""Ends the random bytes of a backup. Without it, a master of 0.15.0 sends neither messages nor all connections."""
+_OTHER_VERSION: Final = "it has another version of pyvrrp; use the same one on all directors"
 _MESSAGES: Final = bytes((Kind.MESSAGE,))
 _MESSAGE_INTERVAL_SECONDS: Final = 0.01
 """Rate limit: minimum seconds per message, so that a peer cannot keep this director busy."""
@@ -89,10 +89,6 @@ class DirectorLink:
         """Whether this side is the master."""
         self._throttled_until = 0.0
         """When the next message may be read."""
-        self.is_newer = False
-        """Whether the other director reads `Kind.MESSAGE` and `Kind.WHOLE`."""
-        self.takes_large_lists = False
-        """Whether it also reads `Kind.PARTIAL`, and has a separate limit for IPVS connections."""
         self.is_known = False
         """Whether the other director proves that it has a key."""
         self._sent = _Signatures()
@@ -114,8 +110,6 @@ class DirectorLink:
         number, both = answer[0], mine + answer[1 : 1 + _RANDOM]
         self.was_master = bool(answer[1])
         value = dict(keys.values).get(number)
-        self.is_newer = both.endswith(_NEWER)
-        self.takes_large_lists = both.endswith(_LARGE + _NEWER)
         self.is_known = value is not None and hmac.compare_digest(answer[1 + _RANDOM :], _proof(value, both))
         if value is not None and self.is_known:
             self._sent, self._received = (_Signatures(secret) for secret in _secrets(value, both))
@@ -123,18 +117,19 @@ class DirectorLink:
             raise RefusedError(f"it does not have our key {keys.active} of auth_hmac")
         elif not self.is_root:
             raise RefusedError(_UNPRIVILEGED)
+        if not both.endswith(_MARK):
+            raise RefusedError(_OTHER_VERSION)
         self._writer.write(bytes((number if self.is_known else 0,)))
         self.is_master = True
-        if self.is_newer:
-            self.send(_MESSAGES)
-            self._messages.join(self)
+        self.send(_MESSAGES)
+        self._messages.join(self)
 
     async def introduce(self, keys: Keys, *, was_master: bool = False) -> None:
         """Prove to the master that this director has a key. Raises RefusedError."""
         greeting = await self._reader.readexactly(len(_PROTOCOL) + _RANDOM)
         if not greeting.startswith(_PROTOCOL):
-            raise RefusedError("it has another version of pyvrrp; use the same one on all directors")
-        mine = bytes((was_master,)) + os.urandom(_RANDOM - 1 - len(_LARGE + _NEWER)) + _LARGE + _NEWER
+            raise RefusedError(_OTHER_VERSION)
+        mine = bytes((was_master,)) + os.urandom(_RANDOM - 1 - len(_MARK)) + _MARK
         value, both = dict(keys.values).get(keys.active, b""), greeting[len(_PROTOCOL) :] + mine
         self._writer.write(bytes((keys.active,)) + mine + _proof(value, both))
         self.is_known = await self._reader.readexactly(1) != b"\0" and bool(value)

@@ -19,11 +19,11 @@ SERVERS: Final = tuple(f"servers{part}" for part in range(_PARTS))
 SETTINGS: Final = tuple(f"settings{part}" for part in range(_PARTS))
 EVENTS: Final = tuple(f"events{part}" for part in range(_PARTS))
 PORTS: Final = tuple(f"ports{part}" for part in range(_PARTS))
-"""Topics for the ports on which a director serves each VIP. Releases before 0.3.0 ignore them."""
+"""Topics for the ports on which a director serves each VIP."""
 POOLS: Final = tuple(f"pools{part}" for part in range(_PARTS))
-"""Topics for whether a director can serve each virtual server. Releases before 0.5.0 ignore them."""
+"""Topics for whether a director can serve each virtual server."""
 UNITS: Final = "units"
-"""Topic for the states of the units of `run_unit`. Releases before 0.14.0 ignore it."""
+"""Topic for the states of the units of `run_unit`."""
 CLOCK: Final = "clock"
 """Topic for comparing clocks: the time, and in an answer the time that came from another director, and when it came. In
 a question, they are 0."""
@@ -34,19 +34,19 @@ ANSWERS: Final = "answers"
 """Topics of a failover test (`questions`)."""
 DATABASE_QUESTIONS: Final = "database_questions"
 DATABASE_ANSWERS: Final = "database_answers"
-"""Topics of `extensions.local_services.stored_data`. Releases up to 0.13.0 ignore them."""
+"""Topics of `extensions.local_services.stored_data`."""
 DRAINS: Final = "drains"
 """Topic of `pyvrrp failover --drain` (`core.drain.messages`)."""
 DRAIN_ORDERS: Final = tuple(f"drain_orders{part}" for part in range(_PARTS))
 SERVER_QUERIES: Final = "server_queries"
 SERVER_REPLIES: Final = "server_replies"
-"""Topics of `share_drains` (`extensions.real_servers.shared_drains`). Releases before 0.10.0 ignore them."""
+"""Topics of `share_drains` (`extensions.real_servers.shared_drains`)."""
 RESET_LISTS: Final = tuple(f"reset_list{part}" for part in range(32))
 RESET_REPORT: Final = "reset_report"
 RESETS: Final = frozenset((*RESET_LISTS, RESET_REPORT))
-"""Topics of `reset_broken_connections` (`extensions.resets.core.messages`). Releases before 0.15.0 ignore them."""
+"""Topics of `reset_broken_connections` (`extensions.resets.core.messages`)."""
 _REFUSES_COPIES: Final = "refuses_copies"
-"""Topic of a backup: `yes` while its kernel refuses copies, and `no` after that. Releases before 0.13.0 ignore it."""
+"""Topic of a backup: `yes` while its kernel refuses copies, and `no` after that."""
 MAX_DIRECTORS: Final = 16
 """Maximum number of other directors."""
 MAX_MESSAGE_LENGTH: Final = 100_000

@@ -52,7 +52,7 @@ def test_the_key_does_not_change_with_the_connection() -> None:
 
 
 @pytest.mark.parametrize(
-    "damaged", [b"", b"\x09", b"\x01\x05", b"\x01" + encode(IPV4)[:-1], b"\x01" + encode(IPV6)[:50]]
+    "damaged", [b"", b"\x09", b"\x02\x05", b"\x02" + encode(IPV4)[:-1], b"\x02" + encode(IPV6)[:50]]
 )
 def test_a_damaged_frame_is_refused(damaged: bytes) -> None:
     with pytest.raises(WireError):
@@ -67,10 +67,8 @@ def test_a_message_has_a_topic_and_a_text(text: str) -> None:
 def test_a_frame_can_have_all_attributes_of_the_kernel() -> None:
     labelled, helped = IPV4._replace(more=b"\x14\0\x16\0" + bytes(16)), IPV6._replace(more=b"\x08\0\x05\0" + bytes(4))
     sent = [encode(connection) for connection in (labelled, IPV4, helped)]
-    (frame,) = frames(Kind.WHOLE, sent)
-    assert [decode(record) for record in records(frame)[1]] == [labelled, IPV4, helped]
     (frame,) = frames(Kind.PRESENT, sent)
-    assert [decode(record) for record in records(frame)[1]] == [IPV4, IPV4, IPV6], "older releases do not know them"
+    assert [decode(record) for record in records(frame)[1]] == [labelled, IPV4, helped]
     assert key(encode(labelled)) == key(encode(IPV4))
 
 

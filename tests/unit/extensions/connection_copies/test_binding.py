@@ -207,7 +207,7 @@ def test_a_new_master_sends_its_templates_without_the_port(prefix: str) -> None:
     template = mark_template(21, prefix)
     assert ipvs.encode(template_row(prefix, 80), {}) == template
     assert ipvs.read_reports(ipvs.message([ipvs.with_real_port(template, 80)])) == [(template, True, 900)]
-    assert ipvs.is_void(ipvs.read_row(template_row(prefix, 0xFFFF), {})[0])
+    assert b"\xff\xff" in ipvs.read_row(template_row(prefix, 0xFFFF), {})[0], "a void template keeps its port"
 
 
 @pytest.mark.parametrize(("origin", "listed", "port"), [("LOCAL", 0, 80), ("SYNC", 0, 0), ("SYNC", 81, 81)])
@@ -228,7 +228,7 @@ async def test_a_backup_replaces_only_a_copy_with_another_port(
     if former_port is not None:
         follower.kernel.add([ipvs.with_real_port(template, former_port)], 0)
     follower._role.use_pools(pools_of(pool("fwmark 7", 80), prefix))
-    await follower.follow(*frames(Kind.WHOLE, [template]), *20 * [COMPLETE])
+    await follower.follow(*frames(Kind.PRESENT, [template]), *20 * [COMPLETE])
     assert follower.kernel.records(follower.now) == [ipvs.with_real_port(template, 80)]
     ends = sum(len(times) for copy, times in follower.written.items() if copy == ipvs.ended(copy))
     assert ends == (1 if former_port in (0, 81) else 0)

@@ -249,7 +249,7 @@ def test_a_resize_ends_no_copy(kernel: Kernel, is_large: bool, has_new_size: boo
 def test_a_new_worker_needs_two_polls_before_a_backup_may_end_copies(kernel: Kernel) -> None:
     kernel.set(1)
     kernel.skipped = {1}
-    while not kernel.tracker.has_polled:
+    while not kernel.tracker.is_complete:
         kernel.run(0.001)
     assert kernel.copies == {record(1)}
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 from ipaddress import ip_address
 from itertools import pairwise
-from unittest.mock import ANY, Mock
+from unittest.mock import ANY
 
 import pytest
 
@@ -27,10 +27,7 @@ TRACKED = encode(Connection(6, 0, 0, WAY, WAY, 3, (0, 0), 0))
 
 
 class Link:
-    is_newer = True
-
-    def __init__(self, *, is_old: bool = False) -> None:
-        self.takes_large_lists = not is_old
+    def __init__(self) -> None:
         self.copies: set[bytes] = set()
 
     def send(self, frame: bytes) -> None:
@@ -51,37 +48,16 @@ def test_changes_overtake_a_long_first_list(monkeypatch: pytest.MonkeyPatch) -> 
     link, connections = Link(), table(4)
     sender = Feed(link, [], connections)
     sender.send_backlog()
-    sender.send_heartbeat(is_complete=True, has_polled=True)
+    sender.send_heartbeat(is_complete=True)
     assert link.last is Kind.PARTIAL
     connections.end(record(3))
     connections.add(record(9), 0, 900)
     sender.send(*connections.take_changes())
     assert record(9) in link.copies
     sender.send_backlog()
-    sender.send_heartbeat(is_complete=True, has_polled=True)
+    sender.send_heartbeat(is_complete=True)
     assert link.last is Kind.COMPLETE
     assert link.copies == set(map(record, (0, 1, 2, 9)))
-
-
-def test_an_older_backup_has_one_limit_for_all_copies(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(feed, "MAX_CONNECTIONS", 3)
-    link = Link(is_old=True)
-    sender = Feed(link, [TRACKED], table(4))
-    sender.send_backlog()
-    assert link.copies == {TRACKED, record(0), record(1)}
-    sender.send([record(0), record(3)], [])
-    assert link.copies == {TRACKED, record(1), record(2)}
-    assert not sender.withheld
-
-
-def test_an_older_backup_waits_for_the_list_until_it_must_renew(monkeypatch: pytest.MonkeyPatch) -> None:
-    clock, link = Mock(return_value=0), Link(is_old=True)
-    monkeypatch.setattr(feed, "monotonic", clock)
-    sender = Feed(link, [], table(0))
-    for now, kind in ((100, Kind.PRESENT), (160, Kind.COMPLETE)):
-        clock.return_value = now
-        sender.send_heartbeat(is_complete=False, has_polled=False)
-        assert link.last is kind
 
 
 async def test_copies_are_renewed_for_as_long_as_the_list_is_partial(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -99,7 +75,7 @@ async def test_copies_are_renewed_for_as_long_as_the_list_is_partial(monkeypatch
 
 async def test_a_complete_list_ends_the_other_copies(monkeypatch: pytest.MonkeyPatch) -> None:
     follower = Follower(monkeypatch, [record(1), record(2)])
-    await follower.follow(PARTIAL, *frames(Kind.WHOLE, [record(1)]), COMPLETE)
+    await follower.follow(PARTIAL, *frames(Kind.PRESENT, [record(1)]), COMPLETE)
     assert follower.states[-1].text == "1 copied from 127.0.0.1"
     assert ipvs.ended(record(2)) in follower.written
 
@@ -107,7 +83,7 @@ async def test_a_complete_list_ends_the_other_copies(monkeypatch: pytest.MonkeyP
 async def test_a_connection_that_ends_during_a_takeover_becomes_inactive(monkeypatch: pytest.MonkeyPatch) -> None:
     """It is no longer among the copies, so the takeover would miss it in a table that is too large to be listed."""
     follower, copies = Follower(monkeypatch, []), [record(1), record(1, port=0)]
-    await follower.follow(*frames(Kind.WHOLE, copies))
+    await follower.follow(*frames(Kind.PRESENT, copies))
     follower.written.clear()
     follower._role._has_taken_over = True
     await follower.follow(*frames(Kind.ENDED, copies))
@@ -118,9 +94,9 @@ async def test_a_connection_that_ends_during_a_takeover_becomes_inactive(monkeyp
 @pytest.mark.parametrize("order", ["end first", "end last", "complete list", "partial list"])
 async def test_a_template_gets_its_new_server(monkeypatch: pytest.MonkeyPatch, prefix: str, order: str) -> None:
     old, new = (record(1, port=0, server=server, prefix=prefix) for server in (21, 22))
-    (end,), (add,) = frames(Kind.ENDED, [old]), frames(Kind.WHOLE, [new])
+    (end,), (add,) = frames(Kind.ENDED, [old]), frames(Kind.PRESENT, [new])
     follower = Follower(monkeypatch, [])
-    await follower.follow(*frames(Kind.WHOLE, [old]), COMPLETE)
+    await follower.follow(*frames(Kind.PRESENT, [old]), COMPLETE)
     changes = {"end first": [end, add], "end last": [add, PARTIAL, PARTIAL, end]}.get(order, [add])
     await follower.follow(*changes, *3 * [COMPLETE if order == "complete list" else PARTIAL])
     assert follower.kernel.records(follower.now) == [new]
@@ -130,7 +106,7 @@ async def test_a_template_from_before_a_restart_gets_its_new_server(monkeypatch:
     follower, new = Follower(monkeypatch, []), record(1, port=0, server=22)
     follower.kernel.add([record(1, port=0)], 0)
     follower.can_list = True
-    await follower.follow(*frames(Kind.WHOLE, [new]), *3 * [COMPLETE])
+    await follower.follow(*frames(Kind.PRESENT, [new]), *3 * [COMPLETE])
     assert follower.kernel.records(follower.now) == [new]
 
 
@@ -139,7 +115,7 @@ async def test_a_former_master_detaches_the_connections_of_an_old_template(monke
     follower, old = Follower(monkeypatch, []), record(1, port=0)
     follower.kernel.add([old], 0)
     follower.can_list = True
-    await follower.follow(*frames(Kind.WHOLE, [record(1, port=0, server=22)]), COMPLETE)
+    await follower.follow(*frames(Kind.PRESENT, [record(1, port=0, server=22)]), COMPLETE)
     follower.receiver.detach.assert_called_once_with([ipvs.ended(old)], set(), ANY)
 
 
@@ -166,7 +142,7 @@ async def test_the_entries_of_a_held_vip_stay(monkeypatch: pytest.MonkeyPatch, p
     follower.can_list = kind != "connection"
     follower.used_marks = {ipvs.virtual_address(live)}
     follower._role.hold((str(ip_address(ipvs.virtual_address(record(1, prefix=prefix)))),))
-    for change in (Kind.WHOLE, Kind.ENDED, Kind.WHOLE):
+    for change in (Kind.PRESENT, Kind.ENDED, Kind.PRESENT):
         await follower.follow(*frames(change, [other]), *5 * [COMPLETE])
         assert list(map(key, follower.kernel.records(follower.now))) == [key(live)]
     follower.receiver.detach.assert_not_called()
@@ -183,14 +159,14 @@ async def test_the_first_client_of_a_mark_stays_before_it_is_counted(monkeypatch
     follower.kernel.add([live], 0)
     follower.can_list = True
     follower._role.hold(("192.0.2.10",))
-    await follower.follow(*frames(Kind.WHOLE, [mark_template(22, IPV4)]), *5 * [COMPLETE])
+    await follower.follow(*frames(Kind.PRESENT, [mark_template(22, IPV4)]), *5 * [COMPLETE])
     assert follower.kernel.records(follower.now) == [live]
 
 
 async def test_the_last_connections_of_the_former_holder_arrive(monkeypatch: pytest.MonkeyPatch) -> None:
     follower = Follower(monkeypatch, [])
     follower._role.hold(("192.0.2.10",))
-    await follower.follow(*frames(Kind.WHOLE, [record(1)]), COMPLETE)
+    await follower.follow(*frames(Kind.PRESENT, [record(1)]), COMPLETE)
     assert follower.kernel.records(follower.now) == [ipvs.inactive(record(1))]
 
 
@@ -198,30 +174,24 @@ async def test_a_held_vip_does_not_affect_other_services(monkeypatch: pytest.Mon
     old, new = ([record(1, server=server), mark_template(server, IPV4)] for server in (21, 22))
     follower = Follower(monkeypatch, [])
     follower._role.hold(("192.0.2.11",))
-    await follower.follow(*frames(Kind.WHOLE, old))
-    await follower.follow(*frames(Kind.WHOLE, new), *3 * [COMPLETE])
+    await follower.follow(*frames(Kind.PRESENT, old))
+    await follower.follow(*frames(Kind.PRESENT, new), *3 * [COMPLETE])
     assert follower.kernel.records(follower.now) == new
 
 
 async def test_a_takeover_writes_the_templates_that_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     follower, new = Follower(monkeypatch, []), record(1, port=0, server=22)
-    await follower.follow(*frames(Kind.WHOLE, [record(1, port=0)]), *frames(Kind.WHOLE, [new]))
+    await follower.follow(*frames(Kind.PRESENT, [record(1, port=0)]), *frames(Kind.PRESENT, [new]))
     follower.now += 1
     follower._role._work = asyncio.create_task(asyncio.sleep(0))
     await follower._role.stop(taken_over=True)
     assert follower.kernel.records(follower.now) == [new]
 
 
-async def test_a_void_template_of_an_older_master_is_ignored(monkeypatch: pytest.MonkeyPatch) -> None:
-    follower, valid = Follower(monkeypatch, []), record(1, port=0)
-    await follower.follow(*frames(Kind.WHOLE, [valid, valid[:15] + b"\xff\xff" + valid[17:]]))
-    assert list(follower.written) == [valid]
-
-
 async def test_ended_copies_make_room_for_new_ones(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(backup, "MAX_IPVS_CONNECTIONS", 1)
     follower = Follower(monkeypatch, [])
-    changes = [(kind, [record(client)]) for client in range(5) for kind in (Kind.WHOLE, Kind.ENDED)]
+    changes = [(kind, [record(client)]) for client in range(5) for kind in (Kind.PRESENT, Kind.ENDED)]
     await follower.follow(*(frame for change in changes for frame in frames(*change)))
     assert not follower.copies
 
@@ -230,7 +200,7 @@ async def test_unconfirmed_copies_give_way_before_a_master_is_refused(monkeypatc
     monkeypatch.setattr(backup, "MAX_IPVS_CONNECTIONS", 1)
     follower, new = Follower(monkeypatch, [record(1), record(2)]), [record(3), record(4)]
     with pytest.raises(RefusedError, match="more than 1 IPVS"):
-        await follower.follow(*frames(Kind.WHOLE, new), *frames(Kind.WHOLE, [record(5)]))
+        await follower.follow(*frames(Kind.PRESENT, new), *frames(Kind.PRESENT, [record(5)]))
     assert list(follower.copies.values()) == new
 
 

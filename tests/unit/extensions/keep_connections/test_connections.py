@@ -39,7 +39,7 @@ from pyvrrp.observe.status import ConnectionsSnapshot
 from pyvrrp.runtime.messages import NoteCopies
 from pyvrrp.wire import ipvs_connections as ipvs
 from pyvrrp.wire.connections import Connection, Kind, decode, encode, frames, key, message, records
-from tests.releases import VERSIONS, unpack
+from tests.releases import LAST_RELEASE, unpack
 from tests.unit.config.helpers.files import source
 from tests.unit.helpers.ports import reserved_port
 from tests.unit.kernel.helpers.samples import ESTABLISHED as STATE
@@ -241,16 +241,13 @@ async def test_messages_cannot_keep_a_director_busy(monkeypatch: pytest.MonkeyPa
         await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_an_older_release_gets_no_message() -> None:
+async def test_a_backup_without_the_mark_is_refused() -> None:
     async with Pair() as pair:
-        pair.master._messages.publish({"topic": "text"})
         admitting = asyncio.create_task(pair.master.admit(NONE))
         await pair.reader.readexactly(24)
         pair.writer.write(bytes(1 + 16 + 32))  # no key, not MASTER before, random bytes, no proof
-        await admitting
-        assert not pair.master.is_newer
-        pair.master.send(FRAME)
-        assert await pair.reader.readexactly(5 + len(FRAME)) == b"\0" + b"\0\0\0\1" + FRAME
+        with pytest.raises(RefusedError, match="another version of pyvrrp"):
+            await admitting
 
 
 def test_the_supervisor_passes_messages_on() -> None:
@@ -382,7 +379,7 @@ async def test_a_master_that_may_not_read_conntrack_says_so_in_its_status() -> N
     denied = kernel_error(errno.EPERM, "list the connections")
     table, supervisor = Mock(read_in_parts=Mock(side_effect=[denied, [], []])), Supervisor()
     role = master.Master(PLACE, table, cast(Any, supervisor))
-    role._directors[Mock()] = Mock(withheld=False)
+    role._directors[Mock()] = Mock()
     await role._poll()
     assert role._check_problems() == [str(denied)]
     assert supervisor.events == [str(denied)]
@@ -397,7 +394,7 @@ async def test_a_master_learns_that_the_kernel_of_its_backup_refuses_copies() ->
     here.join(link)
     there.join(Mock(is_master=False, publish=lambda texts: [here.receive(link, *text) for text in texts.items()]))
     sender = master.Master(PLACE, cast(Any, Kernel(0)), cast(Any, Supervisor()), here)
-    sender._directors[link] = Mock(withheld=False)
+    sender._directors[link] = Mock()
     refusal = (0, kernel_error(errno.EPERM, "add a connection to the firewall"))
     table = Mock(add=Mock(return_value=[refusal]), replace=Mock(return_value=[]), keep=Mock(return_value=[0]))
     receiver = backup.Backup(replace(PLACE, is_master=False), table, {}, cast(Any, Supervisor()), there)
@@ -463,7 +460,7 @@ async def test_a_master_that_stops_sends_the_last_changes() -> None:
     kernel = Kernel(1)
     role = master.Master(PLACE, cast(Any, kernel), cast(Any, Supervisor()))
     backup = await connected()
-    assert [records(await backup.receive())[0] for _ in range(2)] == [Kind.WHOLE, Kind.COMPLETE]
+    assert [records(await backup.receive())[0] for _ in range(2)] == [Kind.PRESENT, Kind.COMPLETE]
     kernel.bodies = Kernel(3).bodies
     async with asyncio.timeout(10):
         assert len(await role.stop(taken_over=False)) == 3
@@ -550,7 +547,7 @@ async def test_a_master_cannot_fill_the_log_or_the_memory_of_a_backup(monkeypatc
         await eventually(lambda: ended == connections)
     record = encode(connection(1)) + bytes(50_000)
     with pytest.raises(WireError):
-        records(next(frames(Kind.WHOLE, [record])))
+        records(next(frames(Kind.PRESENT, [record])))
 
 
 @pytest.mark.parametrize(("keys", "copied"), [(NONE, 0), (SIGNED, 1)])
@@ -562,7 +559,7 @@ async def test_a_director_with_a_fault_copies_only_from_those_that_prove_their_k
     async def greet(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         one = DirectorLink(reader, writer)
         await one.admit(keys)
-        for frame in (*frames(Kind.WHOLE, [encode(connection(1))]), FRAME):
+        for frame in (*frames(Kind.PRESENT, [encode(connection(1))]), FRAME):
             one.send(frame)
         with suppress(OSError):
             await reader.read()
@@ -690,7 +687,7 @@ async def test_one_look_serves_all_who_connect(monkeypatch: pytest.MonkeyPatch) 
     role = master.Master(PLACE, table, cast(Any, supervisor))
     for _ in range(4):
         guest = await connected()
-        while records(await guest.receive())[0] is not Kind.WHOLE:
+        while records(await guest.receive())[0] is not Kind.PRESENT:
             pass
         guest.abort()
     assert table.read.call_count <= 2, "the first one is for the connections that it gets itself"
@@ -849,14 +846,14 @@ def test_a_master_ends_without_a_traceback(caplog: pytest.LogCaptureFixture) -> 
 
 
 READ_AS_THE_HELPER = """import json, sys
-from pyvrrp.extensions.link.place import DirectorPlace
+from pyvrrp.daemon.connections.place import DirectorPlace
 from pyvrrp.observe.codec import from_json
-print(from_json(DirectorPlace, json.load(sys.stdin)).is_balancer)
+print(from_json(DirectorPlace, json.load(sys.stdin), lenient=True).is_balancer)
 """
 
 
 @pytest.mark.slow
-def test_the_helper_of_0_14_0_reads_the_saved_cleanup_task(tmp_path: Path) -> None:
+def test_the_helper_of_the_last_release_reads_the_saved_cleanup_task(tmp_path: Path) -> None:
     """It gets that task after a kill and a downgrade."""
     workers = Mock(snapshot=lambda _: json.dumps({"instances": [STATE_OF_V]}).encode())
     instance = "vrrp_instance V {\ninterface eth0\nvirtual_router_id 5\nkeep_connections\n}\n"
@@ -864,6 +861,5 @@ def test_the_helper_of_0_14_0_reads_the_saved_cleanup_task(tmp_path: Path) -> No
     ConnectionsProcess(workers, Mock(), Mock()).configure(load(source(instance + server)).config)
     saved = workers.run_helper.call_args.args[1].undo
     assert from_json(DirectorPlace, json.loads(saved), lenient=True).resets is None
-    (commit,) = (commit for commit, version in VERSIONS.items() if version == "0.14.0")
     command = [sys.executable, "-c", READ_AS_THE_HELPER]
-    assert subprocess.check_output(command, input=saved, cwd=unpack(commit, tmp_path / "old")) == b"True\n"
+    assert subprocess.check_output(command, input=saved, cwd=unpack(LAST_RELEASE, tmp_path / "old")) == b"True\n"
