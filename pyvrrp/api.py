@@ -27,8 +27,9 @@ from datetime import timedelta
 from typing import Any, TypeAlias, TypeVar
 
 from pyvrrp.cli.failover import check_successor
-from pyvrrp.cli.new_program import check_drains, check_release, replace_program
-from pyvrrp.cli.unless_last import UNLESS_LAST, check_unless_last, refused_drain
+from pyvrrp.cli.new_program import replace_program
+from pyvrrp.cli.supported_daemon import daemon_to_change
+from pyvrrp.cli.unless_last import UNLESS_LAST, refused_drain
 from pyvrrp.config import load
 from pyvrrp.core.lvs.snapshot import RealServerSnapshot, VirtualServerSnapshot
 from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
@@ -54,6 +55,7 @@ from pyvrrp.observe.control import (
     RefusedError,
     SilentError,
     VersionError,
+    is_question,
     run_command,
 )
 from pyvrrp.observe.events import Event, find_events, read_batches
@@ -70,7 +72,7 @@ from pyvrrp.time_units import SECOND, Micros
 from pyvrrp.tools.compressed import open_input
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.drain_wait import follow_drain
-from pyvrrp.tools.failover_client import run_test, send_to_any_release
+from pyvrrp.tools.failover_client import run_test
 from pyvrrp.tools.field_docs import add_to_help
 from pyvrrp.tools.replay.recording import Recording, RecordingError, read_lines
 from pyvrrp.tools.replay.replay import Decision
@@ -244,7 +246,7 @@ class DrainResult:
     confirmations: tuple[Confirmation, ...] | None = None
     """With `share_drains`, what each other director has done. None if the drain is only on this director."""
     was_drained: bool = False
-    """Whether it was drained already, in all these virtual servers. A daemon up to release 0.10.0 does not say."""
+    """Whether it was drained already, in all these virtual servers."""
 
 
 @frozen(kw_only=True)
@@ -321,10 +323,9 @@ def failover_test(
     _check("failover", {"name": name, "force": force, ALLOW_DATABASE: allow_database})
     if check is not None and not check.strip():
         raise RefusedError("the check is empty. Nothing was changed")
-    daemon = _find(socket, netns, part=OVERVIEW)
+    daemon = _find_to_change(socket, netns, part=OVERVIEW)
     if not force:
         check_successor(daemon.status, name)
-    check_release(daemon, "test a failover")
     return run_test(
         daemon.path,
         name,
@@ -495,9 +496,8 @@ def restart(*, plan: bool = False, socket: StrPath | None = None, netns: str | N
     """
     _check("restart", {"plan": plan})
     if not plan:
-        replace_program(_find(socket, netns, part=OVERVIEW))
+        replace_program(_find_to_change(socket, netns, part=OVERVIEW))
         return
-    check_drains(_find(socket, netns, part=DAEMON).status)
     _run("restart", {"plan": True}, socket, netns)
     report = _read(ReloadReport, _run("reload", {"plan": True}, socket, netns))
     if report.applied is False:
@@ -521,19 +521,13 @@ def _run(name: str, arguments: Mapping[str, Any], socket: StrPath | None, netns:
     _check(name, arguments)
     hands_over = name in ("failover", "failover-test") and not arguments.get("end")
     is_checked = hands_over and not arguments.get("force")
-    daemon = _find(socket, netns, part=OVERVIEW if is_checked else DAEMON)
+    only_reads = is_question(name, arguments) and name != "restart"  # its plan must say that it would be refused
+    find = _find if only_reads else _find_to_change
+    daemon = find(socket, netns, part=OVERVIEW if is_checked else DAEMON)
     if is_checked:
         check_successor(daemon.status, arguments["name"])
-    if name != "restart" or arguments.get("plan"):  # such a daemon may ignore `plan`
-        check_release(daemon, "run this command")
-    if arguments.get(UNLESS_LAST):
-        check_unless_last(daemon.status)
     problems: list[str] = []
-
-    def send(given: Mapping[str, Any]) -> Any:
-        return run_command(daemon.path, name, given, COMMAND_TIMEOUT_SECONDS, problems.append)
-
-    result = send_to_any_release(send, arguments)
+    result = run_command(daemon.path, name, arguments, COMMAND_TIMEOUT_SECONDS, problems.append)
     for text in problems:
         warnings.warn(text, RuntimeWarning, stacklevel=3)
     return result
@@ -551,7 +545,7 @@ def _micros(name: str, duration: Micros | timedelta | None) -> Micros | None:
 
 
 def _check(name: str, arguments: Mapping[str, Any]) -> None:
-    """Check the arguments as the daemon does, because daemons of earlier releases do not. Raises RefusedError."""
+    """Check the arguments as the daemon does, before this module uses them. Raises RefusedError."""
     if name not in COMMANDS:
         raise RefusedError(f"there is no command {name!r}. Nothing was changed")
     try:
@@ -563,6 +557,10 @@ def _check(name: str, arguments: Mapping[str, Any]) -> None:
 def _find(socket: StrPath | None, netns: str | None, *, part: str) -> FoundDaemon:
     """The daemon for a command."""
     return find_daemon(path=_text(socket), netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=part)
+
+
+def _find_to_change(socket: StrPath | None, netns: str | None, *, part: str) -> FoundDaemon:
+    return daemon_to_change(socket=_text(socket), netns=netns, part=part)
 
 
 def _text(path: StrPath | None) -> str | None:

@@ -1,4 +1,4 @@
-"""The commit from which this build was made.
+"""The commit from which this build was made, and the releases that it works with.
 
 `git archive` and the build of a wheel (`conf/hatch_build.py`) write its hash and time into `commit.txt`. In a checkout,
 that file has only a placeholder, and git is asked.
@@ -6,12 +6,15 @@ that file has only a placeholder, and git is asked.
 
 from __future__ import annotations
 
+import re
 import subprocess
 from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
 PACKAGE: Final = Path(__file__).parent
+OLDEST_SUPPORTED: Final = "0.15.0"
+"""The oldest release whose running daemon this one can change or replace, and to which it can return."""
 _SHORT_HASH: Final = 8
 _GIT_TIMEOUT_SECONDS: Final = 10
 
@@ -70,3 +73,12 @@ def own_commit() -> str | None:
 def describe(version: str, commit: str | None) -> str:
     """A version for people: ``0.2.0 (commit 1a2b3c4d)``."""
     return f"{version} (commit {commit})" if commit else version
+
+
+def is_too_old(version: str) -> bool:
+    """Whether a daemon or a program with this version is older than OLDEST_SUPPORTED."""
+    return _numbers(version) < _numbers(OLDEST_SUPPORTED)
+
+
+def _numbers(version: str) -> list[int]:
+    return [int(number) for number in re.findall(r"[0-9]+", version)]

@@ -5,17 +5,16 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Collection
-from contextlib import suppress
 from shlex import quote
 from typing import TYPE_CHECKING
 
 from pyvrrp.cli.daemon_commands import INTERRUPTED, WRONG_COMMAND_LINE, call, prints_errors
-from pyvrrp.cli.new_program import check_version, present_daemon
 from pyvrrp.cli.output import REFUSED, print_error, say
-from pyvrrp.cli.server_reader import ServerReader, StatusReader, pause_before
+from pyvrrp.cli.server_reader import ServerReader, pause_before
 from pyvrrp.cli.server_waits import wait_for_checks, wait_for_clients
 from pyvrrp.cli.slow_start_wait import wait_for_slow_start
-from pyvrrp.cli.unless_last import UNLESS_LAST, check_unless_last, refused_drain
+from pyvrrp.cli.supported_daemon import daemon_to_change
+from pyvrrp.cli.unless_last import UNLESS_LAST, refused_drain
 from pyvrrp.model.vrrp import State
 from pyvrrp.observe.codec import from_json
 from pyvrrp.observe.control import (
@@ -24,10 +23,9 @@ from pyvrrp.observe.control import (
     OVERVIEW,
     SERVICES,
     ControlError,
-    RefusedError,
     read_status,
 )
-from pyvrrp.observe.selection import as_shown, find_daemon
+from pyvrrp.observe.selection import find_daemon
 from pyvrrp.observe.server_report import Confirmation, Reading
 from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
@@ -54,14 +52,12 @@ def drain(
     arguments: dict[str, JSON] = {"server": server, "from": virtual_server}
     deadline = None
     if unless_last:
-        check_unless_last(present_daemon(socket=socket, netns=netns, part=DAEMON).status)
         deadline = time.monotonic() + seconds(wait or 0)
         result = _drain_unless_last(arguments, wait, deadline, socket, netns)
     else:
         result = call("drain", arguments, socket=socket, netns=netns)
     assert isinstance(result, dict)
-    name, virtual_servers = str(result["server"]), result["virtual_servers"]
-    assert isinstance(virtual_servers, list)
+    name = str(result["server"])
     where = f" from {virtual_server}" if virtual_server else ""
     if result.get("was_drained"):
         say(f"{name} was drained already{where}")
@@ -80,8 +76,6 @@ def drain(
             "To send their new connections to other servers: sysctl -w net.ipv4.vs.expire_quiescent_template=1",
         )
     path = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).path
-    if "confirmations" not in result:  # the daemon is of an earlier release
-        return wait_for_clients(StatusReader(path, name, set(map(str, virtual_servers))), wait)
     return wait_for_clients(ServerReader(path, name, virtual_server), wait, deadline)
 
 
@@ -159,20 +153,16 @@ def undrain(
         return _undrain_director(socket, netns)
     if "" in (server, virtual_server):
         return WRONG_COMMAND_LINE  # `main` prints the cause
-    daemon = present_daemon(socket=socket, netns=netns, part=DAEMON)
+    daemon = daemon_to_change(socket=socket, netns=netns, part=DAEMON)
     reader = ServerReader(daemon.path, server, virtual_server)
     if wait is not None:
-        check_version(daemon.status, (0, 10), "wait for health checks")
         try:
             if status := wait_for_checks(reader, wait):
                 return status
         except KeyboardInterrupt:
             return print_error(f"interrupted; if {server} was drained, it stays drained", INTERRUPTED)
-    arguments: dict[str, JSON] = {"server": server, "from": virtual_server}
-    if daemon.status.drain_orders is not None:  # a daemon of an earlier release refuses this argument
-        arguments["details"] = True
-    result = call("undrain", arguments, socket=socket, netns=netns)
-    details = result if isinstance(result, dict) else {"was_drained": result, "confirmations": None}
+    details = call("undrain", {"server": server, "from": virtual_server, "details": True}, socket=socket, netns=netns)
+    assert isinstance(details, dict)
     reading = _read_health(reader)
     say(_describe_undrain(reader, reading, was_drained=bool(details["was_drained"])))
     if details["confirmations"] is not None:
@@ -196,9 +186,7 @@ def _undrain_director(socket: str | None, netns: str | None) -> int:
 def _read_health(reader: ServerReader) -> Reading:
     """The drain has ended already, so an error must not change the exit status."""
     try:
-        with suppress(RefusedError):  # the daemon is of an earlier release
-            return reader.read()
-        return StatusReader(reader.path, as_shown(reader.server), None).read()
+        return reader.read()
     except ControlError as error:
         return Reading(problem=str(error))
 

@@ -10,8 +10,8 @@ from shlex import quote
 
 from pyvrrp.cli.daemon_commands import WRONG_COMMAND_LINE, CommandFailedError, call, prints_errors
 from pyvrrp.cli.failover_report import print_answers, print_json_report, print_report
-from pyvrrp.cli.new_program import check_version
 from pyvrrp.cli.output import REFUSED, print_error, say
+from pyvrrp.cli.supported_daemon import daemon_to_change
 from pyvrrp.core.drain.messages import DURATIONS, MAX_DURATION
 from pyvrrp.errors import UsageError
 from pyvrrp.observe.codec import JSON, from_json
@@ -22,11 +22,11 @@ from pyvrrp.observe.status import Status
 from pyvrrp.sentences import listing
 from pyvrrp.supervision.command_names import ALLOW_DATABASE, describe_known
 from pyvrrp.time_units import Micros, seconds
-from pyvrrp.tools.failover_client import end_test, run_test, send_to_any_release
+from pyvrrp.tools.failover_client import end_test, run_test
 
 
 def _status(socket: str | None, netns: str | None) -> Status:
-    return find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW).status
+    return daemon_to_change(socket=socket, netns=netns, part=OVERVIEW).status
 
 
 def _only_name(status: Status) -> str:
@@ -92,12 +92,12 @@ def failover(
             check_successor(status, name)
         _warn_of_differences(status)
     elif name:  # --force does not wait for the status of a worker that hangs
-        _warn_of_differences(find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON).status)
+        _warn_of_differences(daemon_to_change(socket=socket, netns=netns, part=DAEMON).status)
     warned = () if drain is None else _warn_of_scripts(name, socket, netns)
     arguments: dict[str, JSON] = {"name": name, "force": force, "drain": drain}
     if allow_database:
         arguments[ALLOW_DATABASE] = True
-    result = send_to_any_release(partial(call, "failover", socket=socket, netns=netns), arguments)
+    result = call("failover", arguments, socket=socket, netns=netns)
     assert isinstance(result, dict)
     until = f"until you run: pyvrrp resume {quote(name)}"
     if refused := result.get("refused"):
@@ -174,9 +174,8 @@ def try_failover(
         raise UsageError("--check needs a command")
     _check_duration(drain)
     named = _named_ports(ports)
-    daemon = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=OVERVIEW)
+    daemon = daemon_to_change(socket=socket, netns=netns, part=OVERVIEW)
     status = daemon.status
-    check_version(status, (0, 3), "test a failover")
     name = _only_name(status) if name is None else name
     if not force:
         check_successor(status, name)
@@ -246,7 +245,7 @@ def resume(
         arguments["force"] = True
     if allow_database:
         arguments[ALLOW_DATABASE] = True
-    result = send_to_any_release(partial(call, "resume", socket=socket, netns=netns), arguments)
+    result = call("resume", arguments, socket=socket, netns=netns)
     ended, drain_id = (result["resumed"], result["drain"]) if isinstance(result, dict) else (result, None)
     say(f"{name} takes part in elections again" if ended else f"{name} takes part in elections already")
     if ended and drain is not None and drain_id is None:

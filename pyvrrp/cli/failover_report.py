@@ -105,7 +105,7 @@ def _advice(report: Report) -> Iterator[str]:
         return
     elif report.unseen_units and report.ending is not Ending.FAILED:
         yield "To test the service of the unit, add --check COMMAND."
-        yield "The test sees the unit itself if both directors have keep_connections, and pyvrrp 0.14.0 or later."
+        yield "The test sees the unit itself if both directors have keep_connections."
     elif report.forwarding_note and report.ending is Ending.PASSED:
         yield f"To test the whole way of a client through the gateway, use {_CLIENT_CHECK}."
     elif report.ending is Ending.INCONCLUSIVE and report.rows:

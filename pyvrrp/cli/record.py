@@ -4,17 +4,15 @@ from __future__ import annotations
 
 import os
 
-from pyvrrp.cli.new_program import present_daemon
 from pyvrrp.cli.output import REFUSED, fail, showing_waits
+from pyvrrp.cli.supported_daemon import daemon_to_change
 from pyvrrp.observe.control import (
-    COMMAND_TIMEOUT_SECONDS,
     DAEMON,
     ControlError,
     RecordOptions,
     RecordRequest,
     request_recording,
 )
-from pyvrrp.observe.selection import find_daemon
 from pyvrrp.time_units import Micros
 
 
@@ -34,10 +32,7 @@ def stop(*, role: str, socket: str | None, netns: str | None) -> int:
 @showing_waits()
 def _request(request: RecordRequest, socket: str | None, netns: str | None) -> int:
     try:
-        if request.wish is None:
-            found = find_daemon(path=socket, netns=netns, timeout=COMMAND_TIMEOUT_SECONDS, part=DAEMON)
-        else:
-            found = present_daemon(socket=socket, netns=netns, part=DAEMON)
+        found = daemon_to_change(socket=socket, netns=netns, part=DAEMON)
         print(request_recording(found.path, request))  # noqa: T201
     except ControlError as error:
         fail(error)

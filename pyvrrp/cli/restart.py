@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pyvrrp.cli.new_program import check_drains, check_release, replace_program
+from pyvrrp.cli.new_program import replace_program
 from pyvrrp.cli.output import REFUSED, fail, print_error, print_json, say, showing_waits
 from pyvrrp.cli.reload import ask_for_reload, print_plan
+from pyvrrp.cli.supported_daemon import daemon_to_change
 from pyvrrp.observe.codec import to_json
 from pyvrrp.observe.control import (
-    COMMAND_TIMEOUT_SECONDS,
     SOCKET_DIRECTORY,
     ControlError,
     RefusedError,
     run_command,
 )
-from pyvrrp.observe.selection import FoundDaemon, find_daemon
+from pyvrrp.observe.selection import FoundDaemon
 
 
 @showing_waits()
@@ -32,16 +32,12 @@ def restart(
     `json_output`: print the plan as JSON.
     """
     try:
-        daemon = find_daemon(path=socket, netns=netns, directory=directory, timeout=COMMAND_TIMEOUT_SECONDS)
-        check_drains(daemon.status)
-        if plan:
-            check_release(daemon, "show what a restart changes")
-            if json_output:
-                return _print_json_plan(daemon)
-        if daemon.status.daemon.own_program:
-            planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
-            if plan or planned.changes or planned.applied is False:
-                print_plan(planned, previous=False, status=daemon.status)
+        daemon = daemon_to_change(socket=socket, netns=netns, directory=directory)
+        if plan and json_output:
+            return _print_json_plan(daemon)
+        planned = ask_for_reload(daemon.path, daemon.status, plan=True, previous=False)
+        if plan or planned.changes or planned.applied is False:
+            print_plan(planned, previous=False, status=daemon.status)
         if plan:
             program = _ask_for_program(daemon)
             if planned.applied is False:

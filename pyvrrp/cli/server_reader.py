@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
 from typing import Final
 
 from pyvrrp.cli.output import print_error, say
 from pyvrrp.observe.codec import from_json
-from pyvrrp.observe.control import COMMAND_TIMEOUT_SECONDS, SilentError, named, read_status, run_command
-from pyvrrp.observe.server_report import Reading, report_on
+from pyvrrp.observe.control import SilentError, run_command
+from pyvrrp.observe.server_report import Reading
 from pyvrrp.sentences import listing
 
 POLL_SECONDS: Final = 1.0
@@ -58,20 +57,6 @@ class ServerReader:
         if (subject or message) not in self._warned:
             self._warned.add(subject or message)
             print_error(message, 0, advice)
-
-
-class StatusReader(ServerReader):
-    """Reads the status instead. A daemon before release 0.10.0 offers nothing else."""
-
-    def __init__(self, path: str, server: str, virtual_servers: Collection[str] | None) -> None:
-        super().__init__(path, server, None)
-        self._virtual_servers = virtual_servers
-
-    def _read_once(self) -> Reading:
-        status = read_status(self.path, COMMAND_TIMEOUT_SECONDS, part=named(self.server))
-        if status.lvs is None:
-            return Reading()
-        return Reading(reports=(report_on(status.lvs, self.server, self._virtual_servers, status.taken),))
 
 
 def pause_before(deadline: float) -> bool:

@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from pyvrrp.cli.new_program import check_version
 from pyvrrp.observe.control import RefusedError
-from pyvrrp.observe.status import Status
 from pyvrrp.time_units import Micros, format_age
 
 UNLESS_LAST: Final = "unless-last"
-"""The argument of the command `drain`. Send it only if it is true: earlier releases refuse it."""
+"""The argument of the command `drain`."""
 
 
 def refused_drain(server: str, reason: str, waited: Micros | None) -> RefusedError:
@@ -18,8 +16,3 @@ def refused_drain(server: str, reason: str, waited: Micros | None) -> RefusedErr
     error = RefusedError(f"cannot drain {server}{after}: {reason}. Nothing was changed")
     error.advice = "pyvrrp show has the state of all servers. Repair or undrain another one, and try again"
     return error
-
-
-def check_unless_last(status: Status) -> None:
-    """Raise RefusedError if the running daemon is too old for the option."""
-    check_version(status, (0, 11), "drain with --unless-last")

@@ -25,8 +25,6 @@ if TYPE_CHECKING:
 
     class _Supervisor(Daemon, Protocol):
         @property
-        def blocks_downgrade(self) -> list[str]: ...
-        @property
         def is_restarting(self) -> bool: ...
 
 
@@ -171,4 +169,4 @@ class Shutdown:
 
         daemon, running = self._daemon, self._daemon.running
         daemon.service_manager.extend_timeout(0)
-        return await reason_to_release(running.config, running.workers.snapshot("vrrp"), daemon.blocks_downgrade)
+        return await reason_to_release(running.config, running.workers.snapshot("vrrp"))

@@ -57,11 +57,11 @@ class DaemonSnapshot:
     unsaved: str | None = None
     """Why a restart forgets what commands such as `pyvrrp failover` have set; None if it does not."""
     own_program: bool = False
-    """Whether the daemon has a copy of its program, so that all commands work after an upgrade of the files."""
+    """Always true: the daemon has a copy of its program, so all commands work after an upgrade of the files."""
     python: str | None = None
-    """Path of the Python with which the daemon starts its processes; None before version 0.7.1."""
+    """Path of the Python with which the daemon starts its processes."""
     python_version: str | None = None
-    """Version of the Python that runs the supervisor, such as `3.11`; None before version 0.7.1."""
+    """Version of the Python that runs the supervisor, such as `3.11`."""
     problems: tuple[str, ...]
     """Problems of the configuration that are fatal or errors; one line each."""
     dropped: tuple[str, ...] = ()

@@ -42,7 +42,7 @@ def find_cut_off_masters(
 def _is_lost_too(other: OtherDirector, master: InstanceSnapshot, router_silent_since: Instant) -> bool:
     if other.is_there:  # they may be connected through another network
         theirs = other.counterparts({master.name: own_addresses(master)}).get(master.name)
-        return theirs is not None and theirs.reports_cut_off
+        return theirs is not None and theirs.is_cut_off
     if other.problem:  # it does not connect even if the network works
         return False
     # A director that was still connected without the router has shown that the network works.
@@ -104,4 +104,4 @@ def _lost_devices(instance: InstanceSnapshot) -> Iterable[str] | None:
     failed = (tracker for tracker in instance.failed_trackers if tracker.kind == Tracker.INTERFACE)
     tracked = [tracker.name for tracker in failed if not tracker.weight]
     known_causes = {*DEVICE_FAULTS, Cause.TRACKED_INTERFACE, *SERVICE_FAULTS}
-    return [*tracked, *instance.devices_of_faults] if known_causes.issuperset(instance.causes_of_faults) else None
+    return [*tracked, *instance.lost_devices] if known_causes.issuperset(instance.fault_causes) else None

@@ -1,4 +1,4 @@
-"""Says why `pyvrrp restart` must wait. The client asks too, because a daemon of version 0.4.0 does not."""
+"""Says why `pyvrrp restart` must wait."""
 
 from __future__ import annotations
 

@@ -163,15 +163,6 @@ class ReloadReport:
 OLD_KEEPALIVED: Final = Risk(
     f"if another director runs keepalived before 2.3.3, {TWO_MASTERS} until all have the same virtual_ipaddress"
 )
-_FORMER_OLD_KEEPALIVED: Final = Risk(
-    f"if another director runs keepalived before 2.4, {TWO_MASTERS} until all have the same virtual_ipaddress"
-)
-"""The same risk, as a daemon of release 0.8.0 reports it."""
-_MUST_BE_EQUAL: Final = frozenset(
-    {"virtual_router_id", "version", "mcast_dst_ip", "v3_checksum_as_v2", "authentication", "auth_type", "auth_pass"}
-)
-_RISKY: Final = frozenset({"interface", "unicast_peer", "auth_hmac", "keys", "active_key"})
-"""The keywords that get a general warning if the daemon is older than 0.8.0, and so reports no risks."""
 _ADDRESSES_LEAVE: Final = "its addresses leave this director, and a backup takes over"
 
 
@@ -179,7 +170,6 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
     """The changes, with what they mean for the masters and connections of this status."""
     instances = {instance.name: instance for instance in status.instances}
     services = {service_name(service): service for service in status.virtual_servers}
-    with_new_vips = {change.within[0] for change in changes if change.what == "virtual_ipaddress"}
     connected = {other.address for other in status.other_directors or () if other.is_there}
     predicted = {forecast.name: forecast for forecast in forecasts}
     found = []
@@ -188,7 +178,7 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
             found.append(replace(change, effect=_effect(change, instances, services)))
             continue
         instance = instances.get(change.name)
-        risks = _risks(change, instance, connected, has_new_vips=change.name in with_new_vips)
+        risks = _risks(change, instance, connected)
         effects = list(_instance_effects(change, instance, predicted.get(change.new_name)))
         effects += [risk.text for risk in risks]
         lines = ["; ".join(effects)] if effects else []
@@ -202,7 +192,7 @@ def with_effects(changes: tuple[Change, ...], status: Status, forecasts: Iterabl
 
 
 def _slowdown(change: Change, instance: InstanceSnapshot | None) -> str | None:
-    if change.new_timer is None:  # the instance is removed, or the daemon is older than 0.9.0
+    if change.new_timer is None:  # the instance is removed
         return None
     keeps_its_master = change.how is How.CHANGED and not change.restarts
     interval = master_interval(instance) if keeps_its_master else None
@@ -234,32 +224,15 @@ def new_source(address: str | None) -> Risk:
     return Risk(f"if another director does not have {address} in unicast_peer, {TWO_MASTERS}", "first add it there")
 
 
-def _risks(
-    change: Change, instance: InstanceSnapshot | None, connected: set[str], *, has_new_vips: bool
-) -> tuple[Risk, ...]:
+def _risks(change: Change, instance: InstanceSnapshot | None, connected: set[str]) -> tuple[Risk, ...]:
     """The risks that the status does not rule out. The `connected` directors run pyvrrp."""
     if instance is None or change.how is not How.CHANGED:
         return change.risks or ()
-    if change.risks is None:
-        return _risks_by_keyword(change, instance, has_new_vips=has_new_vips)
     ruled_out = {new_source(instance.source_address)}  # it already sends from this address
     last_other_master = instance.seen_priority
     if connected and (last_other_master is None or last_other_master.address in connected):
-        ruled_out |= {OLD_KEEPALIVED, _FORMER_OLD_KEEPALIVED}
-    return tuple(risk for risk in change.risks if risk not in ruled_out)
-
-
-def _risks_by_keyword(change: Change, instance: InstanceSnapshot, *, has_new_vips: bool) -> tuple[Risk, ...]:
-    """Estimate the risks for a daemon before release 0.8.0, which reports none."""
-    changed = {setting.keyword for setting in change.settings}
-    shared = set(_MUST_BE_EQUAL)
-    if instance.version == 2:
-        shared.add("advert_int")
-    if certain := changed & shared:
-        return tuple(must_be_equal(keyword) for keyword in sorted(certain))
-    if has_new_vips or changed & _RISKY:
-        return (Risk("this change may cause a split brain: the running daemon is too old to check that"),)
-    return ()
+        ruled_out.add(OLD_KEEPALIVED)
+    return tuple(risk for risk in change.risks or () if risk not in ruled_out)
 
 
 def _host(address: str) -> str:
@@ -355,7 +328,7 @@ def _election_effect(
     priority = instance.effective_priority
     if forecast is not None:
         priority = forecast.priority
-    elif changed and changed.old and changed.new:  # a daemon of an earlier release
+    elif changed and changed.old and changed.new:  # only a plan has forecasts
         priority = max(1, min(254, priority + int(changed.new) - int(changed.old)))
     difference = priority - instance.effective_priority
     preempts = preempt.new == "on" if preempt else instance.preempt

@@ -12,7 +12,7 @@ import signal
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from secrets import token_hex
@@ -20,7 +20,7 @@ from typing import IO, Final
 
 from pyvrrp.errors import reason_of
 from pyvrrp.observe.codec import JSON, from_json
-from pyvrrp.observe.control import ControlError, RefusedError, run_command
+from pyvrrp.observe.control import ControlError, run_command
 from pyvrrp.observe.failover_report import CHECK_COMMAND, COMMAND, CheckRun, Report, Stage, check_limit
 from pyvrrp.supervision.command_names import ALLOW_DATABASE
 from pyvrrp.time_units import Micros
@@ -65,30 +65,17 @@ def run_test(
         return run_command(path, COMMAND, given, _SILENCE_SECONDS)
 
     if check is None:
-        return _read_report(send_to_any_release(send, arguments))
+        return _read_report(send(arguments))
     if not check.strip():
         raise ValueError("the check is empty")
     runner = CheckRunner(check, check_limit(timeout))
     token = token_hex(8)
     threading.Thread(target=runner.serve, args=(path, token), daemon=True).start()
     try:
-        report = _read_report(send_to_any_release(send, {**arguments, "check": token}))
+        report = _read_report(send({**arguments, "check": token}))
     finally:
         runner.stop()
     return replace(report, checks=tuple(runner.runs.values()))
-
-
-def send_to_any_release(send: Callable[[Mapping[str, JSON]], JSON], arguments: Mapping[str, JSON]) -> JSON:
-    """Send a command. If the daemon does not know `ALLOW_DATABASE`, send it again without that argument.
-
-    A daemon up to release 0.13.0 refuses no database, so the result is the same.
-    """
-    try:
-        return send(arguments)
-    except RefusedError as error:
-        if f"has no argument {ALLOW_DATABASE!r}" not in str(error):
-            raise
-    return send({name: value for name, value in arguments.items() if name != ALLOW_DATABASE})
 
 
 def end_test(path: str) -> Report | None:

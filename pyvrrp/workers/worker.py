@@ -331,8 +331,7 @@ class Worker:
             case ReopenFifo(path, is_replaced):
                 if self.open_fifos is not None:
                     self.open_fifos.reopen(path, is_replaced)
-            case NoteDirectorConnected() | SendGarps(None):  # type: ignore[unreachable]
-                # A supervisor of 0.8.0 sends the second form.
+            case NoteDirectorConnected():
                 self._role.note_director_connected()
             case SendGarps(instance):
                 self._role.send_garps(instance)

@@ -20,7 +20,7 @@ import pytest
 
 from pyvrrp import api
 from pyvrrp.core.vrrp.snapshot import InstanceTracker
-from pyvrrp.observe.control import done_line, error_line, run_command, status_line
+from pyvrrp.observe.control import done_line, error_line, status_line
 from tests.unit.observe.helpers.example_status import DAEMON, EXAMPLE_STATUS, MASTER, OTHER, READY
 
 INSTANCE = "vrrp_instance V {\ninterface absent0\nvirtual_router_id 5\n%s\nvirtual_ipaddress {\n192.0.2.10\n}\n}\n"
@@ -77,8 +77,8 @@ def test_pydoc_describes_the_classes_of_the_examples() -> None:
     assert "class VrrpInstance" in text
 
 
-class OldDaemon(socketserver.UnixStreamServer):
-    """Answers on a control socket like the releases that ignore unknown arguments."""
+class FakeDaemon(socketserver.UnixStreamServer):
+    """Answers on a control socket, and notes the commands."""
 
     def __init__(self, path: Path) -> None:
         super().__init__(str(path), socketserver.BaseRequestHandler)
@@ -101,8 +101,8 @@ class OldDaemon(socketserver.UnixStreamServer):
 
 
 @pytest.fixture
-def daemon() -> Iterator[OldDaemon]:
-    with TemporaryDirectory() as directory, OldDaemon(Path(directory, "1.sock")) as server:  # the path must be short
+def daemon() -> Iterator[FakeDaemon]:
+    with TemporaryDirectory() as directory, FakeDaemon(Path(directory, "1.sock")) as server:  # the path must be short
         thread = threading.Thread(target=server.serve_forever, args=(0.01,))
         thread.start()
         yield server
@@ -114,7 +114,7 @@ GROUP = MASTER.sync_group or MASTER.name
 SERVER = "192.0.2.21:80"
 
 
-def test_the_socket_can_be_a_path_object(daemon: OldDaemon) -> None:
+def test_the_socket_can_be_a_path_object(daemon: FakeDaemon) -> None:
     assert api.status(socket=daemon.path).daemon == DAEMON
 
 
@@ -137,27 +137,11 @@ def test_the_socket_can_be_a_path_object(daemon: OldDaemon) -> None:
         lambda socket: api.failover(GROUP, drain=1.5, socket=socket),
         lambda socket: api.drain(None, socket=socket),
         lambda socket: api.set_weight(SERVER, 1, save="no", socket=socket),
-        lambda socket: run_command(str(socket), "resume", {"name": GROUP, "later": 0}),
     ],
 )
-def test_a_wrong_argument_never_runs_a_command_in_an_old_daemon(
-    call: Callable[[Path], object], daemon: OldDaemon
-) -> None:
+def test_a_wrong_argument_never_runs_a_command(call: Callable[[Path], object], daemon: FakeDaemon) -> None:
     with pytest.raises(api.RefusedError, match="Nothing was changed"):
         call(daemon.path)
-    assert daemon.commands == []
-
-
-def test_an_old_daemon_does_not_pass_a_test_without_its_check(daemon: OldDaemon) -> None:
-    with pytest.raises(api.RefusedError, match="failover-test has no argument 'check'"):
-        api.failover_test(GROUP, check="false", socket=daemon.path)
-    assert daemon.commands == []
-
-
-def test_a_daemon_that_may_ignore_plan_gets_no_restart(daemon: OldDaemon) -> None:
-    daemon.status = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, own_program=False))
-    with pytest.raises(api.RefusedError, match="before the upgrade"):
-        api.command("restart", plan=True, socket=daemon.path)
     assert daemon.commands == []
 
 
@@ -171,7 +155,7 @@ def test_a_daemon_that_may_ignore_plan_gets_no_restart(daemon: OldDaemon) -> Non
     ],
 )
 def test_a_broken_director_gets_the_addresses_only_by_force(
-    hand_over: Callable[[Path], object], daemon: OldDaemon
+    hand_over: Callable[[Path], object], daemon: FakeDaemon
 ) -> None:
     failing = replace(READY, failed_trackers=(InstanceTracker(kind="track_script", name="web", failure="fails"),))
     daemon.status = replace(EXAMPLE_STATUS, other_directors=(replace(OTHER, instances=(failing,)),))
@@ -182,14 +166,14 @@ def test_a_broken_director_gets_the_addresses_only_by_force(
     assert result == api.FailoverResult(outcome=api.Outcome.TAKEN_OVER, master="192.0.2.2")
 
 
-def test_a_failover_that_nobody_takes_over_is_an_error(daemon: OldDaemon) -> None:
+def test_a_failover_that_nobody_takes_over_is_an_error(daemon: FakeDaemon) -> None:
     daemon.result = {"outcome": "returned", "master": None, "refused": "192.0.2.2"}
     with pytest.raises(api.RefusedError, match=r"master again; advertisements of 192\.0\.2\.2 were refused"):
         api.failover(GROUP, socket=daemon.path)
     assert api.command("failover", name=GROUP, socket=daemon.path) == daemon.result
 
 
-def test_a_refused_file_is_an_error_except_in_the_dry_run_of_a_reload(daemon: OldDaemon) -> None:
+def test_a_refused_file_is_an_error_except_in_the_dry_run_of_a_reload(daemon: FakeDaemon) -> None:
     daemon.result = {"file": "k.conf", "applied": False, "problems": ["a brace is missing"]}
     with pytest.raises(api.RefusedError, match="the reload is refused: a brace is missing"):
         api.reload(socket=daemon.path)
@@ -198,7 +182,7 @@ def test_a_refused_file_is_an_error_except_in_the_dry_run_of_a_reload(daemon: Ol
     assert api.reload(plan=True, socket=daemon.path).applied is False
 
 
-def test_a_drain_is_limited_to_its_virtual_server_and_warns_its_caller(daemon: OldDaemon) -> None:
+def test_a_drain_is_limited_to_its_virtual_server_and_warns_its_caller(daemon: FakeDaemon) -> None:
     daemon.result, daemon.warning = {"server": SERVER, "virtual_servers": ["V"], "persistence": 50}, "not saved"
     with pytest.warns(RuntimeWarning, match="not saved") as warned:
         result = api.drain(SERVER, virtual_server="V", socket=daemon.path)
@@ -207,7 +191,7 @@ def test_a_drain_is_limited_to_its_virtual_server_and_warns_its_caller(daemon: O
     assert warned[0].filename == __file__
 
 
-def test_the_director_is_drained_as_a_whole(daemon: OldDaemon) -> None:
+def test_the_director_is_drained_as_a_whole(daemon: FakeDaemon) -> None:
     daemon.result = {"virtual_servers": ["V"]}
     assert api.drain_director(socket=daemon.path) == ("V",)
     assert daemon.commands == [("drain", {"director": True})]
@@ -223,7 +207,7 @@ def test_the_director_is_drained_as_a_whole(daemon: OldDaemon) -> None:
         (lambda name, **arguments: api.command("failover", name=name, **arguments), "drain"),
     ],
 )
-def test_times(function: Any, argument: str, daemon: OldDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_times(function: Any, argument: str, daemon: FakeDaemon, monkeypatch: pytest.MonkeyPatch) -> None:
     def send(path: str, name: str, arguments: dict[str, object], *more: object) -> None:
         raise api.SilentError(f"sent {arguments[argument]}")
 
@@ -247,7 +231,7 @@ def test_the_age_of_events(monkeypatch: pytest.MonkeyPatch) -> None:
         next(api.events(since=int(time.time())))
 
 
-def test_wait_for_drain_refuses_the_names_that_failover_refuses(daemon: OldDaemon) -> None:
+def test_wait_for_drain_refuses_the_names_that_failover_refuses(daemon: FakeDaemon) -> None:
     instances = replace(MASTER, name="web", sync_group="G"), replace(MASTER, name="mail", sync_group=None)
     daemon.status = replace(EXAMPLE_STATUS, vrrp=replace(EXAMPLE_STATUS.vrrp, instances=instances))
     assert [api.wait_for_drain(name, socket=daemon.path) for name in ("G", "mail")] == [None, None]

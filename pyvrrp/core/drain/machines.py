@@ -12,8 +12,6 @@
     ACTIVE, connections ->  <- ACTIVE
     ENDED ->                        removes its rules
 
-Version 0.4.0 has no path test: as new master, it answers the first offer with READY.
-
 Neither one changes the state of a VRRP instance. Each ends by itself if the other director is silent.
 """
 
@@ -46,7 +44,7 @@ from pyvrrp.model.vrrp import VrrpInstance
 from pyvrrp.time_units import MINUTE, SECOND, Micros, format_age
 
 ANSWER_TIMEOUT: Final[Micros] = 10 * SECOND
-"""How long a director waits for the answer to a request or an offer. An older version never answers."""
+"""How long a director waits for the answer to a request or an offer."""
 _RECENT: Final[Micros] = 3 * SECOND
 """A director sends a message every second. If its last one is older than this, a preparation makes no progress."""
 PROBE_TIMEOUT: Final[Micros] = 2 * SECOND
@@ -61,9 +59,8 @@ _HANDOVER_TIMEOUT: Final[Micros] = 20 * MINUTE
 """How long a master waits until the backup preempts. preempt_delay can be 1,000 seconds."""
 SETTLE_TIME: Final[Micros] = 2 * SECOND
 """A director counts as the master after this time. Until then, some clients still send to the other one."""
-_NOT_TESTED: Final = "the path was not tested, because {} has an older version of pyvrrp"
 _NO_CLIENT: Final = "the path through {} was not tested, because no client is connected there"
-_NO_ANSWER: Final = "{} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
+_NO_ANSWER: Final = "{} does not answer. Check that it runs"
 _SKIPPED: Final = "{} does not answer. If it still runs and takes over, the open connections break"
 
 
@@ -453,12 +450,8 @@ class OldMaster(Drain):
         if self._answered_at is None:
             self._answered_at = at
         required = [index for index, segment in enumerate(self._segments) if segment.vips]
-        if answer.probes is None:
-            self._warn(_NOT_TESTED.format(self.peer))
-            arrived = dict.fromkeys(required, True)
-        else:
-            probes = enumerate(answer.probes[: len(self._segments)])
-            arrived = {index: number in self._probes for index, number in probes if number}
+        probes = enumerate((answer.probes or ())[: len(self._segments)])
+        arrived = {index: number in self._probes for index, number in probes if number}
         if not all(arrived.values()) and at - self._answered_at < PROBE_TIMEOUT:
             return
         addresses = frozenset((self.peer, *answer.senders, *answer.own_addresses))
@@ -530,9 +523,7 @@ class NewMaster(Drain):
             return
         self.peer, self.duration, self.connections = peer, offer.duration, offer.connections
         self._peer_addresses, self._heard_at = {peer, *offer.senders}, at
-        self.is_checked |= offer.is_checked or offer.segments is None
-        if offer.segments is None:
-            self.warnings = (f"{_NOT_TESTED.format(peer)}, which may also lose connections without a report",)
+        self.is_checked |= offer.is_checked
         self._enter(at, Phase.OFFERED)
 
     def answer(self, *, probes: Iterable[int], senders: Iterable[str], own_addresses: Iterable[str]) -> None:

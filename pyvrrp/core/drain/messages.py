@@ -97,8 +97,6 @@ class Segment:
 
 @frozen(kw_only=True)
 class Message:
-    """Version 0.4.0 knows the fields up to `reason`, and ignores the others."""
-
     id: str
     """The same for both directors."""
     role: Role
@@ -119,7 +117,7 @@ class Message:
     allows_loss: bool = False
     """In a request: see `Terms`."""
     segments: tuple[Segment, ...] | None = None
-    """In an offer. None if the sender cannot test the path."""
+    """The networks of the path test, in an offer."""
     probes: tuple[int, ...] | None = None
     """In the answer to an offer: the number of the probe in each segment; 0 if the sender is not in that network."""
     own_addresses: tuple[str, ...] = ()

@@ -287,11 +287,9 @@ class Drains:
                 await self._check_ports(drain, services)
             if drain.has_ended:
                 return
-            if offer.segments is None:
-                survey.check_neighbor(peer)
             record = self._records.of(drain)
             record.network = self._read_network(drain, states)
-            plan = probes.Plan(record.network, services, offer.segments)
+            plan = probes.Plan(record.network, services, offer.segments or ())
             self._replace_others(drain)
             await self._send_probes(drain, record.network, plan)
             if plan.paths:

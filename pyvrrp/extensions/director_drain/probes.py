@@ -37,8 +37,8 @@ def _sequence(drain_id: str) -> int:
 class Plan:
     """The paths on which the new master will forward, with a probe for each. Raises BadRequestError."""
 
-    def __init__(self, network: Network, services: Sequence[Service], segments: Sequence[Segment] | None) -> None:
-        """Each service has a port. An offer of version 0.4.0 has no segments."""
+    def __init__(self, network: Network, services: Sequence[Service], segments: Sequence[Segment]) -> None:
+        """Each service has a port."""
         self.ports = {ip_address(service.address): service.ports for service in services}
         self.paths: list[Path] = []
         self.numbers: list[int] = []
@@ -46,7 +46,7 @@ class Plan:
         self._probes: list[tuple[str, probes.Path, int]] = []
         targets: dict[int, Address] = {vip.version: vip for vip in self.ports}
         used: set[tuple[str, int]] = set()
-        for segment in _segments_of(services) if segments is None else segments:
+        for segment in segments:
             paths = network.paths(segment) if segment.version in targets else []
             number = randbits(32) | 1 if paths else 0
             clients = (client for client in map(ip_address, segment.clients) if client not in network.addresses)
@@ -69,13 +69,6 @@ class Plan:
                 port = self.ports[addresses.target][0]
                 frame = probes.tcp_frame(addresses, _SOURCE_PORT, port, _sequence(drain_id), probes.ACK, number)
                 sock.try_send(device, frame, protocol=int.from_bytes(frame[12:14], "big"))
-
-
-def _segments_of(services: Sequence[Service]) -> list[Segment]:
-    vips: dict[tuple[int, str], list[str]] = {}
-    for service in services:
-        vips.setdefault((ip_address(service.address).version, service.mac), []).append(service.address)
-    return [Segment(device="", version=version, mac=mac, vips=tuple(found)) for (version, mac), found in vips.items()]
 
 
 class Receiver:

@@ -21,7 +21,6 @@ from pyvrrp.extensions.director_drain.network import Network
 from pyvrrp.extensions.director_drain.replies import find_hops
 from pyvrrp.extensions.link.director_link import PORT
 from pyvrrp.kernel.listeners import read_sockets
-from pyvrrp.kernel.route_lookups import find_route
 from pyvrrp.net import Address
 from pyvrrp.observe.control import BadRequestError
 from pyvrrp.site.master_actions import master_actions
@@ -58,13 +57,6 @@ def check_instances(instances: Sequence[VrrpInstance]) -> None:
             raise BadRequestError(f"{instance.name} has no_accept, so no local program has connections to its VIPs")
     if not drained_addresses(instances):
         raise BadRequestError("there is no VIP, or only link-local ones")
-
-
-def check_neighbor(peer: str) -> None:
-    """Raise BadRequestError if a master that cannot test the path is behind a router. Raises KernelError."""
-    address = ip_address(peer)
-    if not address.is_link_local and (gateway := find_route(address)[1]) is not None:
-        raise BadRequestError(f"the router {gateway} is between the directors, but they must be in the same network")
 
 
 def backup_actions(config: Config, instances: Sequence[VrrpInstance]) -> tuple[BackupAction, ...]:

@@ -13,7 +13,6 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 
 from pyvrrp.core.drain.messages import Role
 from pyvrrp.core.notes import Kind, Level
-from pyvrrp.core.vrrp.timing import LOWEST_PRIORITY
 from pyvrrp.extensions.failover import command as failover
 from pyvrrp.extensions.failover.drain_timeout.decisions import States, longest_preparation
 from pyvrrp.extensions.failover.drain_timeout.groups import MAX_SEPARATE, Group, all_groups, merged
@@ -62,8 +61,7 @@ def ready_backups(groups: Sequence[Group], states: States, others: Sequence[Othe
 
 
 def _is_usual_backup(theirs: OtherInstance) -> bool:
-    is_last_resort = theirs.priority == LOWEST_PRIORITY if theirs.is_last_resort is None else theirs.is_last_resort
-    return theirs.state == "BACKUP" and not is_last_resort
+    return theirs.state == "BACKUP" and not theirs.is_last_resort
 
 
 class Schedule:

@@ -19,7 +19,7 @@ class NewMaster:
         self._link = link
         self._addresses = {instance.name: [str(vip.address) for vip in instance.addresses] for instance in instances}
         self.will_report = link is not None and any(other.units is not None for other in link.other_directors)
-        """Whether a connected director reports its units and what it forwards. Releases before 0.14.0 do not."""
+        """Whether a connected director reports its units and what it forwards."""
 
     def _find(self) -> tuple[OtherDirector, list[OtherInstance]] | None:
         for other in () if self._link is None else self._link.other_directors:

@@ -65,7 +65,7 @@ _SHORT_WAIT_SECONDS: Final = 2.0
 _RETRY_SECONDS: Final = 0.5
 _POLL_SECONDS: Final = 0.05
 _PEER_SECONDS: Final = 3.0
-"""How long a connected director may take to accept a question. An older release never does."""
+"""How long a connected director may take to accept a question."""
 _RECONNECT_SECONDS: Final = 8.0
 """How long it may take after the handover, when the directors connect again."""
 _RETURN_SECONDS: Final = 30.0

@@ -3,7 +3,6 @@
 The link must not become a port scanner. A director asks only VIPs of its own instances, for their present master, and
 not often. After it has taken over, it asks itself only for the same director, and only the same ports.
 
-Releases before 0.3.0 ignore both topics.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Refuses `failover --test`, `failover --drain` and `resume --drain` if the VIPs are in front of stored data.
 
 `site.stores` knows the signs. Often only one director has a sign, such as the script that promotes a standby. So
-a command looks at this director first, and then asks the connected ones. Releases up to 0.13.0 ignore the question.
+a command looks at this director first, and then asks the connected ones.
 """
 
 from __future__ import annotations
@@ -90,7 +90,7 @@ class _Answer:
     sign: str | None = None
     """Empty if there is none. None: the search has not ended."""
     kind: str = Kind.DATABASE.value
-    """Empty if the search has failed, and `sign` says why. Release 0.14.0 sends no kind."""
+    """Empty if the search has failed, and `sign` says why."""
 
 
 async def check_this_director(config: Config, arguments: Mapping[str, JSON], harm: str) -> None:
@@ -173,7 +173,7 @@ class DatabaseQuestions:
                 self._changed.set()
 
     async def ask(self, instances: Sequence[VrrpInstance]) -> dict[str, _Answer]:
-        """Return what the connected directors say about the VIPs of these instances. Older releases are left out."""
+        """Return what the connected directors say about the VIPs of these instances."""
         # After a handover, the directors need a moment to connect again. They get the question then.
         if not (self._link.directors or self._link.expects_director(monotonic())):
             return {}
@@ -194,10 +194,9 @@ class DatabaseQuestions:
         return bool(self._answers) and all(director in self._answers for director in self._link.directors)
 
     def _expect_busy_directors(self) -> None:
-        """Demand an answer from each connected director whose release knows the question."""
-        for director, peer in self._link.peers.items():
-            if peer.reports_units and director in self._link.directors:
-                self._answers.setdefault(director, _Answer())
+        """Demand an answer from each connected director."""
+        for director in self._link.directors:
+            self._answers.setdefault(director, _Answer())
 
     def _have_all_answered(self) -> bool:
         return all(answer.sign is not None for answer in self._answers.values())

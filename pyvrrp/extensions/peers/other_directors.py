@@ -14,7 +14,7 @@ from typing import Any, Final, TypeGuard, TypeVar
 
 from pyvrrp.config.agreement import Settings, compare_settings
 from pyvrrp.core.lvs.serving import parse_health
-from pyvrrp.core.vrrp.snapshot import InstanceTracker, SeenPriority
+from pyvrrp.core.vrrp.snapshot import InstanceTracker
 from pyvrrp.data_classes import frozen, mutable
 from pyvrrp.extensions.link.messages import (
     DIRECTOR,
@@ -33,7 +33,7 @@ from pyvrrp.extensions.peers.this_director import ThisDirector, unpack
 from pyvrrp.extensions.peers.unusable_pools import Pool, Servers, unusable_pools, with_unusable_pools
 from pyvrrp.kernel.timer import monotonic
 from pyvrrp.model.tracked_pools import Health
-from pyvrrp.net import OWNER_PRIORITY, is_address
+from pyvrrp.net import is_address
 from pyvrrp.observe.codec import MismatchError, from_json, parse_json
 from pyvrrp.observe.known_directors import KnownDirector
 from pyvrrp.observe.others import OtherDirector, OtherInstance, OtherServer, OtherUnit
@@ -73,8 +73,6 @@ class Peer:
     """It is connected, or may connect again in a moment, as after a takeover."""
     ignores_orders: bool
     """It has described itself without `share_drains`."""
-    reports_units: bool = False
-    """Each release from 0.14.0 on does."""
 
 
 @mutable
@@ -93,8 +91,6 @@ class _Director:
     """Its last message of each topic."""
     results: dict[str, tuple[tuple[object, ...], Any]] = field(default_factory=dict)
     """Cache of parsed messages, with their inputs: most messages do not change."""
-    priorities: dict[str, SeenPriority] = field(default_factory=dict)
-    """By instance, if it runs an earlier release, which does not report its failed trackers."""
     clock_ahead: Micros = 0
     round_trip: Micros | None = None
     """Round-trip time of the measurement of `clock_ahead`."""
@@ -228,7 +224,6 @@ class OtherDirectors:
                 is_connected=director.is_there and director.left is None,
                 is_expected=director.is_there,
                 ignores_orders=description is not None and not _object(description).get(SHARES_DRAINS_KEY),
-                reports_units=UNITS in director.texts,
             )
         return found
 
@@ -271,13 +266,12 @@ class OtherDirectors:
             ]
             for address in lost:
                 del self._directors[address]
-        # One that has just disappeared may come back. One that has just come has not sent its instances yet, and one
-        # with an older release never does.
+        # One that has just disappeared may come back. One that has just come has not sent its instances yet.
         is_known = all(DIRECTOR in director.texts and director.left is None for director in there)
         self.is_current = is_known and (
             bool(there) or (self._role is not None and now - self._role[1] >= _RECONNECT_TIMEOUT)
         )
-        # A backup is connected to the master only. A master of an older release does not name the other backups.
+        # A backup is connected to the master only. It knows the other backups when the master has named them.
         knows_all = not there or bool(self._named) or (self._role is not None and self._role[0])
         # A lost one whose name has returned was replaced by another machine, or has another address now.
         names = {director.name for director in there if director.name}
@@ -311,7 +305,7 @@ class OtherDirectors:
 def may_have_released_vips(text: str) -> bool:
     """Whether the director with this description may have given up a VIP since its start."""
     description = _object(text[:MAX_MESSAGE_LENGTH])
-    return description.get(RELEASED_VIPS_KEY) is not False  # releases before 0.8.0 do not say
+    return description.get(RELEASED_VIPS_KEY) is not False
 
 
 def _cached(director: _Director, name: str, make: Callable[..., T], *given: object) -> T:
@@ -330,12 +324,8 @@ def _read(address: str, director: _Director, own: ThisDirector) -> OtherDirector
     )
     to_monotonic = -director.clock_ahead - epoch()
     reported = [instance for part in parts for instance in part]
-    earlier = (instance for instance in reported if instance.failed_trackers is None)
-    director.priorities = {
-        instance.name: _seen_priority(address, instance, director.priorities.get(instance.name)) for instance in earlier
-    }
     instances = tuple(
-        replace(instance, since=instance.since + to_monotonic, seen_priority=director.priorities.get(instance.name))
+        replace(instance, since=instance.since + to_monotonic)
         for instance in own.without_shared_ipv6_failures(reported)
     )
     servers = _cached(director, "servers", _differing_servers, own.servers, *map(director.texts.get, SERVERS))
@@ -384,14 +374,6 @@ def _server_health(texts: Iterable[str | None]) -> dict[str, list[str]]:
     return {name: row for name, row in rows if isinstance(row, list) and list(map(type, row)) == [str, str]}
 
 
-def _seen_priority(address: str, instance: OtherInstance, before: SeenPriority | None) -> SeenPriority:
-    """The time is that of the last change: an operator may have lowered the priority forever."""
-    if before is not None and before.last == instance.priority:
-        return before
-    highest = max(instance.priority, 0 if before is None else before.highest)
-    return SeenPriority(address=address, highest=min(highest, OWNER_PRIORITY), last=instance.priority, at=monotonic())
-
-
 def _instances(text: str) -> list[OtherInstance]:
     """The instances in a message, with times since 1970."""
     instances = []
@@ -409,7 +391,7 @@ def _instances(text: str) -> list[OtherInstance]:
                 addresses=tuple(map(_word, found.addresses)),
                 problem=_word(found.problem),
                 forwards=found.forwards and tuple(version for version in (4, 6) if version in found.forwards),
-                failed_trackers=found.failed_trackers and tuple(map(_tracker, found.failed_trackers[:_MAX_TRACKERS])),
+                failed_trackers=tuple(map(_tracker, found.failed_trackers[:_MAX_TRACKERS])),
             )
             instances.append(short)
     return instances

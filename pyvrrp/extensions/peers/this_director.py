@@ -44,7 +44,7 @@ _PACKED: Final = "zlib "
 _EVENTS_PER_MESSAGE: Final = 100
 """Number of events in a message."""
 _FACTS: Final = ("state", "since", "effective_priority", "failover", "gives_way", "faults", "addresses", "trackers")
-"""Members of an instance that its description needs. One without them is from the worker of an older release."""
+"""Members of an instance that its description needs."""
 _IPV6: Final = "IPv6 for"
 """The kind of the failed tracker that reports a device without IPv6. Its name is a VIP on this device."""
 
@@ -243,7 +243,7 @@ class ThisDirector:
 
 def compares_ports(instance: OtherInstance) -> bool:
     """Whether it reports closed ports. A master does so only in maintenance, when its service may be stopped."""
-    return instance.state == "BACKUP" or (instance.state == "MASTER" and bool(instance.is_last_resort))
+    return instance.state == "BACKUP" or (instance.state == "MASTER" and instance.is_last_resort)
 
 
 def describe_ports(ports: Mapping[str, object]) -> dict[str, str]:
@@ -309,7 +309,7 @@ def _describe(
         priority=instance.get("effective_priority", 0),
         addresses=tuple(address["address"].partition("/")[0] for address in instance["addresses"]),
         problem="" if is_usual else obstacle(from_json(InstanceSnapshot, instance, lenient=True)),
-        failed_trackers=tuple(failed) if "trackers" in instance else None,
+        failed_trackers=tuple(failed),
         sync_group=instance.get("sync_group"),
         is_last_resort=bool(instance.get("gives_way")),
         is_cut_off=bool(gateway and gateway["is_cut_off"]),

@@ -1,6 +1,6 @@
 """Finds the virtual servers that a director cannot serve because its real servers are drained or down.
 
-The health of a pool ignores draining. So this module reads the settings, which older releases send too.
+The health of a pool ignores draining. So this module reads the settings.
 """
 
 from __future__ import annotations

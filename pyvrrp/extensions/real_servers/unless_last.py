@@ -9,7 +9,6 @@ both pass. For a command on another director, that step is the arrival of the or
    It also does that if the command is interrupted.
 
 With `announce`, each director has clients, and counts as a master.
-A master with release 0.10.0 has no answer in step 1, so the director uses its own view there.
 """
 
 from __future__ import annotations
@@ -92,7 +91,7 @@ async def _ask_masters(
     for master, verdict in verdicts.items():
         if verdict:
             raise NotNowError(f"on the master {master}, {verdict}")
-    return others.union(verdicts), None if None in verdicts.values() else local.served_keys
+    return others.union(verdicts), local.served_keys
 
 
 def _decide_here(

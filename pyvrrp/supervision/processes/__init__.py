@@ -23,5 +23,4 @@ machines. All live by one rule:
 | who renews announced addresses until the checkers worker is ready | `announced_addresses` |
 | who ends those that a killed supervisor has left under systemd | `remaining_processes` |
 | how another program or daemon continues | `restart`, `former_workers`, `kept_state` |
-| who ends the FIFO readers of earlier versions | `_former_readers` |
 """

@@ -11,10 +11,8 @@ from typing import TYPE_CHECKING
 
 from pyvrrp.kernel.child import given_up
 from pyvrrp.runtime.spawn import StartedWorker
-from pyvrrp.supervision.processes._former_readers import end_readers, find_scripts
 
 if TYPE_CHECKING:
-    from pyvrrp.model.globals import Fifos
     from pyvrrp.observe.codec import JSON
 
 
@@ -25,8 +23,6 @@ class FormerWorkers:
         self.workers = {worker.role: worker for worker in workers}
         self.previous = previous
         """What `RunningConfig.previous_graph` returned in the former program."""
-        self._scripts: dict[int, set[str]] = {}
-        """The scripts of a version that does not end its FIFO readers completely (`_former_readers`)."""
 
     @classmethod
     def of_former_program(cls, descriptor: int) -> FormerWorkers:
@@ -37,16 +33,8 @@ class FormerWorkers:
         for worker in state["workers"]:
             os.set_inheritable(worker["descriptor"], False)
             workers.append(StartedWorker(worker["role"], worker["pid"], socket.socket(fileno=worker["descriptor"])))
-        given_up.update(state.get("given_up", ()))
+        given_up.update(state["given_up"])
         # The former program may also have waited for children, such as one that wrote a file.
         with suppress(OSError), open("/proc/thread-self/children", "rb") as children:
             given_up.update(set(map(int, children.read().split())) - {worker.pid for worker in workers})
-        former = cls(workers, state.get("previous"))
-        if state.get("version", "0.2.0") in ("0.1.0", "0.2.0"):
-            former._scripts = find_scripts()
-        return former
-
-    def end_readers(self, fifos: Fifos | None) -> None:
-        """End what is left of their FIFO readers, after the new workers have taken over."""
-        if fifos is not None:
-            end_readers(self._scripts, fifos)
+        return cls(workers, state["previous"])

@@ -41,10 +41,10 @@ _UNWATCHED: Final = (
 )
 
 
-async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Sequence[str] = ()) -> str | None:
+async def reason_to_release(config: Config, snapshot: bytes | None) -> str | None:
     """Why the daemon must remove everything as usual. None if its next start can continue from the present state.
 
-    `snapshot`: of the VRRP worker. `keywords`: as for `test_command`.
+    `snapshot`: of the VRRP worker.
     """
     try:
         if not await in_child(partial(is_restart, unit_name()), 2 * _TIMEOUT_SECONDS):
@@ -57,7 +57,7 @@ async def reason_to_release(config: Config, snapshot: bytes | None, keywords: Se
             if instance.name in masters and rest < START:
                 text = f"another director can take over {instance.name} {format_seconds(rest)} s after the stop"
                 return f"{text}: use pyvrrp restart, or a longer advert_int"
-        reason = await in_child(partial(test_command, own_command(), keywords), 1.5 * TEST_TIMEOUT_SECONDS)
+        reason = await in_child(partial(test_command, own_command()), 1.5 * TEST_TIMEOUT_SECONDS)
     except OSError as error:
         reason = str(error)
     return None if reason is None else f"the daemon could not start again: {reason}"

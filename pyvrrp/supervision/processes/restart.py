@@ -3,15 +3,13 @@
 The supervisor executes the new program in its own process, so that the process id stays. Its workers continue
 meanwhile. The new supervisor finds them by the file descriptor in VARIABLE (`former_workers`), and replaces them
 (`succession`). If it ends before that, the channels of the old workers close, and they stop cleanly.
-
-After an upgrade, a running daemon of a released version imports this module. So at its beginning, it imports only names
-that those daemons have in memory, or modules that are new.
 """
 
 from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
@@ -22,6 +20,7 @@ from typing import TYPE_CHECKING, Final
 from pyvrrp import __version__
 from pyvrrp.kernel.child import given_up
 from pyvrrp.runtime.own_program import VARIABLE, memory_file
+from pyvrrp.version import OLDEST_SUPPORTED, is_too_old
 
 if TYPE_CHECKING:
     from pyvrrp.observe.codec import JSON
@@ -44,18 +43,16 @@ def own_command() -> list[str]:
     return [program, *sys.argv[1:]] if os.access(program, os.X_OK) else [sys.executable, *sys.orig_argv[1:]]
 
 
-def test_command(command: Sequence[str], keywords: Sequence[str] = ()) -> str | None:  # noqa: PT028  # it is no test
-    """Test the installed program. Returns the reason why it cannot replace the running one, or None.
-
-    `keywords`: those in use that version 0.1.0 cannot continue (`Supervisor.blocks_downgrade`).
-    """
+def test_command(command: Sequence[str]) -> str | None:
+    """Test the installed program. Returns the reason why it cannot replace the running one, or None."""
     run = partial(
         subprocess.run, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=TEST_TIMEOUT_SECONDS
     )
     try:
-        if keywords and "pyvrrpd 0.1.0 " in run([*command, "--version"]).stderr:
-            problem = f"{command[0]} is the older version 0.1.0, which cannot take over {', '.join(keywords)}"
-            return f"{problem}. Stop the daemon and start it again; the other director takes over meanwhile"
+        version = re.search(r"pyvrrpd ([0-9.]+)", run([*command, "--version"]).stderr)
+        if version and is_too_old(version[1]):
+            problem = f"{command[0]} is version {version[1]}, but only {OLDEST_SUPPORTED} or later can take over"
+            return f"{problem}. Run systemctl restart pyvrrp on each director, first on the backup"
         done = run([*command, TEST_OPTION])
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
@@ -83,6 +80,7 @@ def execute(
     inherited = [descriptor, *(int(str(worker["descriptor"])) for worker in workers)]
     before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
+        # Without the version, 0.15.0 would take this program for a much older one, and end its FIFO readers.
         state = {"workers": list(workers), "previous": previous, "given_up": list(given_up), "version": __version__}
         os.write(descriptor, json.dumps(state).encode())
         os.lseek(descriptor, 0, os.SEEK_SET)

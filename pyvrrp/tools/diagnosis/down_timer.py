@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from itertools import pairwise
@@ -13,7 +12,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.vrrp import DOWN_TIMER, VrrpInstance
 from pyvrrp.sentences import listing
 from pyvrrp.site.down_timer import USUAL_WAIT, DownTimer, format_time, master_interval
-from pyvrrp.time_units import MINUTE, SECOND, Micros, format_seconds
+from pyvrrp.time_units import MINUTE, Micros, format_seconds
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.finding import edit, finding, with_command
 
@@ -150,7 +149,7 @@ def _gaps(members: Iterable[InstanceSnapshot], since: Micros) -> Iterator[Micros
     transitions: list[Transition] = []
     for member in members:
         recent = [each for each in member.transitions if each.at > since]
-        transitions += [_with_peer(each) for each in recent if each.cause is not Cause.GROUP]
+        transitions += [each for each in recent if each.cause is not Cause.GROUP]
     transitions.sort(key=lambda each: each.at)
     for takeover, end in pairwise(transitions):
         if takeover.silence is None or end.cause not in (Cause.PREEMPTED, Cause.LOST_TIE):
@@ -158,17 +157,6 @@ def _gaps(members: Iterable[InstanceSnapshot], since: Micros) -> Iterator[Micros
         # Another member of a sync group knows the master by another address.
         if end.peer == takeover.peer or end.instance != takeover.instance:
             yield takeover.silence + end.at - takeover.at
-
-
-def _with_peer(transition: Transition) -> Transition:
-    """Fill in `peer` and `silence` for a release before 0.9.0, which has them only in the text."""
-    if transition.peer is not None:
-        return transition
-    if found := re.match(r"the last one came ([\d.]+) s before, from (\S+)", transition.detail):
-        return replace(transition, peer=found[2], silence=round(float(found[1]) * SECOND))
-    if found := re.match(r"(\S+), priority ", transition.detail):
-        return replace(transition, peer=found[1])
-    return transition
 
 
 def _needed_adverts(timer: DownTimer, gap: Micros) -> int:

@@ -156,7 +156,7 @@ def test_a_director_that_is_refused_may_be_master(
     answer = {"outcome": "no master", "master": None, "refused": "192.0.2.2"}
     monkeypatch.setattr("pyvrrp.cli.failover.call", lambda *arguments, **options: answer)
     daemon = Mock(status=Mock(other_directors=None))
-    monkeypatch.setattr("pyvrrp.cli.failover.find_daemon", lambda **options: daemon)
+    monkeypatch.setattr("pyvrrp.cli.failover.daemon_to_change", lambda **options: daemon)
     assert failover("VI_1", force=True, socket=None, netns=None) == 0
     output, errors = capsys.readouterr()
     assert output.startswith("192.0.2.2 may be master of VI_1. This director stays backup")

@@ -32,7 +32,7 @@ ANSWERS = {
     "failover": {"outcome": "taken over", "master": "192.0.2.2"},
     "resume": True,
     "drain": DRAINED,
-    "undrain": True,
+    "undrain": {"was_drained": True, "confirmations": None},
     "server": {"virtual_servers": []},
     "record": "done",
 }
@@ -87,7 +87,7 @@ class BusyDaemon:
         is_pending = self.statuses_after_reload <= STATUSES_WITH_PENDING_SCRIPT
         script = TrackerSnapshot(kind="track_script", name="app", state="", is_pending=is_pending)
         vrrp = VrrpSnapshot(trackers=(script,), reload_repairs=repairs)
-        daemon = replace(DAEMON, workers=(), version="0.13.0", started=self.commands.count("restart"))
+        daemon = replace(DAEMON, workers=(), started=self.commands.count("restart"))
         return replace(EXAMPLE_STATUS, daemon=daemon, vrrp=vrrp, lvs=None)
 
 

@@ -179,15 +179,6 @@ def test_a_daemon_that_reads_a_pattern_refuses(site, capsys):
     assert "it is not clear which one the file replaces" in capsys.readouterr().err
 
 
-def test_a_daemon_of_an_earlier_release_refuses(site, capsys):
-    site.socket.picture = replace(EXAMPLE_STATUS, daemon=replace(EXAMPLE_STATUS.daemon, version="0.10.0"))
-    assert site.plan(pool("192.0.2.2")) == 1
-    output = capsys.readouterr()
-    assert output.out == ""
-    assert "pyvrrpd 0.10.0, which cannot plan another file than its own" in output.err
-    assert "without a failover: pyvrrp restart" in output.err
-
-
 @pytest.mark.parametrize(("error", "status"), [(PermissionError(13, "Permission denied"), 4), (OSError(28, "Full"), 1)])
 def test_the_copy_cannot_be_written(site, capsys, monkeypatch, error, status):
     monkeypatch.setattr(file_plan, "NamedTemporaryFile", Mock(side_effect=error))

@@ -143,7 +143,7 @@ def test_the_name_of_a_network_namespace(tmp_path):
 
 def run_with_daemon(line, answers, tmp_path):
     """Returns the exit status and the JSON. `answers`: the line with which the daemon answers each command."""
-    status = replace(EXAMPLE_STATUS, daemon=replace(DAEMON, version="0.13.0"))
+    status = EXAMPLE_STATUS
 
     def respond(request):
         with suppress(KeyError):

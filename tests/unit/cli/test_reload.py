@@ -21,7 +21,17 @@ from pyvrrp.observe.control import done_line, error_line, status_line
 from pyvrrp.observe.others import OtherDirector
 from pyvrrp.observe.status import Status
 from pyvrrp.reload_plan.changes import compare
-from pyvrrp.reload_plan.plan import UNLISTED, Change, How, Kept, ReloadReport, Risk, Setting, with_effects
+from pyvrrp.reload_plan.plan import (
+    UNLISTED,
+    Change,
+    How,
+    Kept,
+    ReloadReport,
+    Risk,
+    Setting,
+    must_be_equal,
+    with_effects,
+)
 from pyvrrp.time_units import SECOND
 from tests.topology.helpers import lab
 from tests.unit.config.helpers.files import source
@@ -31,7 +41,6 @@ CHANGE = Change(what="virtual_server", name="TCP 192.0.2.10:15000", how=How.REMO
 KEPT = (Kept(what="vrrp_instance", number=3), Kept(what="address", number=1))
 PLAN = ReloadReport(file="/etc/k.conf", applied=None, changes=(CHANGE,), kept=KEPT)
 ORDER = "safe order: stop the daemon on each backup, reload the master, then start the backups with their new files"
-OLD_DAEMON = f"this change may cause a split brain: the running daemon is too old to check that; {ORDER}"
 
 
 class Reloading:
@@ -162,11 +171,10 @@ def instance_change(name: str, keyword: str, old: str, new: str) -> Change:
             "it takes over from fe80::5054:ff:fe12:3456, which has priority 200",
         ),
         (
-            instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"),
+            replace(instance_change("NC-MAIN-API-PUB", "advert_int", "1", "2"), risks=(must_be_equal("advert_int"),)),
             f"until all directors have the same advert_int, more than one is MASTER; {ORDER}",
         ),
         (instance_change("VI_6", "advert_int", "1", "2"), None),
-        (instance_change("NC-MAIN-API-PUB", "active_key", "1", "2"), OLD_DAEMON),
         (
             Change(what="vrrp_instance", name="NC-MAIN-API-PUB", how=How.REMOVED),
             "it is MASTER now: its addresses leave this director, and a backup takes over",
@@ -349,9 +357,8 @@ def test_a_slow_takeover_gets_its_own_line_and_keeps_the_exit_status(
     ]
 
 
-@pytest.mark.parametrize("version", ["2.3.3", "2.4"], ids=["this daemon", "a daemon of 0.8.0"])
-def test_a_connected_director_rules_out_keepalived(version: str) -> None:
-    text = f"if another director runs keepalived before {version}, more than one is MASTER"
+def test_a_connected_director_rules_out_keepalived() -> None:
+    text = "if another director runs keepalived before 2.3.3, more than one is MASTER"
     risk = Risk(f"{text} until all have the same virtual_ipaddress")
     change = Change(what="vrrp_instance", name=MASTER.name, how=How.CHANGED, risks=(risk,))
     connected = (OtherDirector(address="192.0.2.2", is_there=True, since=0),)

@@ -23,6 +23,7 @@ from tests.unit.core.lvs.helpers.samples import Driver
 SERVER = "10.0.0.1:80"
 TCP = "TCP_CHECK {\nretry 3\n}\n"
 HTTP = "HTTP_GET {\n" + "".join(f"url {{\npath /{name}\n}}\n" for name in "abc") + "}\n"
+UNDRAINED = {"was_drained": True, "confirmations": None}
 TRACKED = "track_file ready {\nfile /run/ready\n}\nbfd_instance peer {\nneighbor_ip 10.0.0.1\n}\n"
 
 
@@ -40,7 +41,6 @@ class Daemon:
         self.meanwhile: Callable[[], object] = lambda: None
         self.commands: list[str] = []
         self.began = 0.0
-        self.version = "0.10.0"
 
     def start(self, *arguments: str, **options: bool) -> None:
         self.driver = Driver(configuration(*arguments, **options))
@@ -70,10 +70,10 @@ class Daemon:
 @pytest.fixture
 def daemon(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Daemon:
     daemon = Daemon(capsys)
-    found = SimpleNamespace(path="", status=SimpleNamespace(daemon=daemon, drain_orders=None, instances=()))
-    monkeypatch.setattr(drain, "present_daemon", lambda **_: found)
+    found = SimpleNamespace(path="", status=SimpleNamespace(instances=()))
+    monkeypatch.setattr(drain, "daemon_to_change", lambda **_: found)
     monkeypatch.setattr(drain, "find_daemon", lambda **_: found)
-    monkeypatch.setattr(drain, "call", lambda name, *_, **__: daemon.commands.append(name) or True)
+    monkeypatch.setattr(drain, "call", lambda name, *_, **__: daemon.commands.append(name) or UNDRAINED)
     monkeypatch.setattr(server_reader, "run_command", daemon.report)
     monkeypatch.setattr(drain.time, "monotonic", daemon.now)
     monkeypatch.setattr(drain.time, "sleep", daemon.sleep)
@@ -87,14 +87,6 @@ def test_an_older_success_proves_nothing(daemon: Daemon, checks: str, drained: b
     daemon.fails = lambda check: daemon.waited < 8
     assert "gets new connections again" in daemon.undrain(60, 0)
     assert 8 <= daemon.waited < 45
-
-
-def test_a_daemon_of_an_earlier_release_cannot_wait_for_checks(daemon: Daemon) -> None:
-    daemon.version = "0.9.0"
-    said = daemon.undrain(60, 1)
-    assert "pyvrrpd 0.9.0, which cannot wait for health checks" in said
-    assert said.endswith("without a failover: pyvrrp restart")
-    daemon.undrain(None, 0)
 
 
 def test_a_check_that_began_before_the_command_does_not_count(daemon: Daemon) -> None:

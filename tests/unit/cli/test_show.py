@@ -104,6 +104,8 @@ def test_json_keys_stay_as_they_are() -> None:
             for key, member in value.items():
                 collect(member, f"{path}.{key}".lstrip("."))
         elif isinstance(value, list):
+            if not value:
+                keys.add(path)
             for member in value:
                 collect(member, f"{path}[]")
         else:

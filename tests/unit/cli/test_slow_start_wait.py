@@ -57,7 +57,7 @@ class Master:
     def call(self, *_: object, **__: object) -> bool:
         self.undrained_at = self.director.at
         self._follow_plan()
-        return True
+        return {"was_drained": True, "confirmations": None}
 
     def _follow_plan(self) -> None:
         if self.waited in self.plan:
@@ -75,8 +75,8 @@ class Master:
 @pytest.fixture
 def master(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Master:
     master = Master(capsys)
-    status = SimpleNamespace(daemon=SimpleNamespace(version="0.11.0"), drain_orders=None, instances=())
-    for name in ("present_daemon", "find_daemon"):
+    status = SimpleNamespace(instances=())
+    for name in ("daemon_to_change", "find_daemon"):
         monkeypatch.setattr(drain, name, lambda **_: SimpleNamespace(path="", status=status))
     monkeypatch.setattr(drain, "call", master.call)
     monkeypatch.setattr(server_reader, "run_command", master.report)

@@ -136,7 +136,6 @@ def test_a_master_that_knows_no_backup_names_its_priority() -> None:
     [
         ({"failure": "has no link", "is_up": False}, Severity.WARNING),
         ({"failure": "is up", "is_up": True}, Severity.NOTICE),
-        ({"failure": "is down"}, Severity.WARNING),  # from an earlier release
         ({"failure": "is up"}, Severity.NOTICE),
     ],
 )
@@ -147,10 +146,13 @@ def test_a_link_that_is_down_on_a_backup_is_a_problem(fields: dict[str, Any], se
     assert severities(status) == [severity]
 
 
-def test_a_script_without_a_result_in_this_release_and_in_earlier_ones() -> None:
-    earlier = TrackerSnapshot(kind="track_script", name="chk", state="not run yet")
-    found = (earlier, replace(earlier, state="waits", has_run=False), replace(earlier, state="fails"))
-    assert [tracker.awaits_first_run for tracker in found] == [True, True, False]
+def test_a_script_without_a_result() -> None:
+    script = TrackerSnapshot(kind="track_script", name="chk", state="any words")
+    assert [replace(script, has_run=has_run).awaits_first_run for has_run in (False, True, None)] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
@@ -167,7 +169,6 @@ def test_a_replica_in_fault_is_healthy_while_there_is_a_primary() -> None:
         (with_other(MASTER, failed_trackers=(BAD,)), "192.0.2.1 would take over, but track_script chk fails", True),
         (with_other(MASTER, failed_trackers=(BAD,), state="FAULT", problem="it fails"), "would not take over", True),
         (with_other(replace(MASTER, trackers=(BAD,)), failed_trackers=(BAD,)), "chk fails there", False),
-        (with_other(MASTER, seen_priority=FELL), "would take over, but track_script chk probably failed", False),
         (
             of(replace(MASTER, seen_priority=FELL)),
             "chk probably failed there: its priority fell from 103 to 101",
@@ -183,7 +184,7 @@ def test_the_other_director_fails(
     assert takeover_status_of(status) == 13
     call = Mock(return_value={"outcome": "taken over", "master": "192.0.2.1"})
     monkeypatch.setattr(failover, "call", call)
-    monkeypatch.setattr(failover, "find_daemon", Mock(return_value=Mock(status=status)))
+    monkeypatch.setattr(failover, "daemon_to_change", Mock(return_value=Mock(status=status)))
     assert (failover.failover(), call.called) == (int(is_refused), not is_refused)
     errors = capsys.readouterr().err
     assert ("add --force" in errors) is is_refused

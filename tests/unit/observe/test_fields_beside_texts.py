@@ -1,4 +1,4 @@
-"""Verdicts read fields, so that a message can get other words. Only for earlier releases do they read the words."""
+"""Verdicts read fields, so that a message can get other words."""
 
 from dataclasses import replace
 
@@ -32,15 +32,10 @@ def in_other_words(snapshot):
     return replace(snapshot, faults=tuple("other words" for _ in snapshot.faults))
 
 
-def of_an_earlier_release(snapshot):
-    return replace(snapshot, fault_causes=None, lost_devices=None, last_reject_counter=None)
-
-
-@pytest.mark.parametrize("form", [in_other_words, of_an_earlier_release])
 @pytest.mark.parametrize(("device", "would_hear_a_master"), [("eth1", True), ("eth0", False)])
-def test_a_fault_names_its_cause_and_its_device(form, device, would_hear_a_master):
-    snapshot = form(after_the_loss_of(device))
-    assert (snapshot.causes_of_faults, snapshot.devices_of_faults) == ((Cause.INTERFACE_DOWN,), (device,))
+def test_a_fault_names_its_cause_and_its_device(device, would_hear_a_master):
+    snapshot = in_other_words(after_the_loss_of(device))
+    assert (snapshot.fault_causes, snapshot.lost_devices) == ((Cause.INTERFACE_DOWN,), (device,))
     assert may_be_cut_off(snapshot)
     assert bool(find_faults_without_master([snapshot], [], MINUTE)) is would_hear_a_master
 
@@ -57,7 +52,6 @@ def test_a_refused_signature_is_known_by_its_counter(reason):
     )
     is_signature = reason.name.startswith("HMAC_")
     assert replace(snapshot, last_reject="other words").last_reject_was_for_signature is is_signature
-    assert of_an_earlier_release(snapshot).last_reject_was_for_signature is is_signature
 
 
 def test_the_status_names_the_counter_of_the_last_refusal():
@@ -73,7 +67,7 @@ def test_a_director_reports_in_a_field_that_it_is_cut_off(is_cut_off):
     snapshot = replace(ALONE, state="FAULT", faults=("other words",), track_gateway=gateway)
     director = ThisDirector()
     director.describe_instances([to_json(snapshot)], 0)
-    assert director.instances[snapshot.name].reports_cut_off is is_cut_off
+    assert director.instances[snapshot.name].is_cut_off is is_cut_off
 
 
 @pytest.mark.parametrize(
@@ -81,9 +75,6 @@ def test_a_director_reports_in_a_field_that_it_is_cut_off(is_cut_off):
     [
         ("other words", UnitPhase.STARTED, True),
         ("runs", UnitPhase.PENDING, False),
-        ("runs", None, True),
-        ("has finished", None, True),
-        ("starts", None, False),
     ],
 )
 def test_a_unit_reports_its_phase(text, phase, has_started):

@@ -14,7 +14,7 @@ from pyvrrp.observe.summary import summarize
 from pyvrrp.observe.verdicts import Verdict, worst_verdict
 from pyvrrp.time_units import MINUTE, SECOND
 from tests.unit.observe.helpers.example_status import NOW, OTHER, READY
-from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, metrics_text, of
+from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, metrics_text, of, with_faults
 
 FAILURE = NOW - 10 * MINUTE
 ANSWERS = GatewaySnapshot(interface="bond1", router="192.0.2.254", router_answers=True)
@@ -22,7 +22,7 @@ NEVER_ANSWERED = replace(ANSWERS, router_answers=False)
 SILENT = replace(NEVER_ANSWERED, router_silent_since=FAILURE)
 GONE = replace(OTHER, is_there=False, since=FAILURE + 15 * SECOND, instances=())
 INSIDE = replace(ADDRESS, address="10.0.0.254/24", dev="eth1", present=False)
-NO_SERVERS = replace(
+NO_SERVERS = with_faults(
     ALONE,
     state="FAULT",
     addresses=(*ABSENT, INSIDE),
@@ -43,7 +43,7 @@ def is_critical(status: Status) -> bool:
     return worst_verdict(summarize(status)) is Verdict.CRITICAL
 
 
-CUT_OFF = reporting(replace(NO_SERVERS, faults=(f"{Cause.CUT_OFF}: the router does not answer",)))
+CUT_OFF = replace(OTHER, instances=(replace(READY, state="FAULT", problem="it is cut off", is_cut_off=True),))
 MASTERS = {
     "the switch fails": (SILENT, [GONE], True),
     "the backup was lost before": (SILENT, [replace(GONE, since=FAILURE - 60 * MINUTE)], True),
@@ -81,17 +81,21 @@ def test_no_member_of_the_sync_group_blames_the_backup() -> None:
 
 
 LINK = InstanceTracker(kind="track_interface", name="eth1", failure="is down")
-TRACKED = replace(NO_SERVERS, faults=(*NO_SERVERS.faults, "tracked interface down: eth1"), trackers=(LINK,))
-PERHAPS_A_PORT = replace(TRACKED, addresses=ABSENT, faults=TRACKED.faults[1:])
-OUTER = replace(NO_SERVERS, sync_group="both", addresses=ABSENT, faults=(), cause=Cause.GROUP, detail="inner")
-INNER = replace(OUTER, name="inner", interface="eth1", addresses=(INSIDE,), faults=("interface down: eth1",))
+TRACKED = with_faults(NO_SERVERS, faults=(*NO_SERVERS.faults, "tracked interface down: eth1"), trackers=(LINK,))
+PERHAPS_A_PORT = with_faults(TRACKED, addresses=ABSENT, faults=TRACKED.faults[1:])
+OUTER = with_faults(NO_SERVERS, sync_group="both", addresses=ABSENT, faults=(), cause=Cause.GROUP, detail="inner")
+INNER = with_faults(OUTER, name="inner", interface="eth1", addresses=(INSIDE,), faults=("interface down: eth1",))
 FAULTS = {
     "no master in front": ([NO_SERVERS], [], True),
     "the link is also tracked": ([TRACKED], [], True),
     "the master advertises": ([replace(TRACKED, master_expires=NOW + SECOND)], [reporting(TRACKED)], False),
     "the router is silent too": ([replace(TRACKED, track_gateway=SILENT)], [], False),
-    "both links are down": ([replace(TRACKED, faults=("interface down: bond1", *TRACKED.faults[1:]))], [], False),
-    "it has no source address": ([replace(TRACKED, faults=(*TRACKED.faults, "no source address: none"))], [], False),
+    "both links are down": ([with_faults(TRACKED, faults=("interface down: bond1", *TRACKED.faults[1:]))], [], False),
+    "it has no source address": (
+        [with_faults(TRACKED, faults=(*TRACKED.faults, "no source address: none"))],
+        [],
+        False,
+    ),
     "the link may be a port of its bridge": ([PERHAPS_A_PORT], [], False),
     "the partner reports a fault too": ([PERHAPS_A_PORT], [reporting(TRACKED)], True),
     "the partner is ready": ([PERHAPS_A_PORT], [OTHER], False),

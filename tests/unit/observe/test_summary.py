@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from pyvrrp.core.vrrp.snapshot import Cause, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import Cause, Membership, VrrpSnapshot
 from pyvrrp.observe.layout import Style
 from pyvrrp.observe.others import OtherServer
 from pyvrrp.observe.status import CloudSnapshot, CloudState, ConflictSnapshot, ConnectionsSnapshot
@@ -81,7 +81,11 @@ def test_a_master_says_which_connections_are_not_copied() -> None:
             Style.BAD,
         ),
         (
-            {"second_master_address": "10.0.0.3", "second_master_reason": "no virtual address in common"},
+            {
+                "second_master_address": "10.0.0.3",
+                "second_master_reason": "no virtual address in common",
+                "second_master_membership": Membership.UNCLEAR,
+            },
             "Two masters: this machine has 192.0.2.10, and 10.0.0.3 has other addresses: no virtual address in common.",
             Style.BAD,
         ),

@@ -24,12 +24,12 @@ from pyvrrp.observe.verdicts import Verdict, worst_verdict
 from pyvrrp.time_units import MINUTE, SECOND
 from pyvrrp.tools.diagnosis.running import unexplained
 from tests.unit.observe.helpers.example_status import ANNOUNCED, DAEMON, DEAD, NOW, OTHER, READY, SERVER, SERVICE
-from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of
+from tests.unit.observe.helpers.samples import ABSENT, ADDRESS, ALONE, HEARD, of, with_faults
 
 OK, WARNING, CRITICAL = Verdict.OK, Verdict.WARNING, Verdict.CRITICAL
 BACKUP = replace(ALONE, **HEARD)
 NGINX = InstanceTracker(kind="track_process", name="nginx", failure="does not run", detail="none runs")
-FAULT = replace(
+FAULT = with_faults(
     ALONE,
     state="FAULT",
     addresses=ABSENT,
@@ -113,8 +113,8 @@ STATES = {
     "fault without a master": (FAULT, CRITICAL),
     "fault beside a master": (replace(FAULT, master_expires=NOW + SECOND), WARNING),
     "fault in an earlier release": (replace(FAULT, master_expires=None), WARNING),
-    "cut off": (replace(FAULT, faults=(f"{Cause.CUT_OFF}: the router does not answer",), trackers=()), WARNING),
-    "fault without a link": (replace(FAULT, faults=(*FAULT.faults, "interface down: eth0")), WARNING),
+    "cut off": (with_faults(FAULT, faults=(f"{Cause.CUT_OFF}: the router does not answer",), trackers=()), WARNING),
+    "fault without a link": (with_faults(FAULT, faults=(*FAULT.faults, "interface down: eth0")), WARNING),
 }
 
 
@@ -124,8 +124,8 @@ def test_the_state_of_an_instance(instance: InstanceSnapshot, expected: Verdict)
 
 
 def test_silence_proves_nothing_if_another_member_of_the_sync_group_has_no_link() -> None:
-    member = replace(FAULT, name="inner", sync_group="both", faults=(), cause=Cause.GROUP, detail="web")
-    assert verdict(of(member, replace(FAULT, sync_group="both", faults=("interface down: eth0",)))) is WARNING
+    member = with_faults(FAULT, name="inner", sync_group="both", faults=(), cause=Cause.GROUP, detail="web")
+    assert verdict(of(member, with_faults(FAULT, sync_group="both", faults=("interface down: eth0",)))) is WARNING
 
 
 def test_the_report_of_a_master_overrules_its_silence() -> None:

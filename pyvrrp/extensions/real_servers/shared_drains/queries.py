@@ -58,7 +58,7 @@ class _Reply:
     """See `LocalServer.mastered`."""
     report: ServerReport
     why_last: str | None = None
-    """Why a pool of this master needs the server; empty if none does. Release 0.10.0 does not say."""
+    """Why a pool of this master needs the server; empty if none does. None if the query does not ask."""
 
 
 class Queries:
@@ -91,18 +91,18 @@ class Queries:
         theirs = [replace(reply.report, director=director) for director, reply in replies.items()]
         return Reading(reports=(own, *theirs), is_shared=True)
 
-    async def ask_before_drain(self, server: LocalServer, others: Collection[str] = ()) -> dict[str, str | None] | None:
+    async def ask_before_drain(self, server: LocalServer, others: Collection[str] = ()) -> dict[str, str] | None:
         """Return `_Reply.why_last` of each other master of the server's pools. None: they share no drains.
 
         Raises NotNowError if a master does not answer. It also waits for the `others`, which have clients without
-        being masters. Up to release 0.11.0, those do not answer.
+        being masters.
         """
         if not self._can_ask_masters(server):
             return None
         replies = await self._ask(server, unless_last=True, others=others)
         if problem := _silent_masters(server, replies):
             raise NotNowError(problem)
-        return {director: reply.why_last for director, reply in replies.items() if reply.report.pools}
+        return {director: reply.why_last or "" for director, reply in replies.items() if reply.report.pools}
 
     def _can_ask_masters(self, server: LocalServer) -> bool:
         if server.is_loopback:

@@ -28,11 +28,12 @@ ID = "0123456789abcdef"
 THIRD = "192.0.2.3"
 FORMER = "192.0.2.22"
 """The address that NEW had before it was renumbered."""
-IS_READY = Message(id=ID, role=Role.NEW, phase=Phase.READY)
 TIMEOUT = 10 * SECOND
 SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
 SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,), clients=("192.0.2.50",))
 PORT, PROBE = (ip_address(VIP), 80), 7
+IS_READY = Message(id=ID, role=Role.NEW, phase=Phase.READY, probes=(PROBE,))
+"""Both answers of a backup in one."""
 LOST = {Flow(ip_address(NEW), 40000, *PORT): "the client runs there"}
 
 
@@ -134,7 +135,7 @@ def test_nothing_changes_before_the_backup_has_accepted() -> None:
     pair = Pair().offer().run(ANSWER_TIMEOUT - SECOND)
     assert not pair.old.keeps_addresses
     pair.run(SECOND)
-    assert pair.old.reason == f"{NEW} does not answer. Check that it runs, and has pyvrrp 0.4.0 or newer"
+    assert pair.old.reason == f"{NEW} does not answer. Check that it runs"
     assert not pair.old.must_reset
     assert not logged(pair.old)
 
@@ -210,7 +211,8 @@ def test_a_stranger_neither_ends_nor_prolongs_a_drain() -> None:
 @pytest.mark.parametrize(("successor", "phase"), [(NEW, Phase.ENDED), (STRANGER, Phase.READY), (None, Phase.READY)])
 def test_the_successor_must_accept(successor: str | None, phase: Phase) -> None:
     pair = Pair().offer((NEW, STRANGER), successor)
-    pair.old.receive(0, STRANGER, Message(id=ID, role=Role.NEW, phase=Phase.READY))
+    pair.old.receive(0, STRANGER, IS_READY)
+    pair.old.receive_probes([PROBE])
     assert pair.run(ANSWER_TIMEOUT + SECOND).old.phase is phase
 
 
@@ -237,11 +239,11 @@ def test_a_backup_that_never_preempts_is_forgotten() -> None:
     assert (pair.old.reason, pair.old.must_reset) == (f"{NEW} has not taken over", False)
 
 
-def test_a_request_to_an_older_version_ends() -> None:
+def test_a_request_without_an_answer_ends() -> None:
     pair = Pair()
     pair.is_connected = False
     pair.new.request(0, OLD)
-    assert "0.4.0 or newer" in pair.run(ANSWER_TIMEOUT).new.reason
+    assert "does not answer" in pair.run(ANSWER_TIMEOUT).new.reason
 
 
 @pytest.mark.parametrize(
@@ -298,14 +300,6 @@ def test_a_failed_path_test_refuses_even_with_force() -> None:
     pair = Pair(is_forced=True, allows_loss=True).offer().accept(arrived=PROBE + 1)
     assert pair.old.reason.startswith(f"the path test failed: packets that {NEW} forwards do not arrive on eth0")
     assert (pair.new.has_ended, pair.new.is_checked) == (True, False)
-
-
-def test_a_director_without_the_path_test_is_accepted_with_a_warning() -> None:
-    pair = Pair().offer()
-    pair.old.receive(0, NEW, Message(id=ID, role=Role.NEW, phase=Phase.READY))
-    pair.is_connected = False
-    assert pair.run(2 * SECOND).old.phase is Phase.READY
-    assert pair.old.warnings == (f"the path was not tested, because {NEW} has an older version of pyvrrp",)
 
 
 def test_a_connection_that_cannot_be_kept_refuses_before_the_rules_are_loaded() -> None:
@@ -446,6 +440,7 @@ def test_a_backup_that_exits_during_the_preparation_is_not_awaited() -> None:
 @pytest.mark.parametrize("connects_at", [1, 8])
 def test_a_successor_may_answer_from_a_new_address(backups: tuple[str, ...], connects_at: int) -> None:
     pair = Pair().offer(backups, FORMER)
+    pair.old.receive_probes([PROBE])
     for second in range(15):
         if THIRD in backups:
             pair.old.receive(pair.now, THIRD, IS_READY)
@@ -462,6 +457,7 @@ def test_a_successor_may_answer_from_a_new_address(backups: tuple[str, ...], con
 def test_a_new_address_still_counts_after_the_successor_was_skipped() -> None:
     pair = Pair().offer((FORMER, THIRD), FORMER)
     pair.now = ANSWER_TIMEOUT
+    pair.old.receive_probes([PROBE])
     pair.old.receive(pair.now, THIRD, IS_READY)
     pair.old.update(pair.now, is_master=True)
     assert pair.old.peer == THIRD
@@ -483,7 +479,7 @@ def test_no_other_address_replaces_a_backup_that_has_requested_the_drain() -> No
 def test_a_director_that_joins_does_not_prevent_the_drain(phase: Phase) -> None:
     pair = Pair().offer((NEW, THIRD), THIRD).accept()
     for _ in range(8):
-        pair.old.receive(pair.now, STRANGER, replace(IS_READY, phase=phase))
+        pair.old.receive(pair.now, STRANGER, replace(IS_READY, phase=phase, probes=None))
         pair.run(SECOND)
     assert pair.old.phase is Phase.READY
     assert pair.old.peer == NEW
@@ -495,3 +491,10 @@ def test_a_known_cause_of_silence_replaces_the_blame() -> None:
     pair.old.silence_cause = pair.new.silence_cause = "both are backups"
     pair.run(TIMEOUT)
     assert pair.old.reason == pair.new.reason == "both are backups"
+
+
+def test_a_backup_without_a_probe_fails_the_path_test() -> None:
+    pair = Pair().offer()
+    pair.old.receive(0, NEW, replace(IS_READY, probes=None))
+    pair.is_connected = False
+    assert pair.run(2 * SECOND).old.reason.startswith("the path test failed")

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
+import sys
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from pyvrrp.daemon.commands import restart
 from pyvrrp.observe.control import BadRequestError
+from pyvrrp.supervision.processes import restart as new_program
 
 COMMAND = ["/usr/bin/pyvrrpd", "-n"]
 
 
 @pytest.fixture
 def supervisor(monkeypatch, tmp_path):
-    supervisor = Mock(blocks_downgrade=(), sockets=str(tmp_path))
-    supervisor.services.link.reports = {"drains": ()}
+    supervisor = Mock(sockets=str(tmp_path))
+    supervisor.services.link.drain_snapshots = ()
     supervisor.services.leave = AsyncMock()
     supervisor.running.reload_before_restart = AsyncMock(return_value=Mock(applied=True))
     supervisor.running.workers = [Mock(is_outdated=False)]
@@ -23,7 +25,7 @@ def supervisor(monkeypatch, tmp_path):
     monkeypatch.setattr(restart, "test_command", Mock(return_value=None))
     monkeypatch.setattr(restart, "in_child", AsyncMock(side_effect=lambda work, timeout: work()))
     monkeypatch.setattr(restart, "_REPLY_DELAY_SECONDS", 0)
-    monkeypatch.setattr("pyvrrp.observe.restart_obstacle.restart_obstacle", lambda drains, now: "web is draining")
+    monkeypatch.setattr(restart, "restart_obstacle", lambda drains, now: "web is draining" if drains else None)
     return supervisor
 
 
@@ -48,7 +50,7 @@ async def test_the_client_gets_its_answer_before_the_replacement(supervisor) -> 
 
 async def test_a_dry_run_only_tests_the_program(supervisor) -> None:
     await restart.run(supervisor, {"plan": True})
-    restart.test_command.assert_called_once_with(COMMAND, ())
+    restart.test_command.assert_called_once_with(COMMAND)
     assert supervisor.method_calls == []
 
 
@@ -64,24 +66,24 @@ async def test_a_refused_configuration(supervisor) -> None:
     assert "a brace is missing" in await refusal(supervisor)
 
 
-async def test_systemd_stops_waiting_if_the_old_program_cannot_reload(supervisor) -> None:
-    supervisor.running.reload_before_restart.side_effect = ImportError
-    assert "Undo the change" in await refusal(supervisor)
-    supervisor.service_manager.notify.assert_called_once_with("READY=1")
-
-
-async def test_keywords_that_the_reload_adds_are_tested_too(supervisor) -> None:
-    during_the_reload(supervisor, lambda: supervisor.configure_mock(blocks_downgrade=("run_unit",)))
-    restart.test_command.side_effect = lambda command, keywords: f"it lacks {keywords[0]}" if keywords else None
-    assert "it lacks run_unit" in await refusal(supervisor)
-
-
 async def test_a_drain_prevents_the_reload(supervisor) -> None:
-    supervisor.services.link.reports["drains"] = ["web"]
+    supervisor.services.link.drain_snapshots = ["web"]
     assert await refusal(supervisor) == "web is draining"
     supervisor.running.reload_before_restart.assert_not_called()
 
 
 async def test_a_drain_that_begins_during_the_reload(supervisor) -> None:
-    during_the_reload(supervisor, lambda: supervisor.services.link.reports.update(drains=["web"]))
+    during_the_reload(supervisor, lambda: supervisor.services.link.configure_mock(drain_snapshots=["web"]))
     assert await refusal(supervisor) == "web is draining"
+
+
+@pytest.mark.parametrize(
+    ("version", "is_refused"), [("0.2.0", True), ("0.14.0", True), ("0.15.0", False), ("1.0", False)]
+)
+def test_a_program_that_is_too_old_cannot_take_over(version, is_refused) -> None:
+    program = [sys.executable, "-c", f"import sys; sys.stderr.write('pyvrrpd {version} (commit 1a2b3c4d)')"]
+    reason = new_program.test_command(program)
+    if is_refused:
+        assert f"is version {version}, but only 0.15.0 or later can take over. Run systemctl restart pyvrrp" in reason
+    else:
+        assert reason is None

@@ -12,8 +12,8 @@ from unittest.mock import AsyncMock, MagicMock
 
 import pytest
 
-from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Role, Service
-from pyvrrp.extensions.director_drain import drains, records, survey
+from pyvrrp.core.drain.messages import Heartbeat, Message, Phase, Role, Segment, Service
+from pyvrrp.extensions.director_drain import drains, records
 from pyvrrp.extensions.director_drain.network import Device, Link, Network
 from pyvrrp.kernel.errors import kernel_error
 from pyvrrp.model.addresses import VirtualAddress
@@ -24,7 +24,16 @@ from pyvrrp.time_units import MINUTE
 
 MASTER, STRANGER, VIP = "192.0.2.1", "192.0.2.66", "192.0.2.10"
 SERVICE = Service(address=VIP, mac="02:00:00:00:00:01", ports=(80,))
-OFFER = Message(id="0" * 16, role=Role.OLD, phase=Phase.OFFERED, services=(SERVICE,), duration=MINUTE)
+SEGMENT = Segment(device="eth0", version=4, mac=SERVICE.mac, vips=(VIP,))
+OFFER = Message(
+    id="0" * 16,
+    role=Role.OLD,
+    phase=Phase.OFFERED,
+    services=(SERVICE,),
+    segments=(SEGMENT,),
+    is_checked=True,
+    duration=MINUTE,
+)
 
 
 class Backup:
@@ -39,7 +48,6 @@ class Backup:
         )
         monkeypatch.setattr(records, "KernelChanges", lambda: self.kernel)
         monkeypatch.setattr(records, "read_in_child", AsyncMock(return_value=""))
-        monkeypatch.setattr(survey, "check_neighbor", lambda _: None)
         monkeypatch.setattr(drains, "read_network", lambda *_: network)
         vip = VirtualAddress(interface=ip_interface(f"{VIP}/24"), dev="eth0")
         self.instance = instance = VrrpInstance(
@@ -83,7 +91,8 @@ def test_an_offer_of_the_master_is_accepted_once(backup: Backup) -> None:
     ],
 )
 def test_a_refused_offer_changes_nothing(backup: Backup, peer: str, service: Service, cause: str) -> None:
-    [(phase, reason)] = backup.answers(peer, replace(OFFER, services=(service,)))
+    offer = replace(OFFER, services=(service,), segments=(replace(SEGMENT, mac=service.mac),))
+    [(phase, reason)] = backup.answers(peer, offer)
     assert (phase, reason.startswith(cause), backup.kernel.mock_calls) == ("ended", True, [])
 
 

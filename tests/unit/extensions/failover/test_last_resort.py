@@ -38,7 +38,6 @@ PEER = Backup(OTHER.address, 0)
         ({}, True),
         ({"priority": 1, "is_last_resort": False}, True),
         ({"priority": 1, "is_last_resort": True}, False),  # maintenance, or a failover test
-        ({"priority": 1, "is_last_resort": None}, False),  # an older release
         ({"problem": "it stops"}, False),
         ({"failed_trackers": FAILED}, False),
         ({"state": "MASTER"}, False),

@@ -22,7 +22,7 @@ from pyvrrp.extensions.failover_test import forwarding, testing
 from pyvrrp.kernel.listeners import Listener
 from pyvrrp.model.vrrp import Failover
 from pyvrrp.observe.failover_report import Ending, PortRow, Report, Stage, Verdict
-from pyvrrp.observe.others import OtherDirector, OtherUnit
+from pyvrrp.observe.others import OtherDirector, OtherUnit, UnitPhase
 from pyvrrp.reachability.answers import Port
 from pyvrrp.reachability.next_hop import HopAnswer
 from pyvrrp.site.gateways import find_gateways
@@ -43,7 +43,7 @@ NEAR_ONLY = HopAnswer(was_asked=True, forwards=True)
 WEB_SERVER = Listener(protocol="tcp", address=ip_address("0.0.0.0"), port=80)
 SILENT = HopAnswer(was_asked=True)
 FILTERED = HopAnswer(was_asked=True, may_be_filtered=True)
-RUNS = OtherUnit(owner=READY.name, unit="vpn.service", is_well=True, text="runs")
+RUNS = OtherUnit(owner=READY.name, unit="vpn.service", is_well=True, text="runs", phase=UnitPhase.STARTED)
 STARTS, STOPPED = replace(RUNS, text="starts"), replace(RUNS, text="is stopped")
 BROKEN = replace(RUNS, is_well=False, text="should run, but is failed", failures=1)
 

@@ -27,10 +27,9 @@ from pyvrrp.extensions.local_services.stored_data import (
     check_this_director,
 )
 from pyvrrp.extensions.peers.other_directors import OtherDirectors, Peer
-from pyvrrp.observe.control import BadRequestError, RefusedError
+from pyvrrp.observe.control import BadRequestError
 from pyvrrp.supervision.command_names import ALLOW_DATABASE
 from pyvrrp.time_units import MINUTE
-from pyvrrp.tools.failover_client import send_to_any_release
 from tests.unit.config.helpers.files import source
 from tests.unit.extensions.failover.drain_timeout.helpers.supervisor import MASTER
 from tests.unit.tools.diagnosis.helpers.hosts import web
@@ -141,13 +140,6 @@ async def test_two_commands_at_once_get_their_own_answers() -> None:
     assert [bool(answers["192.0.2.2"].sign) for answers in await asyncio.gather(*questions)] == [True, False]
 
 
-async def test_an_older_director_ignores_the_question(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0.01)
-    master = master_of(PROMOTING)
-    master.others[0].database_questions, master.others[0].topics = Mock(), [DIRECTOR]
-    await check_other_directors(master, {"name": "web"}, DRAIN)
-
-
 async def ask_busy_backup(conf: str, monkeypatch: pytest.MonkeyPatch) -> None:
     """The backup reads the question only after the time for accepting it."""
     monkeypatch.setattr(databases, "_ACCEPT_SECONDS", 0)
@@ -248,16 +240,3 @@ async def test_a_damaged_message_changes_nothing(topic: str, text: str) -> None:
     master.database_questions.receive(topic, "192.0.2.2", text)
     answers = await master.database_questions.ask(master.config.vrrp_instances)
     assert [answer.sign for answer in answers.values()] == [""]
-
-
-def test_a_daemon_that_lacks_the_option_gets_the_command_without_it() -> None:
-    refusal = RefusedError("failover has no argument 'allow-database'; its arguments are name, force, drain")
-    send = Mock(side_effect=[refusal, "done"])
-    assert send_to_any_release(send, {"name": "web", ALLOW_DATABASE: True}) == "done"
-    send.assert_called_with({"name": "web"})
-
-
-def test_another_refusal_is_final() -> None:
-    send = Mock(side_effect=[RefusedError("web is BACKUP here"), "done"])
-    with pytest.raises(RefusedError):
-        send_to_any_release(send, {"name": "web", ALLOW_DATABASE: True})

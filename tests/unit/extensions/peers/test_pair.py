@@ -492,13 +492,3 @@ def test_a_director_reports_why_it_would_not_serve_clients() -> None:
     there.disabled_forwarding = ["net.ipv4.ip_forward"]
     told(here, there.describe_instances([state(trackers=[])], 0))
     assert failures_there(here) == ["web: sysctl net.ipv4.ip_forward is 0"]
-
-
-def test_the_priorities_of_an_earlier_release_are_remembered() -> None:
-    here, there = OtherDirectors(), ThisDirector()
-    for priority in (102, 100):
-        told(here, there.describe_instances([state(effective_priority=priority)], 0), {"director": "{}"})
-        (found,) = seen(here, ThisDirector()).instances
-    assert found.failed_trackers is None
-    assert found.seen_priority is not None
-    assert (found.seen_priority.highest, found.seen_priority.last) == (102, 100)

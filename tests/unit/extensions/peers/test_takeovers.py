@@ -234,14 +234,14 @@ def test_the_status_has_the_latest_message_and_the_log_follows() -> None:
 
 
 @pytest.fixture
-def find_daemon(monkeypatch: pytest.MonkeyPatch) -> Mock:
+def daemon_to_change(monkeypatch: pytest.MonkeyPatch) -> Mock:
     """`failover` finds a daemon whose handovers and tests succeed."""
     answers = {"failover": {"outcome": "taken over", "master": B}, "failover-warnings": []}
     monkeypatch.setattr(failover, "call", lambda command, *_, **__: answers[command])
     monkeypatch.setattr(failover, "run_test", Mock(return_value=Mock(ending=Ending.PASSED, drain=None)))
     monkeypatch.setattr(failover, "print_report", Mock())
-    monkeypatch.setattr(failover, "find_daemon", Mock())
-    return failover.find_daemon
+    monkeypatch.setattr(failover, "daemon_to_change", Mock())
+    return failover.daemon_to_change
 
 
 def master_with(*others: OtherDirector, version: str = "0.9.0") -> Mock:
@@ -251,8 +251,8 @@ def master_with(*others: OtherDirector, version: str = "0.9.0") -> Mock:
 
 @pytest.mark.parametrize("command", [failover.failover, failover.try_failover])
 @pytest.mark.parametrize("options", [{}, {"force": True}, {"drain": MINUTE}], ids=str)
-def test_failover_prints_the_differences_and_continues(command, options, find_daemon, capsys) -> None:
-    find_daemon.return_value = master_with(other_director("up drained", "up up up"))
+def test_failover_prints_the_differences_and_continues(command, options, daemon_to_change, capsys) -> None:
+    daemon_to_change.return_value = master_with(other_director("up drained", "up up up"))
     assert command("web", **options) == 0
     heading, drained, removed = capsys.readouterr().err.splitlines()
     assert f"warning: the configuration of {B} differs" in heading
@@ -260,13 +260,7 @@ def test_failover_prints_the_differences_and_continues(command, options, find_da
     assert removed.endswith("10.0.0.3:80 only there")
 
 
-def test_failover_does_not_warn_of_equal_pools(find_daemon, capsys) -> None:
-    find_daemon.return_value = master_with(other_director("up drained", "up drained"))
+def test_failover_does_not_warn_of_equal_pools(daemon_to_change, capsys) -> None:
+    daemon_to_change.return_value = master_with(other_director("up drained", "up drained"))
     assert failover.failover() == 0
     assert capsys.readouterr().err == ""
-
-
-@pytest.mark.parametrize(("version", "status"), [("0.1.0", 1), ("0.2.0", 1), ("0.10.0", 0), ("0.20.0", 0)])
-def test_only_the_first_two_versions_cannot_test_a_failover(version, status, find_daemon) -> None:
-    find_daemon.return_value = master_with(backup(), version=version)
-    assert failover.try_failover("web") == status

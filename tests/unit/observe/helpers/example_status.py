@@ -412,7 +412,7 @@ WORST = replace(
             WorkerSnapshot(role="checkers", pid=None, restarts=3, problem="killed by signal 9"),
         ),
         last_reload="2 instances changed, 1 real server added",
-        problems=("keepalived.conf:3:1: unknown keyword", "keepalived.conf:9:1: not active yet"),
+        problems=("keepalived.conf:3:1: unknown keyword",),
     ),
     vrrp=VrrpSnapshot(
         instances=(CONTESTED, BACKUP, FAULT), sync_groups=(GROUP,), trackers=TRACKERS, static=STATIC, devices=DEVICES

@@ -6,7 +6,14 @@ from dataclasses import replace
 from typing import Any
 
 from pyvrrp.core.notes import Histogram
-from pyvrrp.core.vrrp.snapshot import GatewaySnapshot, InstanceSnapshot, InstanceTracker, VrrpSnapshot
+from pyvrrp.core.vrrp.snapshot import (
+    DEVICE_FAULTS,
+    Cause,
+    GatewaySnapshot,
+    InstanceSnapshot,
+    InstanceTracker,
+    VrrpSnapshot,
+)
 from pyvrrp.exporters.web.prometheus import all_families, render
 from pyvrrp.observe.events import Event
 from pyvrrp.observe.status import ConflictSnapshot, Status
@@ -63,3 +70,11 @@ def of(*instances: InstanceSnapshot, **changes: Any) -> Status:
 def change(second: float, state: str, *causes: str, name: str = "web", names: tuple[str, ...] = ()) -> Event:
     at = EPOCH + round(second * SECOND)
     return Event(at=at, kind="state", subject=name, text=f"to {state}", causes=causes, state=state, names=names)
+
+
+def with_faults(instance: InstanceSnapshot, *, faults: tuple[str, ...], **changes: Any) -> InstanceSnapshot:
+    """The instance with these faults, and with the fields that a worker reports beside their texts."""
+    parts = [(Cause(fault.partition(": ")[0]), fault.partition(": ")[2]) for fault in faults]
+    devices = tuple(detail.partition(",")[0] for cause, detail in parts if cause in DEVICE_FAULTS)
+    causes = tuple(cause for cause, _ in parts)
+    return replace(instance, faults=faults, fault_causes=causes, lost_devices=devices, **changes)

@@ -86,17 +86,6 @@ def test_the_conditions_of_the_advice(more: str, text: str) -> None:
     assert text in notice.suggestion
 
 
-@pytest.mark.parametrize("winner", ["192.0.2.1", "192.0.2.11"])
-def test_the_texts_of_an_earlier_release_give_the_same_result(winner: str) -> None:
-    up, down = gap(1.5, 2, winner=winner)
-    detail = "the last one came 0.7 s before, from 192.0.2.1 (priority 150)"
-    old = [
-        replace(up, peer=None, silence=None, detail=detail),
-        replace(down, peer=None, detail=f"{winner}, priority 150"),
-    ]
-    assert notices(old + gap(2, 1)) == notices([up, down, *gap(2, 1)])
-
-
 def backup(text: str, master_interval: float, *transitions: Transition) -> Case:
     interval = round(master_interval * SECOND)
     snapshot = replace(BACKUP, name="VI_1", master_advert_int=interval, transitions=transitions)

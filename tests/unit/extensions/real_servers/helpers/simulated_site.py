@@ -212,7 +212,7 @@ class SimulatedSite:
         def find_daemon(
             *, socket: SimulatedSupervisor | None = None, path: SimulatedSupervisor | None = None, **_: object
         ) -> object:
-            status = SimpleNamespace(daemon=SimpleNamespace(version="99"), drain_orders=(), instances=())
+            status = SimpleNamespace(instances=())
             return SimpleNamespace(path=socket or path, status=status)
 
         monkeypatch.setattr(time, "monotonic", lambda: self._clock.now)
@@ -222,7 +222,7 @@ class SimulatedSite:
         monkeypatch.setattr(report, "monotonic", self.micros)
         monkeypatch.setattr(drain_cli, "call", call)
         monkeypatch.setattr(drain_cli, "find_daemon", find_daemon)
-        monkeypatch.setattr(drain_cli, "present_daemon", find_daemon)
+        monkeypatch.setattr(drain_cli, "daemon_to_change", find_daemon)
         monkeypatch.setattr(server_reader, "run_command", lambda one, *request: self._ask(one.command(*request)))
 
     def micros(self) -> int:
