@@ -80,8 +80,12 @@ def command_text(command: Command, read: Read) -> str:
 def with_called_scripts(command: Command, read: Read) -> str:
     """The `command_text`, followed by the texts of the scripts whose paths it has."""
     text = command_text(command, read)
-    paths = list(dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run|var|mnt|data)/[\w./-]+", text)))[
-        :_MAX_NESTED
-    ]
-    nested = (script for script in map(read, paths) if script and script.startswith("#!"))
-    return "\n".join([text, *nested])
+    return "\n".join([text, *(script for _, script in called_scripts(text, read))])
+
+
+def called_scripts(text: str, read: Read) -> Iterator[tuple[str, str]]:
+    """The path and the text of each script whose path is in this text."""
+    paths = dict.fromkeys(re.findall(r"/(?:etc|usr|opt|srv|root|home|tmp|run|var|mnt|data)/[\w./-]+", text))
+    for path in list(paths)[:_MAX_NESTED]:
+        if (script := read(path)) and script.startswith("#!"):
+            yield path, script

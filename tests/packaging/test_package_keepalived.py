@@ -17,9 +17,10 @@ from tests.releases import ROOT, unpack
 
 pytestmark = [pytest.mark.root, pytest.mark.keepalived, pytest.mark.release, pytest.mark.timeout(1200)]
 
-SECTION = (ROOT / "docs/replace-keepalived.md").read_text().partition("## Under the name keepalived")[2]
-TAKE_NAME, GIVE_NAME_BACK = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[:2]
-(REPAIR,) = re.findall(r"```sh\n(.*?)```", (ROOT / "docs/reference/name-keepalived.md").read_text(), re.DOTALL)
+SECTION = (ROOT / "docs/replace-keepalived.md").read_text().partition("\n## Replace\n")[2]
+TAKE_NAME = re.findall(r"```sh\n(.*?)```", SECTION, re.DOTALL)[0]
+NAME_PAGE = (ROOT / "docs/reference/name-keepalived.md").read_text()
+REPAIR, GIVE_NAME_BACK = re.findall(r"```sh\n(.*?)```", NAME_PAGE, re.DOTALL)
 WITHOUT_DIVERSIONS = "cedd08d5"
 DPKG = "dpkg --force-unsafe-io"
 # The installed package as a file, an upgrade of it that changes the init script, and a package that depends on it.
@@ -98,7 +99,7 @@ def test_from_a_running_keepalived_through_the_life_of_its_package_and_back(dire
     director("systemctl daemon-reload; systemctl start user")
     director("systemd-run --unit watch -p StandardOutput=truncate:/run/watched ip monitor address")
     said = director(TAKE_NAME)
-    assert "names Ansible" in said
+    assert "names Ansible" not in said
     assert re.findall(r"systemctl [\w -]*\w", said) == ["systemctl daemon-reload", "systemctl restart keepalived"]
     assert running_program(director) == "pyvrrpd"
     assert len(re.findall(f"Deleted .* {VIP}/", director("cat /run/watched"))) == 1

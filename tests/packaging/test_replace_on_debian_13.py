@@ -33,15 +33,16 @@ FILE = """vrrp_instance web {{
 """
 
 
-def blocks(heading: str) -> list[str]:
+def blocks(heading: str, page: str = PAGE) -> list[str]:
     """The commands of a section, without those of its subsections."""
-    section = re.split(r"\n##+ ", PAGE.partition(f"\n## {heading}\n")[2])[0]
+    section = re.split(r"\n##+ ", page.partition(f"\n## {heading}\n")[2])[0]
     return re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
 
 
 (CHECK,) = blocks("Before")
-REPLACE, TEST_FAILOVER = blocks("Replace")
-TAKE_NAME, GIVE_NAME_BACK = blocks("Under the name keepalived")
+TAKE_NAME, TEST_FAILOVER = blocks("Replace")
+(REPLACE,) = blocks("Without the name keepalived")
+(GIVE_NAME_BACK,) = blocks("Give the name back", (ROOT / "docs/reference/name-keepalived.md").read_text())
 COPY, TEST_COPY, STOP_BACKUP, RELOAD_MASTER, START_BACKUP, SWITCH_MASTER = blocks("Go back")
 
 

@@ -129,6 +129,7 @@ def check_director(
     netns: str | None,
     ports: Sequence[Port] = (),
     before_start: bool = False,
+    as_keepalived: bool = False,
     socket: str | None = None,
 ) -> int:
     """Check this machine against a configuration. Returns the exit status.
@@ -136,6 +137,7 @@ def check_director(
     `listen`: how long to wait for advertisements, in seconds; None: 2.5 advertisement intervals, at most ten seconds.
     `ports`: test these ports of the VIPs, instead of those that are found.
     `before_start`: leave out the state of the daemon, because the caller will start or reload it.
+    `as_keepalived`: the caller will also give pyvrrpd the name keepalived.
     `socket`: the control socket of the daemon; None: the daemon in the network namespace.
     """
     source = expand_pattern(path, config_id)
@@ -159,6 +161,9 @@ def check_director(
         host = replace(gather(), saved_sysctls=None if place or runs_in_image() else Managers().saved_sysctls)
         case = replace(read_case(path, source, loaded, entered=True), host=host, status=status, plan=plan)
         case.before_start = before_start
+        if as_keepalived:
+            case.host = replace(case.host, has_name_keepalived=True)
+            case.programs = replace(case.programs, unlike_keepalived=())
         return _examine_director(case, listen, ports, json_output)
 
     goal, footer = _served(loaded.config), _START_ANYWAY if before_start else ""

@@ -70,12 +70,12 @@ def _tracked_gateways(case: Case) -> Iterator[ConfigProblem]:
 
 
 def _scripts(case: Case) -> Iterator[ConfigProblem]:
-    """The text of a script does not show which of its commands run. So `doctor` prints these warnings as notices."""
+    """The text of a script does not show which of its commands run. So `doctor` prints most warnings as notices."""
     if case.loaded.scripts:
         from pyvrrp.tools.diagnosis import scripts, written_checks
 
+        yield from scripts.other_names(case)
         examinations = (
-            scripts.other_names,
             scripts.foreign_changes,
             scripts.private_interpreters,
             scripts.ambiguous_escapes,

@@ -98,9 +98,6 @@ def automation(case: Case) -> Iterator[ConfigProblem]:
             effect = f"if {tool} manages this machine and starts the service keepalived, that stops pyvrrpd"
             command = "pyvrrp install --as-keepalived --yes && systemctl daemon-reload"
             hint = "then restart the service, on the backup first. Ignore this if no tool starts keepalived"
-            if case.before_start:  # the next command may take the name
-                command = ""
-                hint = "ignore this if you are taking that name now. Otherwise run pyvrrp doctor after the start"
             yield finding("automation", message, effect, command, Severity.NOTICE, hint)
             return
 

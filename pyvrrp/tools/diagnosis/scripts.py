@@ -17,7 +17,7 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.model.lvs import ServiceKey
 from pyvrrp.model.scripts import VrrpScript
 from pyvrrp.model.tracked import Tracker
-from pyvrrp.site.script_texts import SHELLS, command_text, texts_of, without_comments
+from pyvrrp.site.script_texts import SHELLS, called_scripts, command_text, texts_of, without_comments
 from pyvrrp.terminal import printable
 from pyvrrp.time_units import format_seconds, seconds
 from pyvrrp.tools.diagnosis.case import Case
@@ -33,6 +33,13 @@ _BY_NAME: Final = {
     "init": r"/etc/(?:rc\.d/)?init\.d/keepalived\b",
 }
 """Commands that look for, stop or restart a process or unit named keepalived."""
+_ENDS: Final = (
+    r"\b(?:killall|pkill|kill)\b(?! +(?:-s *|--signal[ =]|-)(?:0|1|(?:SIG)?(?:HUP|USR[12]))\b)"
+    r"|\b(?:stop|start|restart|condrestart|force-reload)\b|--now\b"
+)
+"""A signal or an action that ends the daemon. A start of keepalived.service stops pyvrrp.service."""
+_ONLY_PRINTED: Final = r"\b(?:echo|printf|logger)\b[^;&|`(]*$"
+"""The text before a command that is only a part of a message."""
 _IPVSADM: Final = (
     r"\bipvsadm\s(?:[^;&|#\n]*\s)??"
     r"(?:-(?P<letter>[aedADECR])\w*|--(?P<word>(?:add|edit|delete)-(?:server|service)|clear|restore))(?![\w-])"
@@ -62,19 +69,79 @@ _Filter: TypeAlias = Callable[[re.Match[str]], bool]
 
 
 def other_names(case: Case) -> Iterator[ConfigProblem]:
-    """Scripts that use the name keepalived for a daemon with another name."""
+    """Scripts that use the name keepalived for a daemon with another name.
+
+    That is a problem for `doctor` if a failover can depend on it: the script ends the daemon, or it is a check.
+    """
     missing = "|".join(rf"{re.escape(path)}\b" for path in case.programs.missing_init_scripts) or _NOTHING
-    patterns = [f"(?!{missing})(?:{_BY_NAME[kind]})" for kind in case.programs.unlike_keepalived]
-    for use, command, _ in _commands(case, "|".join(patterns) or _NOTHING):
-        message = f"{command} does not find pyvrrp, which runs under another name"
-        effect, fix = "the script cannot look for, stop or restart the daemon", "pyvrrp install --as-keepalived --yes"
-        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
+    by_name = "|".join(f"(?!{missing})(?:{_BY_NAME[kind]})" for kind in case.programs.unlike_keepalived) or _NOTHING
+    for use in case.loaded.scripts:
+        for path, text in _with_called_scripts(case, use.command.words):
+            if (found := _find_name(text, by_name)) is not None:
+                line, match, ends = found
+                message = (
+                    f"{_quote_command(use, path, line, match)} does not find pyvrrp, which runs under another name"
+                )
+                effect = "the script cannot look for, stop or restart the daemon"
+                is_check = use.kind in (ScriptKind.TRACK, ScriptKind.CHECK) and not _is_printed(match)
+                is_minor = not (ends or is_check) or _knows_pyvrrp(text)
+                fix = "pyvrrp install --as-keepalived --yes"
+                yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
     for use, command, match in _commands(case, missing):
-        message, effect = f"{command} does not exist on this machine", "the script cannot stop or restart the daemon"
-        if case.programs.read(match[0]) is not None:
-            message = f"{command} does not find pyvrrp"
+        exists = case.programs.read(match[0]) is not None  # otherwise it did not work with keepalived either
+        message = f"{command} does not find pyvrrp" if exists else f"{command} does not exist on this machine"
+        effect = "the script cannot stop or restart the daemon"
         fix = "use systemctl in the script, such as `systemctl stop pyvrrp`"
-        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix)
+        is_minor = not (exists and _has_ending_action(match))
+        yield ConfigProblem(use.span, Severity.WARNING, message, effect, fix, minor=is_minor)
+
+
+def _with_called_scripts(case: Case, words: tuple[str, ...]) -> Iterator[tuple[str, str]]:
+    """Like `texts_of`, but also the scripts that these call. Variables are replaced by their values."""
+    texts = list(texts_of(words, case.programs.read))
+    for path, text in texts:
+        yield path, _expanded(text, words[words.index(path) + 1 :] if path else ())
+    seen = {path for path, _ in texts}
+    for path, text in called_scripts("\n".join(without_comments(text) for _, text in texts), case.programs.read):
+        if path not in seen and re.fullmatch(_BY_NAME["init"], path) is None:
+            yield path, _expanded(text, ())
+
+
+@cache
+def _expanded(text: str, arguments: tuple[str, ...]) -> str:
+    """The script with the values of its variables. Its lines keep their numbers."""
+    return with_values(text.replace("\\\n", "\n"), arguments)
+
+
+@cache
+def _find_name(text: str, pattern: str) -> tuple[int, re.Match[str], bool] | None:
+    """The line and the text of a command with the name, and whether it ends the daemon. Such a one is preferred."""
+    kills = re.search(rf"(?=\bkill\b)(?:{_ENDS})", without_comments(text)) is not None
+    if ending := _find(text, pattern, _has_ending_action) or (kills and _find(text, pattern, _finds_processes)):
+        return *ending, True
+    found = _find(text, pattern, lambda match: not _is_printed(match)) or _find(text, pattern)
+    return None if found is None else (*found, False)
+
+
+def _has_ending_action(match: re.Match[str]) -> bool:
+    command = re.split(r"[;&|#]", match.string[match.start() :])[0]
+    return not _is_printed(match) and re.search(_ENDS, command) is not None
+
+
+def _finds_processes(match: re.Match[str]) -> bool:
+    """Whether the command prints process IDs, which the script can pass to `kill`."""
+    return not _is_printed(match) and re.match(r"pidof|pgrep|ps\b", match[0]) is not None
+
+
+def _is_printed(match: re.Match[str]) -> bool:
+    return re.search(_ONLY_PRINTED, match.string[: match.start()]) is not None
+
+
+@cache
+def _knows_pyvrrp(text: str) -> bool:
+    """Whether the script is written for both daemons."""
+    pattern = r"\b(?:killall|pkill|pidof|pgrep|systemctl|service)\b[^;&|#\n]*\bpyvrrpd?\b"
+    return re.search(pattern, without_comments(text)) is not None
 
 
 def _own_services(case: Case) -> Iterator[ServiceKey]:
@@ -145,8 +212,12 @@ def _commands(
         for name, text in texts_of(use.command.words, case.programs.read):
             if (found := _find(text, pattern, is_wanted)) is not None:
                 line, match = found
-                place = f"{name}, line {line}:" if name else "the command"
-                yield use, f"{use.user}: {place} `{' '.join(match[0].split())}`", match
+                yield use, _quote_command(use, name, line, match), match
+
+
+def _quote_command(use: ScriptUse, path: str, line: int, match: re.Match[str]) -> str:
+    place = f"{path}, line {line}:" if path else "the command"
+    return f"{use.user}: {place} `{' '.join(match[0].split())}`"
 
 
 def useless_scripts(case: Case) -> Iterator[ConfigProblem]:

@@ -41,6 +41,17 @@ def test_without_nft_and_iptables_the_kernel_says_whether_it_has_rules(
         gather._firewall()
 
 
+def test_a_script_that_ends_keepalived_stops_a_start_without_that_name(lab: Lab, tmp_path: Path) -> None:
+    path = conf(tmp_path, instance(more="notify_fault \"/bin/sh -c 'pkill keepalived'\""))
+
+    def severities(*options: str) -> list[str]:
+        found = doctor(lab.hosts["d1"], path, "--listen", "0", "--before-start", *options)
+        return [finding["severity"] for finding in found if "does not find pyvrrp" in finding["message"]]
+
+    assert severities() == ["problem"]
+    assert severities("--as-keepalived") == []
+
+
 def test_two_masters_and_the_firewall_between_them(lab: Lab, tmp_path: Path) -> None:
     blocked, other = lab.hosts["d2"], lab.hosts["d1"]
     blocked.run("nft", NFT)

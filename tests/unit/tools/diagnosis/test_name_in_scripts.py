@@ -1,0 +1,71 @@
+"""Without the name keepalived, a script that needs it for a failover stops the start."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from pyvrrp.errors import Severity
+from pyvrrp.tools.diagnosis import doctor
+from pyvrrp.tools.diagnosis.case import Programs
+from tests.unit.tools.diagnosis.helpers.examined import case_of
+from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
+
+CHECK = "vrrp_script chk {\nscript /bin/site\n}\n" + web(more="track_script {\nchk\n}")
+NOTIFY = web(more="notify_fault /bin/site")
+ENDING = [
+    "killall keepalived",
+    "/usr/bin/pkill -9 keepalived",
+    "kill $(pidof keepalived)",
+    'pid=$(pgrep -o keepalived)\nkill -TERM "$pid"',
+    "ps -ef | grep keepalived | awk '{print $2}' | xargs kill",
+    "systemctl status keepalived\nsystemctl restart keepalived.service",
+    "logger down && systemctl disable --now keepalived",
+    "systemctl start keepalived",
+    "service keepalived stop",
+    "/etc/init.d/keepalived restart",
+    "NAME=keepalived\nsystemctl stop $NAME",
+    "/etc/keepalived/give-up.sh",
+]
+
+
+def severities(conf: str, script: str, unlike: tuple[str, ...] = ("process", "unit", "init")) -> list[Severity]:
+    files = {"/bin/site": f"#!/bin/sh\n{script}\n", "/etc/keepalived/give-up.sh": "#!/bin/sh\nkillall keepalived\n"}
+    case = case_of(conf, HOST, Programs(read=files.get, unlike_keepalived=unlike))
+    return [found.severity for found in doctor._of_file(case) if "does not find pyvrrp" in found.message]
+
+
+@pytest.mark.parametrize("conf", [CHECK, NOTIFY], ids=["check", "notify"])
+@pytest.mark.parametrize("script", ENDING)
+def test_a_script_that_ends_keepalived_needs_the_name(conf: str, script: str) -> None:
+    assert severities(conf, script) == [Severity.WARNING]
+    assert severities(conf, script, unlike=()) == []
+
+
+@pytest.mark.parametrize(
+    "script",
+    [
+        'echo "$3 $(pidof keepalived)" >>/run/states',
+        "systemctl status keepalived >>/run/states",
+        "killall -0 keepalived && systemctl restart nginx",
+        "pkill -USR1 keepalived",
+    ],
+)
+def test_only_a_check_depends_on_finding_keepalived(script: str) -> None:
+    assert severities(NOTIFY, script) == [Severity.NOTICE]
+    assert severities(CHECK, script) == [Severity.WARNING]
+
+
+@pytest.mark.parametrize("conf", [CHECK, NOTIFY], ids=["check", "notify"])
+@pytest.mark.parametrize("script", ['logger "run systemctl restart keepalived"', "pkill pyvrrpd || pkill keepalived"])
+def test_a_message_or_a_script_for_both_daemons_stops_no_start(conf: str, script: str) -> None:
+    assert severities(conf, script) == [Severity.NOTICE]
+
+
+@pytest.mark.parametrize("page", ["replace-keepalived.md", "databases.md"])
+def test_the_steps_of_the_manual_take_the_name(page: str) -> None:
+    text = (Path(__file__).parents[4] / "docs" / page).read_text().partition("\n## Replace")[2]
+    first = re.findall(r"```sh\n(.*?)```", text, re.DOTALL)[0].strip()
+    assert first.startswith("pyvrrp doctor --before-start --as-keepalived && pyvrrp install --as-keepalived --yes &&")
