@@ -16,6 +16,7 @@ from pyvrrp.model.config import Config
 from pyvrrp.model.scripts import Command
 
 if TYPE_CHECKING:
+    from pyvrrp.config.language.source import Source
     from pyvrrp.config.scripts import ScriptUse
     from pyvrrp.config.vrrp.authentication import KeyFile
 
@@ -55,6 +56,8 @@ class Loaded:
     idle_scripts: tuple[ScriptUse, ...] = ()
     """The scripts that read a FIFO for which nothing has events. keepalived does not check their files, but a
     worker without work starts them. They are not in `scripts`."""
+    source: Source | None = None
+    """The text, only while a reload looks for what its errors would remove."""
 
     @property
     def fatal(self) -> tuple[ConfigProblem, ...]:

@@ -100,7 +100,10 @@ def read(options: Options, memory: ReloadCache | None = None, files: Files | Non
         )
         if memory is not None and memory.lines and len(source.lines) > memory.lines + _MORE_LINES:
             try_to_load(source)
+        is_reload = memory is not None and memory.loaded is not None
         loaded = load(source, memory)
+        if is_reload and any(problem.severity is Severity.ERROR for problem in loaded.problems):
+            loaded = replace(loaded, source=source)
         del source
         garbage.freeze()  # the configuration has no cycles, and looking for them would take as long as reading it
     return loaded

@@ -197,7 +197,7 @@ class RunningConfig:
             places = _without_written_files(places)
         with reading_marker(places, self._pid_file):
             new = self._read(substitute)
-        reason = reload_refusal(new, self.active) or self._cannot_change(new)
+        reason = reload_refusal(new, self.active) or self._cannot_change(new) or self._removed_by_errors(new)
         if reason is None and places is not None:
             reason = refused_by_check(places, new.problems, (text for _, text in log_lines(new.problems)))
         return new, reason
@@ -205,6 +205,13 @@ class RunningConfig:
     def _cannot_change(self, new: Loaded) -> str | None:
         changed = needs_restart(self.config, new.config)
         return f"a reload cannot change {', '.join(changed)}: stop and start the daemon" if changed else None
+
+    def _removed_by_errors(self, new: Loaded) -> str | None:
+        if new.source is None:
+            return None
+        from pyvrrp.supervision.reload.dropped import reload_refusal_for_removals
+
+        return reload_refusal_for_removals(self._loaded, new)
 
     # Reload
 
@@ -300,21 +307,22 @@ class RunningConfig:
 
     def _apply_reload(self, new: Loaded) -> None:
         self.write_init_files(new.config, at_start=False)
-        self._use(new, partial(self._reload_applied, self._loaded))
+        self._use(replace(new, source=None), partial(self._reload_applied, self._loaded, new))
 
-    def _reload_applied(self, before: Loaded, result: Result) -> None:
+    def _reload_applied(self, before: Loaded, new: Loaded, result: Result) -> None:
         if self._loaded.config != before.config:
             self._before_reload = before
-        self._note_dropped(before)
+        if result.applied:
+            self._note_dropped(before, new)
         self._reload_done(result)
 
-    def _note_dropped(self, before: Loaded) -> None:
-        """Tell the status which VIPs and virtual servers are missing because of errors."""
-        if self._loaded.problems or self._status.dropped:
+    def _note_dropped(self, before: Loaded, new: Loaded) -> None:
+        """Tell the status which virtual servers are missing because of errors."""
+        if new.source is not None or self._status.dropped:
             with suppress(MemoryError):  # the reload must end
                 from pyvrrp.supervision.reload.dropped import dropped_after_reload
 
-                self._status.dropped = dropped_after_reload(self._status.dropped, before, self._loaded)
+                self._status.dropped = dropped_after_reload(self._status.dropped, before, new)
 
     def write_init_files(self, config: Config, *, at_start: bool) -> None:
         if any(file.init_file for file in config.track_files):
@@ -380,7 +388,7 @@ class RunningConfig:
         await self._end_readers(previous.config)
         result = await self._change_when_idle(lambda loaded: previous)
         if result.applied:
-            self._note_dropped(previous)
+            self._note_dropped(previous, previous)
             self._report("undone by pyvrrp reload --previous", Level.NOTICE)
         else:
             self._before_reload = previous

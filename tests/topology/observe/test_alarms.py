@@ -99,6 +99,7 @@ alive
 READER_ON_REPLICA = do.until_metric("b", 'keepalived_vrrp_state{iname="reader', 2)
 DROP_VRRP = do.firewall("a b", "ip protocol 112 drop")
 TYPO = ("virtual_ipaddress ", "virtual_ipadress ")
+EMPTY_POOL = (r"(?s)\n    real_server.*\n    \}", "")
 DRAIN = on("a", "pyvrrp drain 10.0.0.21")
 BFD = f"bfd_instance router {{\nneighbor_ip {CLIENT}\n}}\nvrrp_instance"
 ROUTE = "state BACKUP\nvirtual_routes {\n198.51.100.0/24 via 203.0.113.1\n}"
@@ -230,16 +231,15 @@ TABLE = [
     Row("refused reload", SERVICE, [reload("a", r"(?s).+", "")],
         "all", "DirectorReloadFailed", "", "10"),
     Row("typo on both", SCRIPT, [reload("ba", *TYPO)],
-        "none", "ConfigErrorRemovedAddress!", "no-master", "21", ci=True),
+        "all", "DirectorReloadFailed", "", "11", ci=True),
     Row("typo on backup", SCRIPT, [reload("b", "vrrp_instance", "vrrp_instanse")],
-        "all", "ConfigErrorRemovedAddress", "", "02", unknown=NO_DAEMON),
-    Row("typo undone", INIT,
-        [reload("ba", "vrrp_instance", "vrrp_instanse"), hold(5), on("a b", "pyvrrp reload --previous")],
+        "all", "DirectorReloadFailed", "", "01"),
+    Row("emptied pool undone", POOL, [reload("ba", *EMPTY_POOL), hold(5), on("a b", "pyvrrp reload --previous")],
         "all", "", "", "00", earlier="ConfigErrorRemovedAddress!"),
-    Row("typo outlasts a restart", SCRIPT,
-        [reload("ba", *TYPO), hold(5), on("b a", STOP), do.start("a"), do.start("b")],
-        "none", "ConfigErrorRemovedAddress!", "no-master", "00", minutes=90,
-        unknown="a new daemon cannot know that the file had this VIP"),
+    Row("emptied pool", POOL, [reload("ba", *EMPTY_POOL)],
+        "none", "ConfigErrorRemovedAddress!", "no-master", "21"),
+    Row("emptied pool on backup", POOL, [reload("b", *EMPTY_POOL)],
+        "all", "ConfigErrorRemovedAddress", "", "01"),
     Row("VIP deleted on master", TWO_VIPS, [reload("a", f"{VIP}/24", "")],
         "none", "VrrpNoMaster!", "no-master", "01",
         unknown="the plugin cannot know whether this VIP is new, or has had clients"),

@@ -102,6 +102,21 @@ def test_plan_reload_previous_and_refusal(lab: Lab) -> None:
     assert json.loads(reload(lab, "--json", status=1))["applied"] is False
 
 
+def test_a_typo_removes_no_vip_but_a_deleted_line_does(lab: Lab) -> None:
+    lab.start("d1", OURS, instance(vips=(f"{VIP}/24", f"{OTHER}/24")))
+    lab.until_master("d1")
+    lab.daemons["d1"].reload(instance(vips=(f"{VIP}/24", "192.0.2,101/24")))
+    lab.until_logged("d1", f"Reload refused: a new error would remove VIP {OTHER}")
+    for arguments in (["--plan"], []):
+        assert "`192.0.2,101/24` is not an IP address" in reload(lab, *arguments, status=1)
+    assert lab.hosts["d1"].holds(OTHER)
+
+    write(lab, instance(more="keyword_of_a_later_release 5"))
+    reload(lab)
+    assert not lab.hosts["d1"].holds(OTHER)
+    assert not api.status(socket=lab.daemons["d1"].socket).daemon.dropped, "nobody is paged for that"
+
+
 def test_a_reload_waits_for_a_daemon_that_gets_no_cpu(lab: Lab) -> None:
     """`systemctl reload` runs this command. With keepalived it sends SIGHUP, which a busy daemon does not lose."""
     lab.start("d1", OURS, instance())
