@@ -22,21 +22,29 @@ from pyvrrp.model.scripts import Command, ScriptRules, VrrpScript
 from pyvrrp.model.tracked import Tracker
 from pyvrrp.sentences import listing
 from pyvrrp.terminal import printable
+from pyvrrp.tools.database_checks import (
+    OFFLINE,
+    PATRONI,
+    PATRONI_CERTIFICATE,
+    PATRONI_WITH_TLS,
+    REJECTS_CONNECTIONS,
+    ConfiguredCheck,
+    Result,
+)
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.evidence import trackers_succeed
 from pyvrrp.tools.diagnosis.facts import NEEDS_ROOT, Unread
 from pyvrrp.tools.diagnosis.finding import edit, finding, unchecked
-from pyvrrp.tools.diagnosis.written_checks import CHECK, listeners_of, written_checks
-from pyvrrp.tools.write_checks import PATRONI, PATRONI_WITH_TLS, Result, WrittenCheck
+from pyvrrp.tools.diagnosis.written_checks import CHECK, listeners_of, tracked_checks
 
 _SERVICE_ENVIRONMENT: Final = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
 """Under systemd, the daemon has neither the home directory nor the variables of the operator's shell."""
 _TIMEOUT_SECONDS: Final = 10
-_LOGIN_REFUSED: Final = r"(?i)NOAUTH|WRONGPASS|access denied|password|authentication"
-_SERVES_NOBODY: Final = r"database system is|ERROR 3032|BUSY"
+_LOGIN_REFUSED: Final = r"(?i)NOAUTH|WRONGPASS|ERROR (?:1045|1698)|password|authentication"
+_SERVES_NOBODY: Final = rf"{REJECTS_CONNECTIONS}$|database system is|ERROR 3032|{OFFLINE}|BUSY"
 """The database listens, but PostgreSQL starts or stops, MySQL is in offline_mode, or a script of Redis hangs."""
 _KEEPS_VIP: Final = "a master keeps the VIP even if its database becomes read-only, and a backup cannot get the VIP"
-_IS_FULL: Final = r"(?i)too many (?:connections|clients)|max number of clients|connection slots are reserved"
+_IS_FULL: Final = r"(?i)ERROR 1040|too many (?:connections|clients)|max number of clients|connection slots are reserved"
 
 
 class Outcome(NamedTuple):
@@ -79,18 +87,18 @@ def run_as_daemon(command: Command, rules: ScriptRules | None) -> Outcome:
 
 def database_logins(case: Case, run: Run = run_as_daemon) -> Iterator[ConfigProblem]:
     """Finds checks that cannot ask their database, and databases that are down."""
-    for script, written in written_checks(case):
-        yield from _missing_programs(case, script, written)
-        if written.client is not None and case.host.is_root:
+    for script, configured in tracked_checks(case):
+        yield from _missing_programs(case, script, configured)
+        if configured.client is not None and case.host.is_root:
             # Without the VIP in its text, the exit status tells on the master too that the check cannot ask.
-            words = ("/bin/sh", "-c", written.check.shell_text(written.client))
+            words = ("/bin/sh", "-c", configured.check.shell_text(configured.client))
             outcome = run(replace(script.script, words=words), case.config.global_defs.scripts)
-            yield from _judge(case, script, written, outcome)
+            yield from _judge(case, script, configured, outcome)
             continue
         last_run = _last_run(case, script)
-        if written.vip is not None and last_run is not None and last_run.exit_status == 0 and last_run.stderr:
+        if configured.vip is not None and last_run is not None and last_run.exit_status == 0 and last_run.stderr:
             yield _succeeds_with_message(script, last_run.stderr)
-        if written.client is not None:
+        if configured.client is not None:
             unread = Unread(f"the result of vrrp_script {script.name}", NEEDS_ROOT, "")
             yield from unchecked([unread], f"pyvrrp doctor {quote(case.file)}")
         elif case.before_start:
@@ -99,7 +107,7 @@ def database_logins(case: Case, run: Run = run_as_daemon) -> Iterator[ConfigProb
 
 def checks_without_replica(case: Case) -> set[str]:
     """The names of the checks of `pyvrrp init` whose last run in the daemon has not found a working replica."""
-    last_runs = {script.name: _last_run(case, script) for script, _ in written_checks(case)}
+    last_runs = {script.name: _last_run(case, script) for script, _ in tracked_checks(case)}
     return {name for name, run in last_runs.items() if run is None or run.exit_status != Result.READ_ONLY}
 
 
@@ -123,11 +131,11 @@ def _has_program(case: Case, name: str) -> bool:
     return any(case.programs.find(f"{directory}/{name}") for directory in _SERVICE_ENVIRONMENT["PATH"].split(":"))
 
 
-def _missing_programs(case: Case, script: VrrpScript, written: WrittenCheck) -> Iterator[ConfigProblem]:
+def _missing_programs(case: Case, script: VrrpScript, configured: ConfiguredCheck) -> Iterator[ConfigProblem]:
     """Without iproute2, a check still tells a primary from a replica."""
-    if written.vip is not None:
+    if configured.vip is not None:
         program, effect = "ip", "a full database or a changed password takes the VIP away"
-    elif written.check.database == PATRONI.database:
+    elif configured.check.database == PATRONI.database:
         program, effect = "ss", "it finds the API of Patroni only on localhost"
     else:
         return
@@ -150,14 +158,14 @@ def _changed(script: VrrpScript) -> ConfigProblem:
     return finding(CHECK, message, effect, f"pyvrrp show {quote(script.name)}", Severity.NOTICE, hint)
 
 
-def _judge(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> Iterator[ConfigProblem]:
-    check = written.check
+def _judge(case: Case, script: VrrpScript, configured: ConfiguredCheck, outcome: Outcome) -> Iterator[ConfigProblem]:
+    check = configured.check
     if outcome.status == Result.WRITABLE:
         return
     serves_nobody = re.search(_SERVES_NOBODY, outcome.message) or not listeners_of(case, check)
     is_down = outcome.status == Result.DOWN and serves_nobody
     if outcome.status != Result.READ_ONLY and not is_down:
-        yield _cannot_ask(case, script, written, outcome)
+        yield _cannot_ask(case, script, configured, outcome)
     elif is_down and not case.before_start:
         yield finding(
             "service-down", outcome.message, "this director cannot serve clients", hint=f"start {check.database}"
@@ -173,13 +181,13 @@ def _judge(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outco
         yield finding("tracker", outcome.message, effect, severity=Severity.NOTICE, hint=hint)
 
 
-def _cannot_ask(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> ConfigProblem:
-    name = written.check.database
+def _cannot_ask(case: Case, script: VrrpScript, configured: ConfiguredCheck, outcome: Outcome) -> ConfigProblem:
+    name = configured.check.database
     reason = outcome.message.removeprefix(f"cannot ask {name}: ").removeprefix(f"{name} is down: ")
     effect = "this director never gets the VIP, even if its database accepts writes"
-    if outcome.status == Result.CANNOT_ASK and written.vip is not None:
+    if outcome.status == Result.CANNOT_ASK and configured.vip is not None:
         effect = _KEEPS_VIP
-    hint, command = _cure(case, script, written, outcome)
+    hint, command = _cure(case, script, configured, outcome)
     return finding(
         CHECK,
         f"vrrp_script {script.name} cannot ask {name} ({reason})",
@@ -190,10 +198,10 @@ def _cannot_ask(case: Case, script: VrrpScript, written: WrittenCheck, outcome: 
     )
 
 
-def _cure(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcome) -> tuple[str, str]:
+def _cure(case: Case, script: VrrpScript, configured: ConfiguredCheck, outcome: Outcome) -> tuple[str, str]:
     """The hint and the command for a check that cannot ask. The words of the client only choose the hint."""
-    check, name = written.check, written.check.database
-    client = (written.client or "").partition(" ")[0]
+    check, name = configured.check, configured.check.database
+    client = (configured.client or "").partition(" ")[0]
     is_patroni = name == PATRONI.database
     edit_check = edit(case.file, case.block("vrrp_script", script.name).line.number)
     if outcome.status == Result.DOWN:
@@ -202,14 +210,24 @@ def _cure(case: Case, script: VrrpScript, written: WrittenCheck, outcome: Outcom
     if re.search(rf"{client}: (?:command )?not found", outcome.message):
         return f"install the program {client} on each director, in /usr/bin or /usr/local/bin", ""
     if is_patroni:
-        hint = f"check that the API of Patroni answers on port {check.port}"
-        return f"{hint}. If it uses TLS, write `{PATRONI_WITH_TLS}` in place of `curl`", edit_check
+        return _cure_for_patroni(configured), edit_check
     if re.search(_IS_FULL, outcome.message):
         return f"{name} has no free connection. End idle sessions, or raise its limit", ""
     if re.search(_LOGIN_REFUSED, outcome.message):
         hint = f"on each director, let the check read the password from this file. Write {check.password_format}"
         return hint, _edit_secret(check.password_file, script.script.user or "root")
     return f"correct this in {name}, or write the options that `{client}` needs after its name", edit_check
+
+
+def _cure_for_patroni(configured: ConfiguredCheck) -> str:
+    """The options of the check choose the hint, because curl has several messages for a refused certificate."""
+    options = (configured.client or "").split()
+    hint = f"check that the API of Patroni answers on port {configured.check.port}"
+    if "https" not in options:
+        return f"{hint}. If it uses TLS, write `{PATRONI_WITH_TLS}` in place of `curl`"
+    if "--cert" not in options:
+        return f"{hint}. If it demands a client certificate (verify_client: required), {PATRONI_CERTIFICATE}"
+    return f"{hint}, that it trusts the client certificate, and that the `user` of the check can read both files"
 
 
 def _edit_secret(path: str, owner: str) -> str:

@@ -24,10 +24,20 @@ from pyvrrp.kernel.process_namespaces import is_in_other_container, sees_only_ow
 from pyvrrp.net import Address
 from pyvrrp.site import programs
 from pyvrrp.site.programs import Kind, Program
+from pyvrrp.tools.database_checks import (
+    BY_DATABASE,
+    MARIADB,
+    MYSQL,
+    PAGE,
+    PATRONI,
+    PATRONI_CERTIFICATE,
+    PATRONI_WITH_TLS,
+    DatabaseCheck,
+    Result,
+)
 from pyvrrp.tools.diagnosis.tracked_containers import RECIPE
 from pyvrrp.tools.distribution import this_distribution
-from pyvrrp.tools.init.patroni import read_api
-from pyvrrp.tools.write_checks import BY_DATABASE, MARIADB, MYSQL, PAGE, PATRONI, PATRONI_WITH_TLS, Result, WriteCheck
+from pyvrrp.tools.init.patroni import Patroni, find_manager, find_unit
 
 PROCESSES: Final = {
     name: program.processes for program in programs.PROGRAMS if not program.prefers_unit for name in program.names
@@ -50,12 +60,14 @@ class LocalService:
     name: str
     """Its name for `systemctl` and `service`."""
     process: str | None
-    """The tracked process. None: the unit is tracked, or `write_check`."""
+    """The tracked process. None: the unit is tracked, or `database_check`."""
     warnings: tuple[str, ...] = ()
     is_in_container: bool = False
     """A container engine runs it, so `systemctl enable` would fail, or start a second copy."""
-    write_check: WriteCheck | None = None
+    database_check: DatabaseCheck | None = None
     """For a database. It also fails if the database is down, so the process need not be tracked."""
+    client: str = ""
+    """The program that this check runs, with its options."""
 
     @property
     def program(self) -> Program:
@@ -67,21 +79,21 @@ class LocalService:
 
     @property
     def kind(self) -> str:
-        if self.write_check is not None:
+        if self.database_check is not None:
             return "script"
         return "unit" if self.process is None else "process"
 
     @property
     def tracker(self) -> str:
         """The name of the block. It stands alone on a line, where `include` would be a directive."""
-        if self.write_check is not None:
+        if self.database_check is not None:
             return f"{self.name}_accepts_writes"
         return f"chk_{self.name}" if self.name.startswith("include") else self.name
 
     def lines(self, vip: Address) -> list[tuple[str, str]]:
         """The block that defines the tracker: each line with its comment."""
-        if self.write_check is not None:
-            return self._script_lines(self.write_check, vip)
+        if self.database_check is not None:
+            return self._script_lines(self.database_check, vip)
         body = [(f"    unit {self.name}.service", "a reload or a quick restart moves nothing")]
         if self.process is not None:
             body = [
@@ -91,8 +103,8 @@ class LocalService:
             ]
         return [(f"vrrp_track_{self.kind} {self.tracker} {{", ""), *body, ("}", ""), ("", "")]
 
-    def _script_lines(self, check: WriteCheck, vip: Address) -> list[tuple[str, str]]:
-        text = check.shell_text(_client(check, self.name), str(vip))
+    def _script_lines(self, check: DatabaseCheck, vip: Address) -> list[tuple[str, str]]:
+        text = check.shell_text(self.client, str(vip))
         return [
             *((f"# {sentence}", "") for sentence in _describe(check)),
             ("# Add no weight: a replica could then get the address.", ""),
@@ -107,7 +119,7 @@ class LocalService:
         ]
 
 
-def _describe(check: WriteCheck) -> Iterator[str]:
+def _describe(check: DatabaseCheck) -> Iterator[str]:
     """The comment above the check."""
     yield f"The check asks {check.database} whether it accepts writes on this director."
     failures = f"{Result.CANNOT_ASK}: cannot ask. {Result.DOWN}: down."
@@ -121,7 +133,7 @@ def _describe(check: WriteCheck) -> Iterator[str]:
 
 def global_lines(services: Sequence[LocalService]) -> list[tuple[str, str]]:
     """The settings that the scripts of these services need."""
-    if all(service.write_check is None for service in services):
+    if all(service.database_check is None for service in services):
         return []
     return [
         ("global_defs {", ""),
@@ -148,10 +160,8 @@ def database_notes(services: Sequence[LocalService], *, preempt: bool) -> Iterat
         )
 
 
-def _client(check: WriteCheck, unit: str) -> str:
+def _client(check: DatabaseCheck, unit: str) -> str:
     """The client program of this machine, with the options that select the database of the unit."""
-    if programs.by_name(unit) is programs.PATRONI and (api := read_api(unit)) is not None and api.has_tls:
-        return PATRONI_WITH_TLS
     program = next(filter(which, check.clients), check.clients[0])
     if cluster := re.fullmatch(_DEBIAN_CLUSTER, unit):
         return f"{program} --cluster {cluster['version']}/{cluster['name']}"
@@ -172,8 +182,8 @@ def parse_service(text: str) -> LocalService:
         name = _usual_unit(known)
     unit = _read_unit(name)
     name = unit.get("Id", name).removesuffix(".service")  # `systemctl enable` can refuse an alias
-    if (check := _write_check(name)) is not None:
-        return LocalService(name=name, process=None, write_check=check, warnings=tuple(_check_advice(name, check)))
+    if (database := _database(name)) is not None:
+        return database
     if unit and known not in PROCESSES:
         warnings = (*_unit_warnings(name, unit), *_advice(name))
         is_from_podman = unit.get("SourcePath", "").endswith(_PODMAN_FILES)
@@ -190,11 +200,27 @@ def _usual_unit(known: str) -> str:
     return program.unit or known
 
 
-def _write_check(name: str) -> WriteCheck | None:
-    check = BY_DATABASE.get(programs.by_name(name).database_check)
-    if check is PATRONI and (api := read_api(name)) is not None:
-        return replace(check, port=api.port)
-    return check
+def _database(name: str) -> LocalService | None:
+    """The service of a database for which there is a check."""
+    program = programs.by_name(name)
+    if program is programs.PATRONI:
+        return _patroni(name, find_unit(name))
+    if program is programs.POSTGRES and (manager := find_manager(name)) is not None:
+        service = _patroni(manager.unit, manager)
+        reason = f"Patroni manages {name} on this machine, so the check asks Patroni."
+        return replace(service, warnings=(reason, *service.warnings))
+    if (check := BY_DATABASE.get(program.database_check)) is None:
+        return None
+    client = _client(check, name)
+    warnings = tuple(_check_advice(name, check, client))
+    return LocalService(name=name, process=None, database_check=check, client=client, warnings=warnings)
+
+
+def _patroni(name: str, settings: Patroni | None) -> LocalService:
+    check = PATRONI if settings is None else replace(PATRONI, port=settings.api_port)
+    client = PATRONI_WITH_TLS if settings is not None and settings.has_tls else PATRONI.clients[0]
+    warnings = tuple(_patroni_advice(check, settings))
+    return LocalService(name=name, process=None, database_check=check, client=client, warnings=warnings)
 
 
 def _service_by_process(name: str, known: str) -> LocalService:
@@ -273,11 +299,7 @@ def _advice(name: str) -> Iterator[str]:
         )
 
 
-def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
-    if programs.by_name(name) is programs.PATRONI:
-        yield from _patroni_advice(name, check)
-        return
-    client = _client(check, name)
+def _check_advice(name: str, check: DatabaseCheck, client: str) -> Iterator[str]:
     yield (
         f"A director also needs {check.database} to accept writes. The user {check.user} asks it each second with"
         f" `{client}`. If that needs a password, doctor says where to write it."
@@ -292,15 +314,20 @@ def _check_advice(name: str, check: WriteCheck) -> Iterator[str]:
         )
 
 
-def _patroni_advice(name: str, check: WriteCheck) -> Iterator[str]:
+def _patroni_advice(check: DatabaseCheck, settings: Patroni | None) -> Iterator[str]:
     yield f"A director must also be the leader of Patroni. The check asks its API on port {check.port} each second."
-    if read_api(name) is None:
+    if settings is None:
         yield f"If the API has another port, change `port={check.port}` in each file."
+    elif settings.needs_certificate:
+        yield (
+            "The API demands a client certificate (verify_client: required), and without one no director gets the"
+            f" address. In each file, {PATRONI_CERTIFICATE}."
+        )
     if not which("curl"):
         yield "This machine has no `curl`, and without it no director gets the address. Install it where pyvrrpd runs."
 
 
-def _missing_for_check(check: WriteCheck, client: str) -> Iterator[str]:
+def _missing_for_check(check: DatabaseCheck, client: str) -> Iterator[str]:
     """If the database runs in a container, its client program and its user are only in there."""
     if not any(map(which, check.clients)):
         yield (

@@ -33,19 +33,22 @@ class Patroni(PostgreSQL):
     def create(self, primary: str | None = None) -> None:
         """The first node becomes the leader, and the others find it in etcd."""
         self.run("install -d -o postgres /var/lib/postgresql /run/postgresql")
-        self.run(f"echo {quote(json.dumps(self._settings()))} > {self._SETTINGS}")
+        self.write_settings()
         self.start()
         role = "primary" if primary is None else "replica"
         self._until_output(f"curl -fs --noproxy '*' http://{self.address}:8008/{role}", "running", self._LOG)
         if primary is None:
             self.sql("create table numbers (number bigint)")
 
-    def _settings(self) -> dict[str, object]:
+    def write_settings(self, **of_api: str) -> None:
+        self.run(f"echo {quote(json.dumps(self._settings(of_api)))} > {self._SETTINGS}")
+
+    def _settings(self, of_api: dict[str, str]) -> dict[str, object]:
         api = f"{self.address}:8008"
         return {
             "scope": "shop",
             "name": self.name,
-            "restapi": {"listen": api, "connect_address": api},
+            "restapi": {"listen": api, "connect_address": api, **of_api},
             "etcd3": {"host": ETCD},
             "bootstrap": {"dcs": {"ttl": KEY_SECONDS, "loop_wait": 2, "retry_timeout": 9}, "initdb": ["no-sync"]},
             "postgresql": {

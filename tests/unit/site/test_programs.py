@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pyvrrp.site.programs import POSTGRES, PROGRAMS, REDIS, UNKNOWN, Program, by_name, by_process
-from pyvrrp.tools.write_checks import BY_DATABASE
+from pyvrrp.tools.database_checks import BY_DATABASE
 
 
 def test_each_name_finds_its_row() -> None:

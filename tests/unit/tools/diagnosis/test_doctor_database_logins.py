@@ -15,13 +15,13 @@ from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.listeners import Listener, Process
 from pyvrrp.model.scripts import Command
 from pyvrrp.observe.verdicts import Sentence
+from pyvrrp.tools.database_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, DatabaseCheck, Result
 from pyvrrp.tools.diagnosis import database_logins as module
 from pyvrrp.tools.diagnosis import running
 from pyvrrp.tools.diagnosis.case import Case, Programs
 from pyvrrp.tools.diagnosis.database_logins import Outcome, database_logins, run_as_daemon
 from pyvrrp.tools.diagnosis.evidence import uncontradicted
 from pyvrrp.tools.diagnosis.local_services import local_services
-from pyvrrp.tools.write_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, Result, WriteCheck
 from tests.unit.tools.diagnosis.helpers.examined import case_of
 from tests.unit.tools.diagnosis.helpers.hosts import HOST, web
 
@@ -78,7 +78,13 @@ def test_later_a_stopped_database_is_a_problem_but_a_replica_is_not() -> None:
 
 
 @pytest.mark.parametrize(
-    "answer", ["BUSY Redis is busy running a script.", "ERROR 3032 (HY000): The server is currently in offline mode"]
+    "answer",
+    [
+        "BUSY Redis is busy running a script.",
+        "ERROR 3032 (HY000): The server is currently in offline mode",
+        "MySQL is down: it is in offline mode",
+        "PostgreSQL is down: FATAL: das Datenbanksystem startet pg_isready exits with 1",
+    ],
 )
 def test_a_database_that_listens_but_serves_nobody_needs_no_other_port(answer: str) -> None:
     case = redis_case(before_start=False, listeners=(listener(6379, "redis-server"),))
@@ -87,7 +93,7 @@ def test_a_database_that_listens_but_serves_nobody_needs_no_other_port(answer: s
 
 
 @pytest.mark.parametrize("check", [POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY], ids=lambda check: check.database)
-def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check: WriteCheck) -> None:
+def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check: DatabaseCheck) -> None:
     text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{check.shell_text(check.clients[0])}'\"\n}}\n"
     socket = replace(listener(check.port, "server"), address=ip_address("127.0.0.1"))
     case = case_of(text + web(more="track_script {\nwrites\n}"), replace(HOST, listeners=(socket,)))
@@ -95,9 +101,9 @@ def test_doctor_sees_that_the_checked_database_does_not_listen_on_the_vip(check:
     assert (problem.check, problem.severity) == ("service-address", Severity.WARNING)
 
 
-def patroni_case(**addresses: str) -> Case:
-    """The arguments say where patroni and postgres listen."""
-    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{PATRONI.shell_text('curl')}'\"\n}}\n"
+def patroni_case(client: str = "curl", **addresses: str) -> Case:
+    """The keyword arguments say where patroni and postgres listen."""
+    text = f"vrrp_script writes {{\nscript \"/bin/sh -c '{PATRONI.shell_text(client)}'\"\n}}\n"
     ports = {"patroni": 8009, "postgres": 5433}
     sockets = tuple(replace(listener(ports[name], name), address=ip_address(own)) for name, own in addresses.items())
     case = case_of(text + web(more="track_script {\nwrites\n}"), replace(HOST, listeners=sockets))
@@ -115,6 +121,19 @@ def test_patroni_on_another_port() -> None:
     (problem,) = found(patroni_case(patroni="192.0.2.1"), Outcome(Result.DOWN, "Patroni is down: curl: (7)"))
     assert problem.severity is Severity.WARNING
     assert problem.suggestion == "Patroni listens on 192.0.2.1:8009. Write its port after `port=`"
+
+
+@pytest.mark.parametrize(
+    ("client", "words"),
+    [
+        ("curl", "If it uses TLS"),
+        ("curl -k --proto-default https", "write `--cert FILE --key FILE`"),
+        ("curl -k --proto-default https --cert /etc/a.pem --key /etc/a.key", "can read both files"),
+    ],
+)
+def test_the_hint_for_patroni_names_the_next_thing_that_the_check_lacks(client: str, words: str) -> None:
+    (problem,) = found(patroni_case(client, patroni="192.0.2.1"), Outcome(Result.CANNOT_ASK, "curl: (56)"))
+    assert words in (problem.suggestion or "")
 
 
 @pytest.mark.parametrize("before_start", [True, False])

@@ -13,15 +13,21 @@ from pyvrrp.config import load
 from pyvrrp.errors import ConfigProblem, Severity
 from pyvrrp.kernel.config_files import expand_pattern
 from pyvrrp.kernel.listeners import Listener, Process
+from pyvrrp.tools.database_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, DatabaseCheck
 from pyvrrp.tools.diagnosis.case import Case
 from pyvrrp.tools.diagnosis.check import examine
 from pyvrrp.tools.diagnosis.facts import Host
 from pyvrrp.tools.diagnosis.written_checks import unsafe_checks
-from pyvrrp.tools.write_checks import MARIADB, MYSQL, PATRONI, POSTGRESQL, REDIS, VALKEY, WriteCheck
 
 VIP = "192.0.2.10"
-LINES = Path(__file__).with_name("checks_of_0_14.txt").read_text().splitlines()
-OF_0_14 = dict(zip((POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY), LINES, strict=True))
+
+
+def written_by(release: str) -> dict[DatabaseCheck, str]:
+    lines = Path(__file__).with_name(f"checks_of_{release}.txt").read_text().splitlines()
+    return dict(zip((POSTGRESQL, MARIADB, MYSQL, REDIS, VALKEY), lines, strict=True))
+
+
+OF_0_14, OF_0_15 = written_by("0_14"), written_by("0_15")
 
 
 def configuration(text: str, name: str = "writes", vip: str = VIP) -> str:
@@ -55,16 +61,52 @@ def listener(port: int, program: str = "patroni") -> Listener:
 @pytest.mark.parametrize("vip", [VIP, "2001:db8::10"])
 @pytest.mark.parametrize("check", OF_0_14, ids=lambda check: check.database)
 def test_the_command_replaces_only_the_check_of_0_14_and_keeps_its_options(
-    file: Path, check: WriteCheck, vip: str
+    file: Path, check: DatabaseCheck, vip: str
 ) -> None:
     client = f"{check.clients[0]} -h 127.0.0.1"
     file.write_text(configuration(OF_0_14[check].replace(f"{check.clients[0]} ", f"{client} "), vip=vip))
     (problem,) = found(file)
     assert (problem.severity, problem.minor) == (Severity.WARNING, False)
-    assert "0.14.0" in problem.message
+    assert "older database check" in problem.message
     paste(problem)
     paste(problem)
     assert file.read_text() == configuration(check.shell_text(client, vip), vip=vip)
+    assert found(file) == []
+
+
+@pytest.mark.parametrize("check", [POSTGRESQL, MARIADB, MYSQL], ids=lambda check: check.database)
+def test_a_check_of_0_15_gets_a_notice_and_the_same_command(file: Path, check: DatabaseCheck) -> None:
+    client = f"{check.clients[0]} -h 127.0.0.1"
+    file.write_text(configuration(OF_0_15[check].replace(f"| {check.clients[0]} ", f"| {client} ")))
+    (notice,) = found(file)
+    assert (notice.severity, "older database check" in notice.message) == (Severity.NOTICE, True)
+    paste(notice)
+    paste(notice)
+    assert file.read_text() == configuration(check.shell_text(client, VIP))
+    assert found(file) == []
+
+
+@pytest.mark.parametrize("check", [REDIS, VALKEY], ids=lambda check: check.database)
+def test_a_check_of_0_15_that_is_still_current(file: Path, check: DatabaseCheck) -> None:
+    file.write_text(configuration(OF_0_15[check]))
+    assert found(file) == []
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("/etc/keepalived", "/etc/secrets"), ("mariadb ", "docker exec -i db mariadb "), ("exit 3", "exit 4")],
+)
+def test_no_command_undoes_a_change_of_the_operator(file: Path, old: str, new: str) -> None:
+    file.write_text(configuration(OF_0_15[MARIADB].replace(old, new)))
+    (notice,) = found(file)
+    assert notice.command.startswith("${EDITOR:-vi} +3 ")
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("/etc/keepalived", "/etc/secrets"), ("mariadb ", "docker exec -i db mariadb ")]
+)
+def test_a_changed_check_of_today_is_not_taken_for_an_older_one(file: Path, old: str, new: str) -> None:
+    file.write_text(configuration(MARIADB.shell_text("mariadb", VIP).replace(old, new)))
     assert found(file) == []
 
 

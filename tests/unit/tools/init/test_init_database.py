@@ -2,17 +2,17 @@
 
 from __future__ import annotations
 
+import json
+import os
 from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from pyvrrp.config import load
+from pyvrrp.kernel.listeners import Process
 from pyvrrp.model.config import Config
-from pyvrrp.tools.diagnosis.check import examine
-from pyvrrp.tools.init import patroni
-from pyvrrp.tools.init import service as init_service
-from pyvrrp.tools.write_checks import (
+from pyvrrp.tools.database_checks import (
     MARIADB,
     MYSQL,
     PATRONI,
@@ -20,17 +20,22 @@ from pyvrrp.tools.write_checks import (
     POSTGRESQL,
     REDIS,
     VALKEY,
-    WriteCheck,
-    find_write_check,
+    DatabaseCheck,
+    recognize_check,
 )
+from pyvrrp.tools.diagnosis.check import examine
+from pyvrrp.tools.init import patroni
+from pyvrrp.tools.init import service as init_service
 from tests.unit.cli.helpers.commands import VIP, init
 from tests.unit.config.helpers.files import source
+from tests.unit.site.helpers.sockets import listener
 
 
 @pytest.fixture(autouse=True)
 def empty_machine(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     """No database is installed."""
     monkeypatch.setattr(patroni, "_DIRECTORY", tmp_path)
+    monkeypatch.setattr(patroni, "_listeners", list)
     monkeypatch.setattr(init_service, "_read_unit", lambda name: {})
     monkeypatch.setattr(init_service.processlist, "process_ids", list)
     monkeypatch.setattr(init_service, "which", lambda *_, **__: None)
@@ -60,13 +65,13 @@ def written(tmp_path: Path, *options: str) -> tuple[Config, str]:
     ],
 )
 def test_the_vip_follows_the_database_that_accepts_writes(
-    tmp_path: Path, name: str, check: WriteCheck, client: str
+    tmp_path: Path, name: str, check: DatabaseCheck, client: str
 ) -> None:
     config, _ = written(tmp_path, "--service", name)
     (script,), (instance,) = config.vrrp_scripts, config.vrrp_instances
     assert script.script.words == ("/bin/sh", "-c", check.shell_text(client, "192.0.2.10"))
     assert script.script.user == check.user
-    assert find_write_check(script.script) == (check, client, None if check is PATRONI else "192.0.2.10")
+    assert recognize_check(script.script) == (check, client, None if check is PATRONI else "192.0.2.10", False)
     assert [(track.name, track.weight) for track in instance.track_script] == [(script.name, 0)]
     assert "\n    nopreempt " in (tmp_path / "a.conf").read_text()
 
@@ -79,7 +84,7 @@ def test_check_has_no_advice_for_the_file(tmp_path: Path) -> None:
 def test_the_installed_client_is_used(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(init_service, "which", lambda program, **_: program if program == "mariadb" else None)
     config, _ = written(tmp_path, "--service", "mysql")
-    assert find_write_check(config.vrrp_scripts[0].script) == (MYSQL, "mariadb", "192.0.2.10")
+    assert recognize_check(config.vrrp_scripts[0].script) == (MYSQL, "mariadb", "192.0.2.10", False)
 
 
 @pytest.mark.parametrize("name", ["mariadb", "patroni", "mongodb"])
@@ -134,8 +139,58 @@ def test_the_check_has_the_port_and_the_protocol_of_patroni(
 ) -> None:
     (tmp_path / file).write_text(f"scope: shop\nrestapi:\n{settings}\npostgresql:\n  listen: 0.0.0.0:5433\n")
     config, said = written(tmp_path, "--service", unit)
-    assert find_write_check(config.vrrp_scripts[0].script) == (replace(PATRONI, port=port), client, None)
+    assert recognize_check(config.vrrp_scripts[0].script) == (replace(PATRONI, port=port), client, None, False)
     assert ("If the API has another port" in said) == (port == 8008)
+
+
+@pytest.mark.parametrize("mode", ["required", "'required'  # of all", "optional"])
+def test_it_names_the_client_certificate_that_patroni_demands(tmp_path: Path, mode: str) -> None:
+    settings = f"restapi:\n  listen: 0.0.0.0:8008\n  certfile: /etc/a.pem\n  verify_client: {mode}\n"
+    (tmp_path / "config.yml").write_text(settings)
+    assert ("--cert FILE --key FILE" in written(tmp_path, "--service", "patroni")[1]) == (mode != "optional")
+
+
+@pytest.mark.parametrize(
+    ("name", "file", "port", "sockets", "unit"),
+    [
+        ("postgresql", "config.yml", 5432, ["? 8009", "postgres 5432"], "patroni"),
+        ("postgresql", "config.yml", 5432, ["? 8009", "? 5432"], "patroni"),
+        ("postgresql-16", "patroni.yml", 5432, [], "patroni"),
+        ("postgresql", "15-shop.yml", 5433, ["? 8009", "postgres 5433", "haproxy 5432"], "patroni@15-shop"),
+        ("postgresql@15-shop", "15-shop.yml", 5433, ["? 8009", "postgres 5432"], "patroni@15-shop"),
+        ("postgresql", "config.yml", 5432, ["postgres 5432"], None),
+        ("postgresql", "15-shop.yml", 5433, ["? 8009", "postgres 5433", "postgres 5432"], None),
+        ("postgresql@15-main", "15-shop.yml", 5432, ["? 8009"], None),
+    ],
+)
+def test_postgresql_gets_the_check_of_patroni_only_if_patroni_manages_that_server(
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    name: str,
+    file: str,
+    port: int,
+    sockets: list[str],
+    unit: str | None,
+) -> None:
+    (tmp_path / file).write_text(f"restapi:\n  listen: 0.0.0.0:8009\npostgresql:\n  listen: 127.0.0.1,db1:{port}\n")
+    monkeypatch.setattr(patroni, "_listeners", lambda: list(map(listener, sockets)))
+    service = init_service.parse_service(name)
+    assert service.name == (unit or name)
+    assert service.database_check == (replace(PATRONI, port=8009) if unit else POSTGRESQL)
+
+
+@pytest.mark.parametrize("is_readable", [True, False])
+def test_a_running_patroni_names_its_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, is_readable: bool) -> None:
+    path = tmp_path / "elsewhere" / "shop.json"
+    if is_readable:
+        path.parent.mkdir()
+        path.write_text(json.dumps({"restapi": {"listen": "[::]:8009", "certfile": "/etc/a.pem"}}))
+    process = Process(name="python3", pid=os.getpid(), command=f"/usr/bin/python3\0/usr/bin/patroni\0{path}\0")
+    monkeypatch.setattr(patroni, "_listeners", lambda: [replace(listener("? 8009"), owners=(process,))])
+    service = init_service.parse_service("postgresql")
+    assert (service.name, service.database_check) == ("patroni", replace(PATRONI, port=8009))
+    assert service.client == (PATRONI_WITH_TLS if is_readable else "curl")
+    assert service.warnings[0].startswith("Patroni manages postgresql")
 
 
 @pytest.mark.parametrize("name", ["samba", "smb", "smbd"])

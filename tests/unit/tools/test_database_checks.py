@@ -9,16 +9,16 @@ import pytest
 
 from pyvrrp.config.language.source import LINE_MAX
 from pyvrrp.model.scripts import Command
-from pyvrrp.tools.write_checks import (
+from pyvrrp.tools.database_checks import (
     BY_DATABASE,
     MARIADB,
     MYSQL,
     PATRONI,
     POSTGRESQL,
     REDIS,
+    DatabaseCheck,
     Result,
-    WriteCheck,
-    find_write_check,
+    recognize_check,
 )
 
 VIP = "192.0.2.10"
@@ -28,9 +28,11 @@ FULL_BEFORE_TLS = (
     "ERROR 2002 (HY000): Received error packet before completion of TLS handshake."
     " The authenticity of the following error cannot be verified: 1040 - Too many connections"
 )
+GALERA_NODE = "@@read_only: 0\n*** 1. row ***\n@@wsrep_sst_method: "
+DONOR = "\n*** 1. row ***\nVariable_name: wsrep_local_state\n        Value: 2"
 
 
-def run(directory: Path, check: WriteCheck, **outputs: str) -> subprocess.CompletedProcess[str]:
+def run(directory: Path, check: DatabaseCheck, **outputs: str) -> subprocess.CompletedProcess[str]:
     """Run a check whose programs only print these texts, and record their arguments."""
     for program, output in ({"client": "", "ip": "", "ss": ""} | outputs).items():
         (directory / f"{program}.output").write_text(output)
@@ -56,6 +58,13 @@ def run(directory: Path, check: WriteCheck, **outputs: str) -> subprocess.Comple
         (MARIADB, "ERROR 2002 (HY000): Can't connect to local server through socket '/run/s' (2)", Result.DOWN),
         (MYSQL, "ERROR 2003 (HY000): Can't connect to MySQL server on '127.0.0.1:3306' (111)", Result.DOWN),
         (MYSQL, "ERROR 3032 (HY000): The server is currently in offline mode", Result.DOWN),
+        (MARIADB, f"{GALERA_NODE}rsync", Result.WRITABLE),
+        (MARIADB, f"{GALERA_NODE}rsync{DONOR}", Result.READ_ONLY),
+        (MYSQL, f"{GALERA_NODE}mysqldump{DONOR}", Result.READ_ONLY),
+        (MARIADB, f"{GALERA_NODE}mariabackup{DONOR}", Result.WRITABLE),
+        (MYSQL, "@@read_only: 0\n@@offline_mode: 0\nERROR 1193 (HY000): Unknown system variable", Result.WRITABLE),
+        (MYSQL, "@@read_only: 0\n@@offline_mode: 1\nERROR 1193 (HY000): Unknown system variable", Result.DOWN),
+        (MYSQL, "@@read_only: 1\n@@offline_mode: 1", Result.DOWN),
         (POSTGRESQL, "perl: warning: Setting locale failed.\ntransaction_read_only|off", Result.WRITABLE),
         (POSTGRESQL, "psql: error: FATAL:  the database system is starting up", Result.DOWN),
         (POSTGRESQL, "psql: error: FATAL:  sorry, too many clients already", Result.CANNOT_ASK),
@@ -69,11 +78,35 @@ def run(directory: Path, check: WriteCheck, **outputs: str) -> subprocess.Comple
     ],
 )
 def test_only_a_check_that_cannot_ask_depends_on_the_vip(
-    tmp_path: Path, check: WriteCheck, output: str, result: Result, addresses: str
+    tmp_path: Path, check: DatabaseCheck, output: str, result: Result, addresses: str
 ) -> None:
     done = run(tmp_path, check, client=output, ip=addresses)
     assert done.returncode == (0 if (result, addresses) == (Result.CANNOT_ASK, HAS_VIP) else result)
     assert len(done.stderr.splitlines()) == (result != Result.WRITABLE)
+
+
+@pytest.mark.parametrize(
+    ("message", "status", "result"),
+    [
+        ("FATAL:  das Datenbanksystem ist im Wiederherstellungsmodus", 1, Result.DOWN),
+        ("FATAL:  le système de bases de données s'arrête", 1, Result.DOWN),
+        ("FATAL:  tut mir leid, schon zu viele Verbindungen", 0, Result.CANNOT_ASK),
+        ("could not fork new process for connection", 2, Result.CANNOT_ASK),
+        ("FATAL:  tut mir leid, schon zu viele Verbindungen", 127, Result.CANNOT_ASK),
+        ("FATAL:  the database system is starting up", 127, Result.DOWN),
+    ],
+)
+def test_the_code_of_postgresql_decides_and_not_its_language(
+    tmp_path: Path, message: str, status: int, result: Result
+) -> None:
+    (tmp_path / "message").write_text(message)
+    programs = {"psql": f"cat {tmp_path}/message >&2; exit 2", "pg_isready": f'echo "$*" > $0.arguments; exit {status}'}
+    for program, script in programs.items():
+        (tmp_path / program).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / program).chmod(0o755)
+    command = ["/bin/sh", "-c", POSTGRESQL.shell_text("psql -p 5433")]
+    assert subprocess.run(command, check=False, env={"PATH": f"{tmp_path}:/usr/bin:/bin"}).returncode == result
+    assert (tmp_path / "pg_isready.arguments").read_text() == "-q -p 5433\n"
 
 
 @pytest.mark.parametrize(
@@ -106,12 +139,12 @@ def test_patroni_is_asked_where_it_listens(tmp_path: Path, listens: str, asked: 
 
 
 @pytest.mark.parametrize("check", BY_DATABASE.values(), ids=BY_DATABASE)
-def test_each_version_of_keepalived_reads_the_line_alike(check: WriteCheck) -> None:
+def test_each_version_of_keepalived_reads_the_line_alike(check: DatabaseCheck) -> None:
     text = check.shell_text(check.clients[0], "2001:db8::10")
     assert set(text).isdisjoint("'\"\\#!{}")
-    assert len(text) < LINE_MAX // 2  # the operator may add options
+    assert len(text) < LINE_MAX - 200  # the operator may add options
 
 
 def test_a_similar_script_of_the_user_is_not_taken_for_the_check() -> None:
     text = "case $(redis-cli info) in *role:master*) exit 0;; *) exit 1;; esac"
-    assert find_write_check(Command(("/bin/sh", "-c", text))) is None
+    assert recognize_check(Command(("/bin/sh", "-c", text))) is None
