@@ -5,7 +5,6 @@ so they must not be strings: this module has no `from __future__ import annotati
 """
 
 import asyncio
-import json
 import re
 import sys
 from collections.abc import Awaitable, Callable, Iterator, Mapping
@@ -19,6 +18,7 @@ from dbus_fast.service import ServiceInterface, dbus_method, dbus_property, dbus
 from dbus_fast.validators import is_bus_name_valid
 
 from pyvrrp.core.notes import Level
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot, Transition, VrrpSnapshot
 from pyvrrp.data_classes import frozen
 from pyvrrp.errors import reason_of
 from pyvrrp.model.config import Config
@@ -46,27 +46,6 @@ class Actions:
     reload: Callable[[], None]
     send_garps: Callable[[str], None]
     """Send gratuitous ARP packets for the VIPs of an instance. The argument is its name."""
-
-
-@frozen
-class History:
-    """The state of an instance with its last changes."""
-
-    state: str
-    transitions: list[dict[str, Any]]
-    """The last changes of state, as in JSON."""
-
-
-def read_histories(snapshot: bytes | None) -> dict[str, History]:
-    """The history of each instance, by name. The result is empty without a valid snapshot.
-
-    Reading the whole snapshot with `observe.codec` would take three times as long.
-    """
-    try:
-        instances = json.loads(snapshot or b"{}").get("instances", ())
-        return {instance["name"]: History(instance["state"], instance["transitions"]) for instance in instances}
-    except (ValueError, KeyError):
-        return {}
 
 
 def root_path(namespace: str | None, instance: str | None) -> str:
@@ -125,7 +104,7 @@ class InstanceObject(ServiceInterface):
         self.instance = instance
         self._actions = actions
         self._state = State.INIT
-        self._last: dict[str, Any] | None = None
+        self._last: Transition | None = None
         """The last transition for which a signal was sent."""
 
     @dbus_method("SendGarp")
@@ -151,19 +130,19 @@ class InstanceObject(ServiceInterface):
         self.status_changed()
         self.emit_properties_changed({"State": self.state})
 
-    def begin(self, history: History) -> None:
+    def begin(self, snapshot: InstanceSnapshot) -> None:
         """Set the present state without a signal."""
-        self._state = State[history.state]
-        self._last = history.transitions[-1] if history.transitions else None
+        self._state = State[snapshot.state]
+        self._last = snapshot.transitions[-1] if snapshot.transitions else None
 
-    def follow(self, history: History) -> None:
-        """Send a signal for each change of state since the last history."""
-        transitions = history.transitions
+    def follow(self, snapshot: InstanceSnapshot) -> None:
+        """Send a signal for each change of state since the last snapshot."""
+        transitions = snapshot.transitions
         if self._last in transitions:
             transitions = transitions[transitions.index(self._last) + 1 :]
         for transition in transitions:
             self._last = transition
-            self.set_state(State[transition["new"]])
+            self.set_state(State[transition.new])
 
 
 # ---- The objects that are on the bus during one connection.
@@ -197,7 +176,7 @@ class Exports:
             for exported in self._objects.values():
                 exported.status_changed()
 
-    def configure(self, config: Config, histories: Mapping[str, History]) -> list[InstanceObject]:
+    def configure(self, config: Config, states: Mapping[str, InstanceSnapshot]) -> list[InstanceObject]:
         """Add and remove objects for this configuration. Returns the new objects whose state is known."""
         wanted = self._paths(config)
         for path, exported in list(self._objects.items()):
@@ -209,26 +188,26 @@ class Exports:
                 self._objects[path].instance = instance
                 continue
             exported = self._objects[path] = InstanceObject(instance, self._actions)
-            if instance.name in histories:
-                exported.begin(histories[instance.name])
+            if instance.name in states:
+                exported.begin(states[instance.name])
                 known.append(exported)
             self.bus.export(path, exported)
         return known
 
-    def reload(self, config: Config, histories: Mapping[str, History]) -> None:
+    def reload(self, config: Config, states: Mapping[str, InstanceSnapshot]) -> None:
         """Apply the configuration after a reload, and send signals."""
         with self._sending():
-            known = self.configure(config, histories)
+            known = self.configure(config, states)
             self._vrrp.reloaded()
             for exported in known:
                 exported.status_changed()
 
-    def update(self, histories: Mapping[str, History]) -> None:
-        """Send signals about changes since the last histories."""
+    def update(self, states: Mapping[str, InstanceSnapshot]) -> None:
+        """Send signals about changes since the last states."""
         with self._sending():
             for exported in self._objects.values():
-                if exported.instance.name in histories:
-                    exported.follow(histories[exported.instance.name])
+                if exported.instance.name in states:
+                    exported.follow(states[exported.instance.name])
 
     def stop(self) -> None:
         """Send signals that the instances and the service stop."""
@@ -293,10 +272,10 @@ class DbusService(Part):
         self._actions = Actions(dump, running.request_reload, lambda name: workers.send(SendGarps(name), "vrrp"))
         self._namespace = namespace
         self._observers = Observers()
-        self._snapshot: bytes | None = None
+        self._snapshot: VrrpSnapshot | None = None
         """The last snapshot of the vrrp worker."""
-        self._histories: dict[str, History] = {}
-        """The history of each instance, from this snapshot."""
+        self._states: dict[str, InstanceSnapshot] = {}
+        """Its instances, by name."""
         self._errors = ErrorLog(log)
         self._work: asyncio.Task[None] | None = None
         self._exports: Exports | None = None
@@ -317,16 +296,15 @@ class DbusService(Part):
         if self._work is None:
             self._work = asyncio.get_running_loop().create_task(self._run(_service_name(self._observers)))
         elif self._exports is not None:
-            self._exports.reload(config, self._histories)
+            self._exports.reload(config, self._states)
 
     def status_changed(self) -> None:
         """Send signals about changes in the vrrp worker."""
-        snapshot = self._workers.snapshot("vrrp")
-        if self._observers.enable_dbus and snapshot is not self._snapshot:
+        if self._observers.enable_dbus and (snapshot := self._workers.vrrp_snapshot()) is not self._snapshot:
             self._snapshot = snapshot
-            self._histories = read_histories(snapshot)
+            self._states = {instance.name: instance for instance in self._workers.instances()}
             if self._exports is not None:
-                self._exports.update(self._histories)
+                self._exports.update(self._states)
 
     async def close(self, *, continues: bool = False) -> None:
         """Send signals about the stop of the daemon, unless another program continues, and close the connection."""
@@ -381,12 +359,12 @@ class DbusService(Part):
             async with asyncio.timeout(_TIMEOUT_SECONDS):
                 await bus.connect()
                 exports = Exports(bus, self._log, self._actions, self._namespace, config.global_defs.instance)
-                exports.configure(config, self._histories)
+                exports.configure(config, self._states)
                 await _request_name(bus, name)
             self._log(Level.INFO, f"Acquired DBus bus {name}")
             if self._config is not config:  # there was a reload meanwhile
-                exports.configure(self._config, self._histories)
-            exports.update(self._histories)
+                exports.configure(self._config, self._states)
+            exports.update(self._states)
             exports.announce()
             self._exports = exports
             with suppress(DBusFastError, OSError, EOFError):

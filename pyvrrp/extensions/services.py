@@ -24,7 +24,7 @@ from pyvrrp.supervision.part import Part
 from pyvrrp.supervision.processes.workers import Workers
 from pyvrrp.supervision.reload.files import save_copies
 from pyvrrp.supervision.reload.running_config import RunningConfig
-from pyvrrp.supervision.systemd import ServiceManager
+from pyvrrp.supervision.systemd import ServiceManager, status_line
 
 if TYPE_CHECKING:
     from pyvrrp.exporters.snmp.mibs.mib import Change
@@ -100,7 +100,7 @@ class Services:
 
         complete: False if the last reload was refused or had problems.
         """
-        self._service_manager.show_status(asyncio.get_running_loop(), self._workers.snapshot)
+        self._service_manager.show_status(asyncio.get_running_loop(), self._status_line)
         self._configure_parts()
         self._workers.stop_unused_helpers()
         self._examine_service()
@@ -109,9 +109,12 @@ class Services:
 
     def status_changed(self) -> None:
         """Inform the optional parts that a worker has sent a new status."""
-        self._service_manager.show_status(asyncio.get_running_loop(), self._workers.snapshot)
+        self._service_manager.show_status(asyncio.get_running_loop(), self._status_line)
         for part in self._parts.values():
             part.status_changed()
+
+    def _status_line(self) -> str:
+        return status_line(self._workers.vrrp_snapshot(), self._workers.snapshot("checkers"))
 
     @property
     def reports(self) -> dict[str, Any]:

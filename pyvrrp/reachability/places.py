@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Sequence
 from contextlib import closing
-from ipaddress import ip_interface
-from typing import Any, Final
+from ipaddress import ip_address
+from typing import Final, NamedTuple
 
 from pyvrrp.kernel.vmacs import LinuxVmacs
 from pyvrrp.model.vmac import DeviceKind
@@ -15,16 +15,23 @@ MAX_PROBES: Final = 250
 """Maximum number of addresses that are probed."""
 
 
-def places_of(vips: Mapping[str, Iterable[Mapping[str, Any]]]) -> dict[Place, str]:
-    """Return the VIPs that are present, each with the name of its instance. Raises KernelError.
+class Master(NamedTuple):
+    """What the search needs to know of an instance that is MASTER."""
 
-    `vips` has the fields of each `AddressSnapshot`, by instance.
-    """
+    name: str
+    interface: str
+    virtual_router_id: int
+    source_address: str | None
+    vips: Sequence[tuple[str, str]]
+    """The device and the address of each VIP that is present."""
+
+
+def places_of(masters: Iterable[Master]) -> dict[Place, str]:
+    """Return the VIPs, each with the name of its instance. Raises KernelError."""
     with closing(LinuxVmacs()) as links:
         parents = {name: link.parent for name, link in links.dump().items() if link.kind in list(DeviceKind)}
     return {
-        (parents.get(address["dev"], address["dev"]), ip_interface(address["address"]).ip): instance
-        for instance, addresses in vips.items()
-        for address in addresses
-        if address["present"]
+        (parents.get(device, device), ip_address(address)): master.name
+        for master in masters
+        for device, address in master.vips
     }

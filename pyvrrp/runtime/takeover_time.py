@@ -11,7 +11,7 @@ from pyvrrp.core.notes import Kind, Note
 from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
 from pyvrrp.core.vrrp.timing import master_down_interval, skew_time
 from pyvrrp.model.vrrp import State, VrrpInstance
-from pyvrrp.observe.codec import from_json
+from pyvrrp.observe.codec import from_json, to_json_text
 from pyvrrp.time_units import Micros
 
 if TYPE_CHECKING:
@@ -29,9 +29,7 @@ def takeover_time(instance: VrrpInstance, silent_since: Micros) -> Micros:
 
 def undecided(instance: InstanceSnapshot) -> bool:
     """Whether a restarted worker continues a master of the old one, but has not sent an advertisement for it yet."""
-    # Running daemons of the first releases import this module, and have their own class of snapshots.
-    is_resuming = getattr(instance, "resuming", False) or any(address.present for address in instance.addresses)
-    return instance.state != State.MASTER.name and is_resuming
+    return instance.acts_as_master and not instance.is_master
 
 
 def acts_as_master(instance: Mapping[str, Any]) -> bool:
@@ -53,9 +51,7 @@ def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros]
         return at is not None and now + skew > at
 
     def released(instance: InstanceSnapshot) -> InstanceSnapshot:
-        addresses = tuple(replace(address, present=False) for address in instance.addresses)
-        state = State.BACKUP.name if instance.is_master else instance.state
-        return replace(instance, state=state, resuming=False, addresses=addresses)
+        return _without_addresses(instance, State.BACKUP.name if instance.is_master else instance.state)
 
     instances = tuple(released(instance) if expired(instance) else instance for instance in snapshot.instances)
     return replace(snapshot, instances=instances)
@@ -63,23 +59,35 @@ def without_expired(snapshot: VrrpSnapshot, takeover_times: Mapping[str, Micros]
 
 def without_masters(snapshot: bytes, names: set[str]) -> tuple[bytes, list[Note]]:
     """The snapshot of a dead worker, as JSON, after these instances have lost their addresses, and notes about it."""
-    status, fault = json.loads(snapshot), State.FAULT.name
-    notes, why = [], "no VRRP worker could advertise in time"
-    for instance in status["instances"]:
-        if instance["name"] in names:
-            if acts_as_master(instance):
-                text, after = f"{State.MASTER.name} to {fault}", ((Kind.WORKER, "vrrp"),)
-                notes.append(
-                    Note(kind=Kind.STATE, subject=instance["name"], text=text, why=why, after=after, state=fault)
-                )
-            if instance["state"] == State.MASTER.name:  # these were its own
-                instance["master_address"] = instance["master_priority"] = None
-            instance["state"], instance["resuming"] = fault, False
-            instance["addresses"] = [address | {"present": False} for address in instance["addresses"]]
-    for group in status["sync_groups"]:
-        if not names.isdisjoint(group["members"]):
-            group["state"] = fault
-    return json.dumps(status).encode(), notes
+    before, fault = read_snapshot(snapshot) or VrrpSnapshot(), State.FAULT.name
+
+    def in_fault(instance: InstanceSnapshot) -> InstanceSnapshot:
+        if instance.is_master:  # these were its own
+            instance = replace(instance, master_address=None, master_priority=None)
+        return _without_addresses(instance, fault)
+
+    instances = tuple(in_fault(instance) if instance.name in names else instance for instance in before.instances)
+    groups = tuple(
+        group if names.isdisjoint(group.members) else replace(group, state=fault) for group in before.sync_groups
+    )
+    notes = [
+        Note(
+            kind=Kind.STATE,
+            subject=instance.name,
+            text=f"{State.MASTER.name} to {fault}",
+            why="no VRRP worker could advertise in time",
+            after=((Kind.WORKER, "vrrp"),),
+            state=fault,
+        )
+        for instance in before.instances
+        if instance.name in names and instance.acts_as_master
+    ]
+    return to_json_text(replace(before, instances=instances, sync_groups=groups)).encode(), notes
+
+
+def _without_addresses(instance: InstanceSnapshot, state: str) -> InstanceSnapshot:
+    addresses = tuple(replace(address, present=False) for address in instance.addresses)
+    return replace(instance, state=state, resuming=False, addresses=addresses)
 
 
 def has_decided(snapshot: bytes | None) -> bool:

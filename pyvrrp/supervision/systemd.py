@@ -15,6 +15,8 @@ from pyvrrp.time_units import SECOND, Micros, seconds
 if TYPE_CHECKING:
     import asyncio
 
+    from pyvrrp.core.vrrp.snapshot import VrrpSnapshot
+
 
 _KIND: Final = socket.SOCK_DGRAM | socket.SOCK_CLOEXEC | socket.SOCK_NONBLOCK
 
@@ -92,26 +94,24 @@ class ServiceManager:
         loop.call_later(interval, self._feed_watchdog, loop, interval)  # first: systemd kills a daemon that ever stops
         self.notify("WATCHDOG=1")
 
-    def show_status(self, loop: asyncio.AbstractEventLoop, snapshot: Callable[[str], bytes | None]) -> None:
-        """Update the status line soon. `snapshot` returns the last one of a role."""
+    def show_status(self, loop: asyncio.AbstractEventLoop, describe: Callable[[], str]) -> None:
+        """Update the status line soon. `describe` returns it."""
         if self.address and self._next_line is None:
-            self._next_line = loop.call_later(_STATUS_INTERVAL_SECONDS, self._send_line, snapshot)
+            self._next_line = loop.call_later(_STATUS_INTERVAL_SECONDS, self._send_line, describe)
 
-    def _send_line(self, snapshot: Callable[[str], bytes | None]) -> None:
+    def _send_line(self, describe: Callable[[], str]) -> None:
         self._next_line = None
-        line = status_line(snapshot("vrrp"), snapshot("checkers"))
+        line = describe()
         if line != self._line:
             self._line = line
             self.notify(f"STATUS={line}")
 
 
-def status_line(vrrp: bytes | None, lvs: bytes | None) -> str:
+def status_line(vrrp: VrrpSnapshot | None, lvs: bytes | None) -> str:
     """``2 MASTER, 41/42 servers up``, from the snapshots of the workers."""
-    from pyvrrp.runtime.takeover_time import instances_in  # not before the workers are forked
-
     parts = []
     if vrrp is not None:
-        states = Counter(instance.state for instance in instances_in(vrrp))
+        states = Counter(instance.state for instance in vrrp.instances)
         parts += [f"{number} {state}" for state, number in sorted(states.items(), reverse=True)]
     if lvs is not None:
         # Not decoded, because the snapshot can have 16 MB. Quotation marks within texts have a backslash before them.

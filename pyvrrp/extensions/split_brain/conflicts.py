@@ -21,7 +21,6 @@ from typing import TYPE_CHECKING, Any, Final
 from pyvrrp.core.notes import Kind, Level
 from pyvrrp.errors import KernelError
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
-from pyvrrp.observe.codec import to_json
 from pyvrrp.runtime.helper_process import run_program
 from pyvrrp.supervision.part import Part
 from pyvrrp.time_units import SECOND
@@ -29,6 +28,7 @@ from pyvrrp.time_units import SECOND
 if TYPE_CHECKING:
     from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
     from pyvrrp.model.config import Config
+    from pyvrrp.reachability.places import Master
     from pyvrrp.runtime.log import Log
     from pyvrrp.supervision.events.history import History
     from pyvrrp.supervision.processes.workers import Workers
@@ -146,7 +146,7 @@ class Conflicts(Part):
         from pyvrrp.reachability.quiet_network import is_quiet
 
         try:
-            places = places_of({master.name: map(asdict, master.addresses) for master in masters})
+            places = places_of(map(_for_search, masters))
             return await is_quiet(list(places), {master.virtual_router_id for master in masters}, seconds)
         except (KernelError, OSError):
             return False
@@ -154,7 +154,7 @@ class Conflicts(Part):
     async def _search(self, masters: list[InstanceSnapshot], seconds: float) -> list[tuple[str, bool, str]]:
         """Return what the program finds: the fields of `neighborhood.Other`. Raises OSError if it cannot run."""
         asking_seconds = max(_SCAN_MAX_SECONDS, _MIN_ARP_INTERVALS * self._limits.longest / SECOND)
-        order = (list(map(to_json, masters)), seconds, asdict(self._limits), asking_seconds, self._ask_first)
+        order = (list(map(_for_search, masters)), seconds, asdict(self._limits), asking_seconds, self._ask_first)
         async with asyncio.timeout(asking_seconds + _SCAN_MAX_SECONDS), run_program(PROGRAM) as process:
             process.stdin.write(json.dumps(order).encode())
             process.stdin.write_eof()
@@ -184,6 +184,13 @@ class Conflicts(Part):
 
 def _masters(instances: Iterable[InstanceSnapshot]) -> list[InstanceSnapshot]:
     return [instance for instance in instances if instance.is_master and instance.source_address is not None]
+
+
+def _for_search(instance: InstanceSnapshot) -> Master:
+    from pyvrrp.reachability.places import Master  # a backup does not need the module
+
+    vips = [(vip.dev, vip.ip) for vip in instance.addresses if vip.present]
+    return Master(instance.name, instance.interface, instance.virtual_router_id, instance.source_address, vips)
 
 
 def _received(instance: InstanceSnapshot) -> dict[str, int]:

@@ -1,6 +1,6 @@
 """Finds other machines with the addresses of a MASTER: python -m pyvrrp.extensions.split_brain.neighborhood
 
-It reads the snapshots of the instances, the seconds that it has and the `Pacing` from its standard input, and writes
+It reads each `Master`, the seconds that it has and the `Pacing` from its standard input, and writes
 what it finds, both as JSON. Packets can come from anybody, so it is no copy of the supervisor: it knows no password
 or key.
 """
@@ -10,10 +10,10 @@ from __future__ import annotations
 import json
 import sys
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from contextlib import closing, suppress
 from dataclasses import field
-from typing import Any, NamedTuple, TypeAlias
+from typing import NamedTuple
 
 from pyvrrp.data_classes import mutable
 from pyvrrp.errors import KernelError
@@ -21,10 +21,7 @@ from pyvrrp.kernel.rights import change_to_nobody, give_up_all
 from pyvrrp.model.arp_limits import NO_LIMITS, ArpLimits
 from pyvrrp.net import Address, Place
 from pyvrrp.reachability.neighborhood import STEADY, Neighborhood
-from pyvrrp.reachability.places import places_of
-
-Instance: TypeAlias = Mapping[str, Any]
-"""The snapshot of an instance, as JSON."""
+from pyvrrp.reachability.places import Master, places_of
 
 
 class Other(NamedTuple):
@@ -57,15 +54,15 @@ class Pacing:
         self.first = [str(address) for _, address in ordered] if self.limits.longest else []
 
 
-def look(masters: list[Instance], seconds: float, pacing: Pacing | None = None) -> list[Other]:
+def look(masters: list[Master], seconds: float, pacing: Pacing | None = None) -> list[Other]:
     """The other machines with addresses of these instances, one for each instance. Masters come first."""
-    places = places_of({master["name"]: master["addresses"] for master in masters})
-    virtual: dict[str, set[Address]] = {master["name"]: set() for master in masters}
+    places = places_of(masters)
+    virtual: dict[str, set[Address]] = {master.name: set() for master in masters}
     for (_, address), name in places.items():
         virtual[name].add(address)
-    routers: dict[tuple[str, int], list[Instance]] = {}
+    routers: dict[tuple[str, int], list[Master]] = {}
     for master in masters:
-        routers.setdefault((master["interface"], master["virtual_router_id"]), []).append(master)
+        routers.setdefault((master.interface, master.virtual_router_id), []).append(master)
     adverts: Counter[tuple[str, Address]] = Counter()
     clones: dict[tuple[str, bytes], Address] = {}
     """The senders of advertisements from our own address, which the kernel drops, by instance and MAC address."""
@@ -81,10 +78,10 @@ def look(masters: list[Instance], seconds: float, pacing: Pacing | None = None) 
             if not seen.priority:
                 continue
             for master in routers.get((device, seen.virtual_router_id), ()):
-                if str(seen.source) == master["source_address"]:
-                    clones[master["name"], seen.mac] = seen.source
-                elif not virtual[master["name"]].isdisjoint(seen.addresses):
-                    adverts[master["name"], seen.source] += 1
+                if str(seen.source) == master.source_address:
+                    clones[master.name, seen.mac] = seen.source
+                elif not virtual[master.name].isdisjoint(seen.addresses):
+                    adverts[master.name, seen.source] += 1
     pacing.prepare_next(questions, neighborhood)
     why = "is MASTER too, but this machine drops its advertisements: run pyvrrp doctor here"
     found = {name: Other(name, True, f"{source} {why}") for (name, source), count in adverts.items() if count >= STEADY}
@@ -101,7 +98,7 @@ def main() -> None:
     pacing = Pacing(ArpLimits(**limits), asking_seconds, first)
     found: list[Other] = []
     with suppress(KernelError):  # a capability is missing
-        found = look(masters, seconds, pacing)
+        found = look(list(map(Master._make, masters)), seconds, pacing)
     sys.stdout.write(json.dumps((found, pacing.first)))
 
 

@@ -10,7 +10,7 @@ import pytest
 from dbus_fast import BusType
 
 from pyvrrp.config.load import load
-from pyvrrp.exporters.dbus import Exports, History
+from pyvrrp.exporters.dbus import Exports
 from pyvrrp.runtime.log import ErrorLog
 from pyvrrp.trackers.bus import MessageBus
 from tests.topology.helpers.daemons import OURS, pyvrrp
@@ -59,7 +59,7 @@ async def test_a_signal_is_the_first_to_meet_the_dead_bus(bus: Bus, event: str) 
     asyncio.get_running_loop().set_exception_handler(ErrorLog(Mock()).report_from_loop)  # as in the daemon
     connection = await MessageBus(bus_type=BusType.SYSTEM).connect()
     config = load(source(conf())).config
-    histories = {"VI_1": History("MASTER", [{"new": "MASTER"}])}
+    states = {"VI_1": Mock(state="MASTER", transitions=(Mock(new="MASTER"),))}
     exports = Exports(connection, Mock(), Mock(), None, None)
     exports.configure(config, {})
     await connection.request_name(NAME)  # all messages have been written now
@@ -68,9 +68,9 @@ async def test_a_signal_is_the_first_to_meet_the_dead_bus(bus: Bus, event: str) 
         case "start":
             exports.announce()
         case "change":
-            exports.update(histories)
+            exports.update(states)
         case "reload":
-            exports.reload(config, histories)
+            exports.reload(config, states)
         case "removal":
             exports.reload(load(source("")).config, {})
         case "stop":

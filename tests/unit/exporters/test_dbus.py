@@ -3,32 +3,31 @@
 from __future__ import annotations
 
 import asyncio
-import json
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
 from unittest.mock import AsyncMock, Mock
 
 import pytest
 
+from pyvrrp.core.vrrp.snapshot import InstanceSnapshot
 from pyvrrp.exporters import dbus
 from pyvrrp.exporters.dbus import (
     Actions,
     DbusService,
-    History,
     InstanceObject,
     instance_path,
-    read_histories,
     root_path,
 )
 from pyvrrp.model.config import Config
 from tests.garbage import leaves_no_garbage
 from tests.unit.daemon.helpers.samples import VRRP_INSTANCE
+from tests.unit.observe.helpers.example_status import MASTER
 from tests.waiting import eventually
 
 
-def changes(*states: str) -> list[dict[str, Any]]:
-    return [{"at": at, "new": state} for at, state in enumerate(states)]
+def after_changes(*states: str) -> InstanceSnapshot:
+    transitions = tuple(replace(MASTER.transitions[0], at=at, new=state) for at, state in enumerate(states))
+    return replace(MASTER, state=states[-1], transitions=transitions)
 
 
 @pytest.fixture
@@ -50,17 +49,11 @@ def test_paths() -> None:
 
 def test_each_change_is_signalled_once(signals: list[int]) -> None:
     one = InstanceObject(VRRP_INSTANCE, Actions(None, None, None))  # type: ignore[arg-type]
-    one.begin(History("BACKUP", changes("BACKUP")))
+    one.begin(after_changes("BACKUP"))
     for states in (("BACKUP",), ("BACKUP", "MASTER", "FAULT"), ("BACKUP", "MASTER", "FAULT", "BACKUP")):
-        one.follow(History(states[-1], changes(*states)))
+        one.follow(after_changes(*states))
     assert signals == [2, 3, 1]
     assert one.state == [1, "Backup"]
-
-
-def test_snapshots_that_cannot_be_read() -> None:
-    assert read_histories(None) == read_histories(b'{"inst') == read_histories(b'{"instances": [{}]}') == {}
-    instance = {"name": "V", "state": "MASTER", "transitions": changes("MASTER")}
-    assert read_histories(json.dumps({"instances": [instance]}).encode()) == {"V": History("MASTER", changes("MASTER"))}
 
 
 async def test_the_service_tries_again_after_an_unexpected_error(monkeypatch: pytest.MonkeyPatch) -> None:

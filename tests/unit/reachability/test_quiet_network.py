@@ -2,6 +2,7 @@
 
 import io
 from contextlib import nullcontext
+from dataclasses import replace
 from ipaddress import ip_address
 from unittest.mock import AsyncMock, Mock
 
@@ -18,11 +19,12 @@ from pyvrrp.model.config import Config, GlobalDefs
 from pyvrrp.reachability import pacing, places, quiet_network
 from pyvrrp.time_units import SECOND
 from tests.fakes.packet_socket import FakeNetwork
+from tests.unit.observe.helpers import example_status
 
 OWN, OTHER = "02:00:00:00:00:01", "02:00:00:00:00:02"
 VIP, VIP6 = "192.0.2.10", "2001:db8::10"
 PLACES = {("eth0", ip_address(VIP)): "V", ("eth0", ip_address(VIP6)): "V"}
-MASTER = {"addresses": [], "name": "V", "interface": "eth0", "virtual_router_id": 51, "source_address": "192.0.2.1"}
+MASTER = places.Master("V", "eth0", 51, "192.0.2.1", ())
 IPV4 = {"src": "192.0.2.2", "dst": "224.0.0.18"}
 IPV6 = {"src": "fe80::2", "dst": "ff02::1"}
 AH = bytes([112, 4]) + bytes(22)
@@ -129,11 +131,10 @@ async def test_the_program_keeps_the_limit_of_the_file(
 
     process.stdout.readline = run_main
     monkeypatch.setattr(conflicts, "run_program", lambda _: nullcontext(process))
-    monkeypatch.setattr(conflicts, "to_json", dict)
     monkeypatch.setattr(conflicts, "_SCAN_MAX_SECONDS", 0.01)
     monkeypatch.setattr(conflicts, "_MIN_ARP_INTERVALS", 0)
     part = conflicts.Conflicts(Mock(), Mock(), Mock(), Mock())
     part.configure(Config(global_defs=GlobalDefs(garp_interval=100 * SECOND)))
-    await part._search([MASTER], 0)
+    await part._search([replace(example_status.MASTER, name="V")], 0)
     await part.close()
     assert [Ether(frame.data).payload.name for frame in network.sent] == ["IPv6"]

@@ -44,9 +44,9 @@ def test_the_status_line_counts_instances_and_servers() -> None:
     assert EXAMPLE_STATUS.lvs is not None
     service = replace(SERVICE, real_servers=(*SERVICE.real_servers, ACTIVE_SORRY))
     lvs = replace(EXAMPLE_STATUS.lvs, virtual_servers=(service,), ipvs_problem='a text with "alive":true in it')
-    texts = [to_json_text(WORST.vrrp).encode(), to_json_text(lvs).encode()]
-    assert status_line(*texts) == "1 MASTER, 1 FAULT, 1 BACKUP, 1/2 servers up, but no load balancing"
-    assert status_line(None, texts[1]) == "1/2 servers up, but no load balancing"
+    text = to_json_text(lvs).encode()
+    assert status_line(WORST.vrrp, text) == "1 MASTER, 1 FAULT, 1 BACKUP, 1/2 servers up, but no load balancing"
+    assert status_line(None, text) == "1/2 servers up, but no load balancing"
     balanced = to_json_text(replace(lvs, ipvs_problem=None)).encode()
     assert status_line(None, balanced) == "1/2 servers up"
     assert status_line(None, None).startswith("nothing to do")
